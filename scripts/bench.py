@@ -12,6 +12,7 @@ Exit code: 0 also when a target is missed (the table says so); 3 with --gate; 1 
 
 import argparse
 import json
+import math
 import os
 import resource
 import secrets
@@ -36,6 +37,8 @@ from support.waiting import wait_for  # noqa: E402
 
 BUILD = ROOT / ".build-bench"
 SLUICE, MOSQUITTO = "sluice", "mosquitto"
+# Of short runs, on two brokers that are compared with each other, before these are started anew.
+PAIRS = 10
 MISS_SQL = 'SELECT payload.temp as t, clientid FROM "t/#" WHERE payload.temp > 1000'
 HIT_SQL = 'SELECT payload.temp as t, clientid FROM "t/#" WHERE payload.temp >= 0'
 RULES = {
@@ -107,14 +110,14 @@ ROWS = [
     Row("mallocs-q0-full", "mallocs per publish, QoS 0, saturated", "mallocs", 0.1, load("p2p", 0)),
     Row("mallocs-q1-full", "mallocs per publish, QoS 1, saturated", "mallocs", 1.5, load("p2p", 1)),
     Row("idle", "idle connection, RSS in KB", "idle", 4.5),
-    Row("rule-miss", "10,000/s QoS 1, a rule that never matches ÷ no rule", "rules", 1.05, variant="miss", seconds=10),
-    Row("rule-file", "10,000/s QoS 1, matching rule → file, + µs", "rules", 1.0, variant="file", seconds=10),
+    Row("rule-miss", "10,000/s QoS 1, a rule that never matches ÷ no rule", "rules", 1.05, variant="miss"),
+    Row("rule-file", "10,000/s QoS 1, matching rule → file, + µs", "rules", 1.0, variant="file"),
     Row("webhook", "webhook, µs per POST above no rule", "webhook", 35.0, variant="1"),
     Row("webhook-100", "webhook, 100 a body, µs per message above no rule", "webhook", 2.0, variant="100"),
 ]
 ROWS += [
     Row("kept-clean", "20,000/s QoS 1, clean sessions, durability process ÷ none", "durability", 1.05,
-        load("p2p", 1, "--rate", "20000"), seconds=8, variant="process"),
+        load("p2p", 1, "--rate", "20000"), variant="process"),
     Row("kept-fanin", "fan-in 100 → 1, QoS 0, durability process ÷ none", "durability", 1.05, load("fanin", 0), variant="process"),
     Row("kept-pairs", "200 pairs, QoS 0, saturated, durability process ÷ none", "durability", 1.05, load("p2p", 0), variant="process"),
     Row("kept-offline", "QoS 1 to an absent session, kept ÷ Mosquitto in memory", "offline", 1.5, load("offline", 1, "--count", "90000")),
@@ -122,7 +125,7 @@ ROWS += [
 ROWS += [
     Row("access-fanin", "fan-in 100 → 1, QoS 0, users and an access list ÷ without", "access", 1.05, load("fanin", 0)),
     Row("access-paced", "20,000/s over 200 pairs, QoS 0, users and an access list ÷ without", "access", 1.05,
-        load("p2p", 0, "--rate", "20000"), seconds=8),
+        load("p2p", 0, "--rate", "20000")),
     Row("churn", "connect, subscribe, disconnect, µs a client", "churn", 1.2, load("churn", 0, "--src-ips", "8"), seconds=8),
     Row("idle-tls", "idle connection over TLS, RSS in KB", "idle_secured", 40.0, variant="ssl"),
     Row("idle-ws", "idle connection over WebSocket, RSS in KB", "idle_secured", 8.0, variant="ws"),
@@ -333,44 +336,46 @@ class Bench:
         return {"value": each[SLUICE], "rss_kb": each, "runs": runs}
 
     def compared(self, kinds: dict, load_: list[str], key="cpu_us_per_msg", second=()) -> dict:
-        """The same work on brokers of two kinds, in turn; more runs, since a difference of 5 % is looked for.
+        """The same work on brokers of two kinds: the mean quotient of many pairs of short runs, and how sure it is.
 
-        `kinds` names how each is made, the one to compare with first; `second` are arguments of the load on the other alone.
+        A difference of 5 % is looked for, and a machine's speed drifts by more within a minute; so both brokers are up, and the runs of a pair
+        follow each other at once. `kinds` names how each is made, the one to compare with first; `second` are arguments of the load on the other alone.
         """
         base, other = kinds
         runs = {name: [] for name in kinds}
-        for _ in range(max(self.options.runs, 1 if self.options.quick else 5)):
-            for name, make in kinds.items():
-                broker = make()
-                runs[name].append(self.run_load(broker, [*load_, *(second if name == other else ())]))
+        for _ in range(self.options.runs):
+            brokers = {name: make() for name, make in kinds.items()}
+            for pair in range(2 if self.options.quick else PAIRS):
+                for name in (other, base) if pair % 2 else (base, other):
+                    arguments = [*load_, "--duration", "1", "--warmup", "0.3", *(second if name == other else ())]
+                    runs[name].append(self.run_load(brokers[name], arguments))
+            for broker in brokers.values():
                 self.stop(broker)
-        cpu = {name: median(f["measured"][key] for f in got) for name, got in runs.items()}
-        return {"value": cpu[other] / cpu[base], "cpu": {SLUICE: cpu[other], "without": cpu[base]},
+        cpu = {name: [f["measured"][key] for f in got] for name, got in runs.items()}
+        return {**mean_of_quotients([b / a for a, b in zip(cpu[base], cpu[other])]),
+                "cpu": {SLUICE: statistics.mean(cpu[other]), "without": statistics.mean(cpu[base])},
                 "runs": {SLUICE: runs[other], "without": runs[base]}}
 
     def rules(self, row: Row) -> dict:
         """The same broker with and without the rule."""
         result = self.compared(
             {"without": lambda: self.broker(SLUICE, RULES["none"]), "with": lambda: self.broker(SLUICE, RULES[row.variant])},
-            [*RULE_LOAD, *self.times(row)], key="cpu_us_per_in")
+            RULE_LOAD, key="cpu_us_per_in")
         if row.variant != "miss":  # a sink's own work is no share of the message's
-            result["value"] = result["cpu"][SLUICE] - result["cpu"]["without"]
+            result.update(value=result["cpu"][SLUICE] - result["cpu"]["without"], interval=None)
         return result
 
     def durability(self, row: Row) -> dict:
         """The same work with and without storage."""
-        return self.compared({mode: (lambda mode=mode: self.broker(SLUICE, durability=mode)) for mode in ("none", row.variant)},
-                             [*row.load, *self.times(row)])
+        return self.compared({mode: (lambda mode=mode: self.broker(SLUICE, durability=mode)) for mode in ("none", row.variant)}, row.load)
 
     def access(self, row: Row) -> dict:
         """The same work for anybody, and for a user who may do it by the second rule of a list."""
-        return self.compared({"open": lambda: self.broker(SLUICE), "secured": self.secured}, [*row.load, *self.times(row)],
-                             second=CREDENTIALS)
+        return self.compared({"open": lambda: self.broker(SLUICE), "secured": self.secured}, row.load, second=CREDENTIALS)
 
     def shards(self, row: Row) -> dict:
         """CPU time per message on two shards and on one; the note has what went through."""
-        result = self.compared({str(n): (lambda n=n: self.broker(SLUICE, more={"node": {"shards": n}})) for n in (1, 2)},
-                               [*row.load, *self.times(row)])
+        result = self.compared({str(n): (lambda n=n: self.broker(SLUICE, more={"node": {"shards": n}})) for n in (1, 2)}, row.load)
         rate = {name: median(f["measured"]["in_per_s"] for f in got) for name, got in result["runs"].items()}
         result["note"] = f"{rate['without']:,.0f}/s on one, {rate[SLUICE]:,.0f}/s on two"
         return result
@@ -378,7 +383,7 @@ class Bench:
     def crossing(self, row: Row) -> dict:
         """CPU time of two nodes per message that goes from one to the other, and per message that stays on one."""
         return self.compared({where: (lambda crosses=crosses: self.begin(Cluster(crosses)))
-                              for where, crosses in (("one node", False), ("over a link", True))}, [*row.load, *self.times(row)])
+                              for where, crosses in (("one node", False), ("over a link", True))}, row.load)
 
     def churn(self, row: Row) -> dict:
         return self.versus(row, key="cpu_us_per_cycle")
@@ -530,9 +535,16 @@ def median(values) -> float:
     return statistics.median(list(values))
 
 
+def mean_of_quotients(quotients: list[float]) -> dict:
+    """Their geometric mean, and where the true one lies with 95 % if they are enough to say. No median: CPU time is counted in steps of 10 ms."""
+    logarithms = [math.log(quotient) for quotient in quotients]
+    mean, error = statistics.mean(logarithms), 2.05 * statistics.stdev(logarithms) / math.sqrt(len(logarithms))  # Student's t from 30 on
+    return {"value": math.exp(mean), "interval": (math.exp(mean - error), math.exp(mean + error)) if len(quotients) >= 30 else None}
+
+
 # ------------------------------------------------------------------ the table
 
-COLUMNS = ["work, 256 B", "target", "reached", "", "Sluice µs", "Mosq. µs", "thousand/s", "p50 µs", "p99 µs", "RSS MB", "mallocs",
+COLUMNS = ["work, 256 B", "target", "reached", "with 95 %", "", "Sluice µs", "Mosq. µs", "thousand/s", "p50 µs", "p99 µs", "RSS MB", "mallocs",
            "lost/dup/order"]
 
 
@@ -550,7 +562,8 @@ def table_row(row: Row, result: dict) -> list[str]:
     mallocs = result.get("mallocs")
     faults = "/".join(str(max(f.get(key, 0) for f in runs)) for key in ("lost", "duplicates", "out_of_order")) if runs else ""
     return [
-        row.title, f"≤ {row.target:g}", number(result["value"]), "ok" if result["value"] <= row.target else "miss",
+        row.title, f"≤ {row.target:g}", number(result["value"]), " to ".join(map(number, result.get("interval") or ())),
+        "ok" if result["value"] <= row.target else "miss",
         number(cpu.get(SLUICE)), number(cpu.get(MOSQUITTO)) or (f"({number(cpu['without'])})" if "without" in cpu else ""),
         number(rate, 0), number(median(x["p50_us"] for x in latency), 0) if latency else "",
         number(median(x["p99_us"] for x in latency), 0) if latency else "",
