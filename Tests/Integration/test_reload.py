@@ -5,11 +5,12 @@ import os
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from support.broker import free_port, run_sluice
-from support.rule_texts import republish_rule, sink_lines, webhook_rule
+from support.broker import POISONED_HEAP, free_port, run_sluice
+from support.rule_texts import file_rule, republish_rule, sink_lines, webhook_rule
 from support.waiting import holds_for, wait_for
 
 WRONG = republish_rule("r", "in/#", "out/new").replace("SELECT", "SELCT")
@@ -186,8 +187,6 @@ def test_a_sink_that_was_not_touched_keeps_its_queue_and_counts(sluice, client, 
 
 def test_messages_under_way_while_rules_change_are_each_seen_by_one_generation(sluice, client):
     """Every message is archived exactly once while an unrelated rule is rewritten again and again."""
-    from support.rule_texts import file_rule
-
     broker = sluice(rules={"keep.yaml": file_rule("keep", "k/#", select="payload.n as n"),
                            "r.yaml": republish_rule("r", "in/#", "out/0")})
     publisher, probe = client(broker), client(broker)
@@ -208,6 +207,32 @@ def test_messages_under_way_while_rules_change_are_each_seen_by_one_generation(s
             assert number < 50_000, "the new generation never came"
     wait_for(lambda: len(sink_lines(broker.folder, "keep")) >= number, 10, f"{number} lines")
     assert [line["n"] for line in sink_lines(broker.folder, "keep")] == list(range(number))
+
+
+def test_rules_and_subscriptions_change_while_messages_wait_for_their_rules(sluice, client):
+    """Under load messages gather before they are evaluated. Their rules must outlive the route that they came by."""
+    broker = sluice(rules={"flow.yaml": file_rule("flow", "t", where="payload = 'never'")}, env=POISONED_HEAP)
+    publisher, stop = client(broker), threading.Event()
+    burst = publisher.publish_packet("t", b"x") * 5000
+
+    def publish() -> int:
+        sent = 0
+        while not stop.is_set():
+            publisher.send(burst)
+            sent += 5000
+        publisher.ping()
+        return sent
+
+    with ThreadPoolExecutor() as pool:
+        sent = pool.submit(publish)
+        try:
+            for number in range(40):
+                broker.write_rules("other.yaml", republish_rule(f"r{number}", "in", "out"))
+                broker.ask("rules reload")
+                client(broker).subscribe(f"+/{number}")
+        finally:
+            stop.set()
+    wait_for(lambda: broker.rule("flow")["matched"] == sent.result(), 10, lambda: f"{sent.result()} in {broker.rule('flow')}")
 
 
 def test_the_binary_answers_version_and_help():

@@ -167,7 +167,8 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
     # A signal from outside brings the report of a crash and no second fault, which would end the process.
     broker.process.send_signal(signal.SIGSEGV)
     broker.wait_for_output("Backtrace took", 60)
-    broker.kill()
+    with pytest.raises(AssertionError, match="Backtracing"):
+        broker.kill()
     seen.append(broker.output)
     for text in seen:
         assert CANARY not in text, text

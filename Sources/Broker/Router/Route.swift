@@ -240,10 +240,20 @@ struct RouteCache {
             if entries[slot].wildGeneration != wild
                 || entries[slot].exactGeneration != router.exactGeneration(entries[slot].hash)
             {
-                entries[slot].route = nil
-                entries[slot].uncounted = nil
-                entries[slot].hash = 0
+                remove(slot)
             }
         }
+    }
+
+    /// Lets go of all routes. Not while a message is on its way by one.
+    mutating func removeAll() {
+        uncached = nil
+        for slot in 0..<Self.slots { remove(slot) }
+    }
+
+    private func remove(_ slot: Int) {
+        entries[slot].route = nil
+        entries[slot].uncounted = nil
+        entries[slot].hash = 0
     }
 }

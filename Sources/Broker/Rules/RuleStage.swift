@@ -79,6 +79,8 @@ final class RuleStage {
         self.snapshot = snapshot
         let current = Set(snapshot.rules.map { ObjectIdentifier($0) })
         runners = runners.filter { current.contains($0.key) }
+        // Routes end with their sets, also those that were read since the router has these rules: the backlog does not keep a set alive.
+        shard.cache.removeAll()
         sets = [:]
         eventSets = [:]
         for (event, rules) in snapshot.byEvent { eventSets[event] = makeSet(rules) }

@@ -17,8 +17,11 @@ from .waiting import wait_for
 ROOT = Path(__file__).resolve().parents[3]
 RUNNING = re.compile(r"Sluice \S+ is running now!")
 # What a Swift runtime failure, a sanitizer or the C library leaves behind.
-CRASH = re.compile(r"Fatal error|Crash:|Illegal instruction|Segmentation fault|Current stack trace|Simultaneous accesses|"
-                   r"Precondition failed|Assertion failed|double free|corrupted|AddressSanitizer|ThreadSanitizer")
+CRASH = re.compile(r"Fatal error|Crash:|Backtracing from|Program crashed|Illegal instruction|Segmentation fault|Current stack trace|"
+                   r"Simultaneous accesses|Precondition failed|Assertion failed|double free|corrupted|AddressSanitizer|ThreadSanitizer")
+CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGTRAP, signal.SIGFPE, signal.SIGABRT)
+# Has the C library overwrite what is freed, so that a later use shows.
+POISONED_HEAP = {"GLIBC_TUNABLES": "glibc.malloc.perturb=165:glibc.malloc.tcache_count=0"}
 
 # No broker needs what root may do.
 UNPRIVILEGED = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 and shutil.which("setpriv") else []
@@ -187,6 +190,8 @@ class Sluice:
     def check_no_crash(self) -> None:
         found = CRASH.search(self.output)
         assert not found, f"{found[0]!r} in the output:\n{self.output[-6000:]}"
+        code = self.process.poll() or 0
+        assert -code not in CRASH_SIGNALS, f"ended by signal {-code}:\n{self.output[-6000:]}"
 
     def close(self) -> None:
         """Ends whatever is left and removes the folder; for fixtures, after the checks."""
