@@ -12,12 +12,14 @@ enum CrashReport {
         setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &limit)
     }
 
-    /// Leaves out the registers: with them stands what they point to, which may be a password. The runtime reads its settings before the
-    /// program begins, so the program is started anew in its own place, once.
-    static func hideMemory() {
+    /// Leaves out the registers: with them stands what they point to, which may be a password. And inlined calls: to look them up takes ten
+    /// seconds, in which clients hang and nothing restarts the node. The runtime reads its settings before the program begins, so the program is
+    /// started anew in its own place, once.
+    static func configure() {
         let settings = getenv(variable).map { String(cString: $0) } ?? ""
         guard !settings.contains("registers=") else { return }
-        setenv(variable, settings.isEmpty ? "registers=none" : settings + ",registers=none", 1)
+        // Of two values the later one counts.
+        setenv(variable, "registers=none,symbolicate=fast" + (settings.isEmpty ? "" : "," + settings), 1)
         var path = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         // By its name, which lists of processes show.
         guard readlink("/proc/self/exe", &path, Int(PATH_MAX)) > 0 else { return }

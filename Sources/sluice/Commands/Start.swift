@@ -19,7 +19,7 @@ struct Start: AsyncParsableCommand {
     var config: String?
 
     func run() async throws {
-        CrashReport.hideMemory()
+        CrashReport.configure()
         CrashReport.forbidCoreFiles()
         signal(SIGPIPE, SIG_IGN)
         // Until the service that reloads listens for it: the default would end the program.
