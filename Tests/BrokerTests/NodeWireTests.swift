@@ -5,22 +5,12 @@ import MQTTCodec
 import Synchronization
 import Testing
 
-/// What another node sends that is not what it should be.
+/// The bytes between nodes, and those that are not what they should be.
 @Suite struct NodeWireTests {
     @Test func `batches that are cut off or changed are dropped or read, and the node goes on`() throws {
-        try withCluster(1) { cluster in
-            let forger = cluster.network.makeMesh("forger@127.0.0.1")
-            let recorder = Recorder()
-            forger.own(.state, recorder)
-            forger.own(.messages, recorder)
-            let subscriber = try cluster.client(0, "subscriber")
-            subscriber.subscribe("t/#", qos: .atLeastOnce)
-            try pump([subscriber], "it is in") { subscriber.subacks == 1 }
-            cluster.network.connect(cluster.meshes[0], forger)
-            cluster.meshes[0].settle()
-            forger.settle()
+        try withForger { forger, _, subscriber in
             var random = SystemRandomNumberGenerator()
-            let good = message(topic: "t/1", payload: "good")
+            let good = message(topic: "t/1", payload: "good") + short("", "same") + short("t/other", "next")
             for length in 0..<good.count { _ = post(Array(good[..<length]), forger, .messages) }
             for lane in [MeshLane.messages, .state] {
                 for kind in 0...9 as ClosedRange<UInt8> {
@@ -42,16 +32,7 @@ import Testing
     }
 
     @Test func `a batch that is to be stored and is damaged at its end is refused as a whole`() throws {
-        try withCluster(1) { cluster in
-            let forger = cluster.network.makeMesh("forger@127.0.0.1")
-            let recorder = Recorder()
-            forger.own(.messages, recorder)
-            let subscriber = try cluster.client(0, "subscriber")
-            subscriber.subscribe("t/#", qos: .atLeastOnce)
-            try pump([subscriber], "it is in") { subscriber.subacks == 1 }
-            cluster.network.connect(cluster.meshes[0], forger)
-            cluster.meshes[0].settle()
-            forger.settle()
+        try withForger { forger, recorder, subscriber in
             // The number of the question stands behind kind, shard and clock.
             var asking = message(topic: "t/1", payload: "refused") + [9, 0, 0, 0, 1]
             asking[10] = 77
@@ -65,6 +46,73 @@ import Testing
         }
     }
 
+    @Test func `a short message is read behind a plain one of its batch, and only there`() throws {
+        try withForger { forger, _, subscriber in
+            let first = message(topic: "t/1", payload: "a")
+            _ = post(first + short("", "b") + short("t/2", "c") + short("", "d"), forger, .messages)
+            _ = post(first[..<26] + short("t/3", "behind nothing"), forger, .messages)
+            _ = post(first + short("t/#", "no topic") + short("", "nor this"), forger, .messages)
+            _ = post(first + short("", "cut off").dropLast(), forger, .messages)
+            _ = post(message(topic: "t/4", payload: "last"), forger, .messages)
+            try pump([subscriber], "what is good comes") { subscriber.state.messages.contains { $0.payload == "last" } }
+            let got = subscriber.state.messages.map { "\($0.topic) \($0.payload)" }
+            #expect(got == ["t/1 a", "t/1 b", "t/2 c", "t/2 d", "t/1 a", "t/1 a", "t/4 last"])
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `messages of one tick are short, but not for a node of an older version`(isOlder: Bool) throws {
+        try withCluster(2) { cluster in
+            let subscriber = try cluster.client(1, "subscriber")
+            subscriber.subscribe("t/#", qos: .atMostOnce)
+            try pump([subscriber], "it is in") { subscriber.subacks == 1 }
+            cluster.isolate(1)
+            cluster.meshes[1].featureLevel.store(ClusterFeatures.shortMessages - (isOlder ? 1 : 0), ordering: .relaxed)
+            cluster.network.connectAll()
+            cluster.settle()
+            let recorder = Recorder()
+            cluster.meshes[1].own(.messages, recorder)
+            let publisher = try cluster.client(0, "publisher")
+            publisher.subscribe("own", qos: .atMostOnce)
+            try pump([publisher], "it is in") { publisher.subacks == 1 }
+            let topics = ["t/1", "t/1", "own", "t/2"]
+            publisher.send(raw: topics.flatMap { [0x30, 7, 0, 3] + Array("\($0)\0x".utf8) })
+            try pump([publisher], "the batch comes") { !recorder.messages.isEmpty }
+            let behindFirst = Array(recorder.messages[0].dropFirst(message(topic: "t/1", payload: "x").count))
+            if isOlder {
+                #expect(behindFirst.count == 2 * (41 + 3 + 1))
+            } else {
+                #expect(behindFirst == short("", "x") + short("t/2", "x", step: 2))
+            }
+        }
+    }
+
+    /// One node with a subscriber to `t/#`, and a link to it that the test writes to.
+    private func withForger(_ body: (LocalMesh, Recorder, TestClient) throws -> Void) throws {
+        try withCluster(1) { cluster in
+            let forger = cluster.network.makeMesh("forger@127.0.0.1")
+            let recorder = Recorder()
+            forger.own(.state, Recorder())
+            forger.own(.messages, recorder)
+            let subscriber = try cluster.client(0, "subscriber")
+            subscriber.subscribe("t/#", qos: .atLeastOnce)
+            try pump([subscriber], "it is in") { subscriber.subacks == 1 }
+            cluster.network.connect(cluster.meshes[0], forger)
+            cluster.meshes[0].settle()
+            forger.settle()
+            try body(forger, recorder, subscriber)
+        }
+    }
+
+    private func short(_ topic: String, _ payload: String, step: Int = 1) -> [UInt8] {
+        let counts = topic.utf8.count << 23 | payload.utf8.count
+        return little(UInt32(1 << 31 | step << 16 | counts)) + Array((topic + payload).utf8)
+    }
+
+    private func little<T: FixedWidthInteger>(_ value: T) -> [UInt8] {
+        withUnsafeBytes(of: value.littleEndian) { Array($0) }
+    }
+
     private func post(_ bytes: [UInt8], _ mesh: LocalMesh, _ lane: MeshLane) -> UInt64 {
         let buffer = OutputBuffer(capacity: max(16, bytes.count))
         buffer.append(bytes)
@@ -73,9 +121,6 @@ import Testing
 
     /// A batch with one QoS 1 message, written by hand: the bytes are the protocol.
     private func message(topic: String, payload: String) -> [UInt8] {
-        func little<T: FixedWidthInteger>(_ value: T) -> [UInt8] {
-            withUnsafeBytes(of: value.littleEndian) { Array($0) }
-        }
         var body: [UInt8] = [1, 0, 0] + little(UInt16(topic.utf8.count)) + little(UInt32(0)) + little(UInt16(0))
         body += little(UInt16(0)) + little(Int64(0)) + little(UInt64(1)) + little(UInt64(2))
         body += Array(topic.utf8) + Array(payload.utf8)
@@ -84,6 +129,7 @@ import Testing
 
     private final class Recorder: MeshLaneOwner {
         private let received = Mutex<[[UInt8]]>([])
+        var messages: [[UInt8]] { received.withLock { $0.filter { $0.first == 1 } } }
         var answers: [[UInt8]] { received.withLock { $0.filter { $0.first == 3 } } }
 
         func up(_ peer: MeshPeer) {}

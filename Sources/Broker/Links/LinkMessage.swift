@@ -26,7 +26,7 @@ struct KeptFlags: OptionSet {
 ///     client id · user name · topic · properties · group · payload
 ///
 /// Little-endian. Times are of the sender's clock, which the batch tells. The publisher's session is not in it: its number
-/// means nothing on another node.
+/// means nothing on another node. A ``ShortMessage`` may stand in its place.
 struct LinkMessage {
     private static let headerBytes = 41
     /// Beside the ``KeptFlags``: the name of a QoS 2 exchange follows.
@@ -80,11 +80,7 @@ struct LinkMessage {
     ) {
         let none = Bytes(start: nil, count: 0)
         let (client, user) = source(of: view)
-        var flags = view.traits.qos & 3
-        if view.traits.isRetained { flags |= Flag.retained }
-        if view.traits.isDuplicate { flags |= Flag.duplicate }
-        if view.traits.bypassesHooks { flags |= Flag.bypasses }
-        if view.traits.hasExpiry { flags |= Flag.expires }
+        var flags = flags(of: view.traits)
         if group.count > 0 { flags |= Flag.group }
         if user != nil { flags |= Flag.hasUsername }
         let size =
@@ -122,6 +118,16 @@ struct LinkMessage {
         buffer.append(view.properties)
         buffer.append(group)
         buffer.append(view.payload)
+    }
+
+    @inline(__always)
+    static func flags(of traits: MessageTraits) -> UInt8 {
+        var flags = traits.qos & 3
+        if traits.isRetained { flags |= Flag.retained }
+        if traits.isDuplicate { flags |= Flag.duplicate }
+        if traits.bypassesHooks { flags |= Flag.bypasses }
+        if traits.hasExpiry { flags |= Flag.expires }
+        return flags
     }
 
     /// In the place of a message.
@@ -171,6 +177,8 @@ struct LinkMessage {
         private(set) var message = LinkMessage()
         /// What comes next is no message.
         private(set) var isDamaged = false
+        /// There is a message, and a ``ShortMessage`` may follow it.
+        private var isPlain = false
 
         init(_ bytes: Bytes, lead: Int64) {
             rest = bytes
@@ -180,6 +188,10 @@ struct LinkMessage {
         /// - Returns: false at the end, and where the bytes are not those of a message.
         mutating func next() -> Bool {
             guard rest.count > 0, !isDamaged else { return false }
+            if isPlain, let short = ShortMessage(rest) {
+                take(short)
+                return true
+            }
             guard rest.count >= headerBytes, let start = rest.baseAddress else {
                 isDamaged = true
                 return false
@@ -190,7 +202,25 @@ struct LinkMessage {
                 return false
             }
             rest = Bytes(start: start + size, count: rest.count - size)
+            isPlain = size == headerBytes + message.topic.count + message.payload.count && message.kept.isEmpty
             return true
+        }
+
+        /// Goes on only to a message that differs from the last one in nothing but identity and payload.
+        @inline(__always)
+        mutating func nextOfSameTopic() -> Bool {
+            guard isPlain, let short = ShortMessage(rest), short.topicCount == 0 else { return false }
+            take(short)
+            return true
+        }
+
+        @inline(__always)
+        private mutating func take(_ short: ShortMessage) {
+            let topicEnd = ShortMessage.headerBytes + short.topicCount
+            if short.topicCount > 0 { message.topic = Bytes(rebasing: rest[ShortMessage.headerBytes..<topicEnd]) }
+            message.payload = Bytes(rebasing: rest[topicEnd..<short.size])
+            message.id.low &+= short.step
+            rest = Bytes(rebasing: rest[short.size...])
         }
     }
 

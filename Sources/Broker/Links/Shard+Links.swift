@@ -37,7 +37,7 @@ extension Shard {
             }
             count += 1
             let isNew = messages.message.traits.exchange == 0 || take(messages.message, question, of: asker, on: slot)
-            if isNew { isDeliverable = receive(messages.message, from: slot, lead: lead) }
+            if isNew { isDeliverable = receive(&messages, &count, from: slot, lead: lead) }
         }
         counters.forwardedIn.add(count)
         // What stood before the damage has been delivered.
@@ -95,8 +95,13 @@ extension Shard {
     }
 
     /// Like a local publish without rules, retained store and other nodes: these saw it where it was published.
+    /// - Parameters:
+    ///   - messages: stands at the message. Those behind it on the same topic go the same way, without another look-up.
+    ///   - count: grows by these.
     /// - Returns: false when it is nothing that clients may get; nobody has then.
-    private func receive(_ message: LinkMessage, from slot: Int, lead: Int64) -> Bool {
+    private func receive(_ messages: inout LinkMessage.Reader, _ count: inout Int, from slot: Int, lead: Int64) -> Bool
+    {
+        let message = messages.message
         let hash = topicHash(message.topic)
         let cached = cachedRoute(message.topic, hash: hash)
         // A topic in the cache has been validated when it came first.
@@ -114,6 +119,11 @@ extension Shard {
                     deliverBelated(view, belated, route: route)
                 } else {
                     deliverFromNode(view, route: route)
+                    while messages.nextOfSameTopic() {
+                        count += 1
+                        (view.id, view.payload) = (messages.message.id, messages.message.payload)
+                        deliverFromNode(view, route: route)
+                    }
                 }
             }
         }

@@ -28,7 +28,9 @@ extension ShardLinks {
     func append(
         _ message: MessageView, _ shared: inout Message?, keptBy nodes: UInt64, absent: UInt64, isMail: Bool = false
     ) {
-        guard let stage = shard.durable else { return append(message, to: nodes & ~absent) }
+        guard let stage = shard.durable else {
+            return append(message, to: nodes & ~absent, withPublisher: shard.rules.needsPublisher)
+        }
         var left = nodes
         while left != 0 {
             let slot = left.trailingZeroBitCount
@@ -228,7 +230,7 @@ extension ShardLinks {
 
     /// The node can be reached. Until it has told its routes, the disk takes what is for its persistent sessions.
     func nodeUp(_ peer: MeshPeer) {
-        associate(peer.slot, peer.association, isListening: peer.featureLevel >= ClusterFeatures.openExchanges)
+        associate(peer.slot, peer.association, featureLevel: peer.featureLevel)
         guard shard.durable != nil else { return }
         adoptQueues(of: peer.name.text, peer.slot)
         divert(handoff(peer.slot))

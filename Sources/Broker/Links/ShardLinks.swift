@@ -25,6 +25,10 @@ final class ShardLinks {
     /// The batches that are being written, by slot. Owned here, by hand: to count references for each message costs as much as to
     /// write its header.
     private let outboxes: UnsafeMutablePointer<Unmanaged<OutputBuffer>?>
+    /// One for each of them.
+    private let writers: UnsafeMutablePointer<ShortMessage.Writer>
+    /// Nodes that are up and read a ``ShortMessage``.
+    private var readingShort: UInt64 = 0
     private var used: UInt64 = 0
     /// Messages that are not in the counters yet.
     private var written = 0
@@ -63,11 +67,14 @@ final class ShardLinks {
         self.shard = shard
         outboxes = .allocate(capacity: 64)
         outboxes.initialize(repeating: nil, count: 64)
+        writers = .allocate(capacity: 64)
+        writers.initialize(repeating: ShortMessage.Writer(), count: 64)
     }
 
     deinit {
         for slot in 0..<64 { outboxes[slot]?.release() }
         outboxes.deallocate()
+        writers.deallocate()
     }
 
     var isUsed: Bool { used != 0 || retained != nil || !answers.isEmpty }
@@ -75,10 +82,22 @@ final class ShardLinks {
     // MARK: Messages
 
     /// One copy for each node.
-    func append(_ message: MessageView, to nodes: UInt64) {
+    /// - Parameter withPublisher: only rules ask who has published what was delivered; all nodes have the same ones.
+    @inline(__always)
+    func append(_ message: MessageView, to nodes: UInt64, withPublisher: Bool) {
+        var left = withPublisher ? 0 : nodes & readingShort
+        if left != nodes { appendInFull(message, to: nodes & ~left, withPublisher: withPublisher) }
+        while left != 0 {
+            let slot = left.trailingZeroBitCount
+            left &= left &- 1
+            if write(to: slot, { writers[slot].append(message, to: $0) }) { post(slot) }
+        }
+    }
+
+    @inline(never)
+    private func appendInFull(_ message: MessageView, to nodes: UInt64, withPublisher: Bool) {
         var (message, left) = (message, nodes)
-        // Only rules ask who has published what was delivered; all nodes have the same ones.
-        if !shard.rules.needsPublisher { message.uncountedPublisher = nil }
+        if !withPublisher { message.uncountedPublisher = nil }
         while left != 0 {
             let slot = left.trailingZeroBitCount
             left &= left &- 1
@@ -106,12 +125,19 @@ final class ShardLinks {
         _ message: MessageView, group: Bytes, passes: UInt8, kept: KeptFlags, exchange: UInt64,
         openExchange: UInt64 = 0, to slot: Int
     ) -> Bool {
-        begin(slot)
-        written += 1
-        return outboxes[slot]?._withUnsafeGuaranteedRef { outbox in
+        write(to: slot) { outbox in
             LinkMessage.append(
                 message, group: group, passes: passes, kept: kept, exchange: exchange, openExchange: openExchange,
                 to: outbox)
+        }
+    }
+
+    @inline(__always)
+    private func write(to slot: Int, _ appendMessage: (OutputBuffer) -> Void) -> Bool {
+        begin(slot)
+        written += 1
+        return outboxes[slot]?._withUnsafeGuaranteedRef { outbox in
+            appendMessage(outbox)
             return outbox.count > Self.batchBytes
         } ?? false
     }
@@ -130,6 +156,7 @@ final class ShardLinks {
         let outbox = hub.mesh.takeBuffer()
         MessageBatch.begin(outbox, shard: shard.index, wall: shard.wall)
         outboxes[slot] = Unmanaged.passRetained(outbox)
+        writers[slot] = ShortMessage.Writer()
         used |= 1 << UInt64(slot)
     }
 
@@ -236,11 +263,13 @@ final class ShardLinks {
 
     /// What is being written for the node was for the time before this one: it is dropped. Persistent sessions and groups get it another
     /// way.
-    func associate(_ slot: Int, _ association: UInt64, isListening: Bool = false) {
+    func associate(_ slot: Int, _ association: UInt64, featureLevel: UInt32 = 0) {
         associations[slot] = 0
         post(slot)
         associations[slot] = association
-        listening = listening & ~(1 << UInt64(slot)) | (isListening ? 1 << UInt64(slot) : 0)
+        let bit: UInt64 = 1 << UInt64(slot)
+        listening = listening & ~bit | (featureLevel >= ClusterFeatures.openExchanges ? bit : 0)
+        readingShort = readingShort & ~bit | (featureLevel >= ClusterFeatures.shortMessages ? bit : 0)
     }
 
     // MARK: Shared groups

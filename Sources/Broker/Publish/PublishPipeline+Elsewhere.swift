@@ -75,11 +75,12 @@ extension Shard {
     func deliverToNodes(_ message: MessageView, _ shared: inout Message?, route: Route) {
         let keeping = message.traits.qos > 0 ? route.storedNodes : 0
         let others = route.remoteNodes & ~(keeping | route.absentNodes)
-        if others != 0 { uncountedLinks?._withUnsafeGuaranteedRef { $0.append(message, to: others) } }
+        uncountedLinks?._withUnsafeGuaranteedRef { $0.append(message, to: others, withPublisher: rules.needsPublisher) }
         if keeping != 0 { links?.append(message, &shared, keptBy: keeping, absent: route.absentNodes) }
     }
 
     /// A message that was published on another node: for the sessions here, as by a local publish of now.
+    @inline(__always)
     func deliverFromNode(_ message: MessageView, route: Route) {
         var shared: Message?
         deliverHere(message, &shared, route: route, epoch: .max)

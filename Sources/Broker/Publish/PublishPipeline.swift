@@ -35,7 +35,9 @@ extension Shard {
     }
 
     @inline(never)
-    private func isCongested(nodes: UInt64) -> Bool { links.map { $0.congested & nodes != 0 } ?? false }
+    private func isCongested(nodes: UInt64) -> Bool {
+        uncountedLinks?._withUnsafeGuaranteedRef { $0.congested & nodes != 0 } ?? false
+    }
 
     /// Publishes a message of the broker itself: a will, a `$SYS` value, an errand.
     ///

@@ -89,13 +89,15 @@ package protocol ClusterMesh: MeshLinks {
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 4
+    package static let level: UInt32 = 5
     /// Members can be replaced in one step.
     static let replaceMember: UInt32 = 2
     /// Settings can be changed together.
     static let configureAll: UInt32 = 3
     /// Nodes tell each other of QoS 2 messages that clients have not released.
     package static let openExchanges: UInt32 = 4
+    /// Messages between nodes may leave out what they have in common with the one before.
+    package static let shortMessages: UInt32 = 5
 }
 
 /// What a node is started with.

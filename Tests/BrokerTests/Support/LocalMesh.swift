@@ -88,6 +88,8 @@ final class LocalMesh: MeshLinks {
     let slot: Int
     private unowned let network: LocalNetwork
     let queue: DispatchQueue
+    /// What others are told when a link comes up.
+    let featureLevel = Atomic(ClusterFeatures.level)
     private let state = Mutex(State())
     private let intake = Mutex(Intake())
 
@@ -101,7 +103,7 @@ final class LocalMesh: MeshLinks {
     var peer: MeshPeer {
         MeshPeer(
             name: name, role: .core, incarnation: 1, nodeID: UInt64(slot), version: "test",
-            featureLevel: ClusterFeatures.level, slot: slot)
+            featureLevel: featureLevel.load(ordering: .relaxed), slot: slot)
     }
 
     var peers: [MeshPeer] { state.withLock { Array($0.peers.values) } }
