@@ -1,11 +1,14 @@
 """Rows that wait on disk while rules, sinks and the disk change."""
 
 import os
+import re
+import shutil
 import time
 from pathlib import Path
 
 import pytest
 
+from support.cluster import cores, rule_ids
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 from test_sink_buffer import BATCHES, numbers, publish, rows
@@ -32,6 +35,80 @@ def test_rows_follow_a_rule_that_is_renamed_also_over_kill_9(sluice, client, fau
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= 100, 20, lambda: f"100 rows, have {len(rows(receiver))}")
     assert numbers(receiver) == list(range(100))
+
+
+def slowly(request, number):
+    """A receiver that takes all, 50 requests a second."""
+    time.sleep(0.02)
+
+
+def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_kill_9(sluice, client, faulty_receiver):
+    """Sinks that stand in a rule are named by their place."""
+    slow, quick = faulty_receiver(slowly), faulty_receiver()
+
+    def rule(*receivers):
+        actions = ", ".join(f'{{webhook: "{receiver.url}"}}' for receiver in receivers)
+        return f'rules: {{r: {{sql: \'SELECT clientid, payload.n AS n FROM "h/#"\', actions: [{actions}]}}}}'
+
+    broker = sluice(config={"node": {"shards": 1}}, rules={"r.yaml": rule(slow, quick)})
+    publish(client(broker, "p"), "h/a", 500)
+    wait_for(lambda: len(rows(quick)) == 500, 20, "the quick one's rows")
+    broker.write_rules("r.yaml", rule(quick, slow))
+    broker.ask("rules reload")
+    publish(client(broker, "p"), "h/a", 1, first=500)
+    broker.kill()
+    slow.fault = quick.fault
+    broker.start()
+    wait_for(lambda: len(set(numbers(slow))) == 501, 20, lambda: f"all rows: {len(rows(slow))}, and {len(rows(quick))} at the other")
+
+
+@pytest.mark.parametrize("lacks", ["file", "variable"])
+def test_rows_wait_on_a_node_that_cannot_run_their_changed_action(cluster, client, faulty_receiver, certificates, lacks):
+    """Nobody has removed it."""
+    receiver = faulty_receiver()
+    receiver.stop()
+    rule = webhook_rule("hook", "h/#", receiver.url)
+    first, other = cores(cluster, "n1", "n2", env={"TOKEN": "t"})
+    other.terminate()
+    del other.environment["TOKEN"]
+    other.start()
+    shutil.copy(certificates / "ca.pem", first.folder)
+    first.write_rules("r.yaml", rule)
+    wait_for(lambda: rule_ids(other) == ["hook"], 20, "the rule")
+    publish(client(other, "p"), "h/a", 50)
+    option = {"file": "ssl: {cacertfile: /proc/self/cwd/ca.pem}", "variable": 'headers: {x-token: "${env:TOKEN}"}'}[lacks]
+    first.write_rules("r.yaml", rule.replace("      url:", f"      {option}\n      url:"))
+    other.wait_for_output("Records (that )?could not be delivered", 45)
+    first.write_rules("r.yaml", rule)
+    receiver.start()
+    wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")
+    assert numbers(receiver) == list(range(50))
+
+
+def test_a_changed_webhook_has_the_room_that_the_one_before_it_has_made(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(slowly)
+    rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad")
+    rule = rule.replace("max_bytes: 64MB", "max_bytes: 1MB, on_full: drop_newest")
+    broker = sluice(rules={"hook.yaml": rule})
+    publish(client(broker, "p"), "h/a", 190, pad=b"x" * 5000)
+    broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
+    broker.ask("rules reload")
+    wait_for(lambda: len(rows(receiver)) >= 100, 20, "half of them")
+    publish(client(broker, "p"), "h/a", 80, first=190, pad=b"x" * 5000)
+    wait_for(lambda: len(set(numbers(receiver))) == 270, 20, lambda: f"270 rows, have {len(rows(receiver))}")
+
+
+def test_a_node_that_ends_just_after_a_change_counts_all_rows_that_it_loses(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(slowly)
+    rule = webhook_rule("hook", "h/#", receiver.url).replace("max_bytes: 64MB", "mode: memory")
+    broker = sluice(config={"shutdown": {"drain_timeout": "1s"}}, rules={"hook.yaml": rule})
+    publish(client(broker, "p"), "h/a", 1000)
+    broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
+    broker.ask("rules reload")
+    broker.terminate()
+    lost = sum(int(re.search(r"sink.lost=(\d+)", line)[1]) for line in broker.output.splitlines() if "lost at shutdown" in line)
+    # What was under way may have arrived all the same.
+    assert 1000 <= lost + len(set(numbers(receiver))) <= 1002, broker.output
 
 
 def test_rows_go_on_waiting_when_their_rule_file_was_moved_away_and_back(sluice, client, faulty_receiver):

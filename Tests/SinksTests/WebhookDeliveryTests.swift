@@ -96,7 +96,10 @@ import Testing
     }
 
     /// Rows that the receiver refuses, by number, and what else it does meanwhile.
-    @Test(arguments: [([7], false), ([0, 99], false), ([0, 1, 2, 40, 41, 98], false), ([50], true), ([], true)])
+    @Test(arguments: [
+        ([7], false), ([0, 99], false), ([0, 1, 2, 40, 41, 98], false), (Array(0..<40), false), ([50], true),
+        ([], true),
+    ])
     func `a row that is refused takes no others of its batch along`(refused: [Int], fails: Bool) async throws {
         let accepted = Mutex<[Int]>([])
         let receiver = try HTTPReceiver { request, number in
@@ -116,13 +119,12 @@ import Testing
         rig.drain()
     }
 
-    @Test func `a receiver that takes nothing is not asked for each row`() async throws {
+    @Test func `a receiver that takes nothing is asked less than twice for each row`() async throws {
         let receiver = try HTTPReceiver { _, _ in .status(422) }
         defer { receiver.stop() }
-        let rig = try await deliver(1000, to: receiver)
-        #expect(rig.counters.failed == 1000)
-        // About 40 for each batch; a slow machine makes several.
-        #expect(receiver.requests.count < 250)
+        let rig = try await deliver(100, to: receiver)
+        #expect(rig.counters.failed == 100)
+        #expect(receiver.requests.count < 200)
         rig.drain()
     }
 

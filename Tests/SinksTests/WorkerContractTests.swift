@@ -104,6 +104,20 @@ import Testing
         third.drain()
     }
 
+    @Test func `a sink whose time is up waits for the one before it, and passes its records on`() async throws {
+        let first = try rig { _, _ in .finished(.retryable(reason: "closed")) }
+        let second = try rig { _, _ in .finished(.retryable(reason: "closed")) }
+        let third = try rig { _, _ in .finished(.delivered) }
+        try send(first, 0..<50)
+        second.worker.succeed(first.worker, until: .now + .seconds(600))
+        third.worker.succeed(second.worker, until: .now + .seconds(600))
+        second.worker.beginDrain(until: .now)
+        await eventually(60, "some attempts") { first.counters.retried > 30 }
+        first.worker.beginDrain(until: .now)
+        await eventually(60, "all") { third.counters.success == 50 }
+        third.drain()
+    }
+
     /// As when a rule file is moved away and back.
     @Test func `a sink that ends already leaves its records to the first that takes its place`() async throws {
         let old = try rig { _, _ in .finished(.retryable(reason: "closed")) }

@@ -47,7 +47,16 @@ extension RuleManager {
         for sink in gone.values { sink.watch.end() }
         state.retired =
             state.retired.filter { $0.sink.worker.status().state != .stopped } + gone.map { (id: $0, sink: $1) }
-        retire(gone.values.map(\.worker) + returned, until: deadline)
+        let wanted = gone.filter { id, sink in sink.worker.lacksSuccessor && sinks[id] == nil && Self.wants(id, loaded)
+        }
+        retire(gone.values.map(\.worker) + returned, keeping: wanted.values.map(\.worker), until: deadline)
+    }
+
+    /// Whether the rules have that sink, though it may not be able to run on this node.
+    private static func wants(_ id: String, _ loaded: LoadedRules) -> Bool {
+        let rule = id.lastIndex(of: "~").map { "rule" + id[..<$0].drop { $0 != ":" } }
+        return loaded.broken[id] != nil || rule.flatMap { loaded.broken[$0] } != nil
+            || loaded.definition.actions.contains { $0.id == id && $0.isEnabled }
     }
 
     /// Has sinks that were started take the place of those that end, and of those that were removed a moment ago: a file may have been moved
@@ -232,14 +241,15 @@ extension RuleManager {
     }
 
     /// Lets sinks that nobody uses any more deliver what they have, once no shard can hand over more.
-    private func retire(_ workers: [SinkWorker], until deadline: ContinuousClock.Instant) {
+    /// - Parameter keeping: those of them that nobody has removed: their rows wait on disk until they can run again.
+    private func retire(_ workers: [SinkWorker], keeping: [SinkWorker], until deadline: ContinuousClock.Instant) {
         guard !workers.isEmpty else { return }
         node.whenInstalled { [logger] in
             for worker in workers {
                 if !worker.status().isDraining {
                     logger.notice("A sink was removed and drains.", metadata: ["sink.name": "\(worker.id)"])
                 }
-                worker.beginDrain(until: deadline)
+                worker.beginDrain(until: deadline, keepsStored: keeping.contains { $0 === worker })
             }
         }
     }

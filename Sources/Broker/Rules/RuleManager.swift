@@ -223,7 +223,8 @@ package final class RuleManager: Sendable {
     /// - Returns: by sink, how many records could not be delivered and are lost.
     package func drain(until deadline: ContinuousClock.Instant) -> [(name: String, lost: Int)] {
         let (retired, running) = state.withLock { ($0.retired.map(\.sink.worker), $0.sinks.values.map(\.worker)) }
-        // Those that were removed drain already, and nobody would take what they leave.
+        // Those that run may wait for those whose place they took. Nobody would take what a removed one leaves.
+        for worker in retired { worker.beginDrain(until: deadline) }
         return SinkRuntime.drain(running, until: deadline, keepsStored: true)
             + SinkRuntime.drain(retired, until: deadline)
     }

@@ -113,6 +113,7 @@ package final class SinkAppender {
     private func source(in batch: StoreBatch) throws(StorageError) -> Int? {
         if let source { return source }
         source = try records.makeSource(sink: sink, target: renderer.constantTarget ?? [], in: batch)
+        if let source { inbox.own(sources: [source]) }
         return source
     }
 

@@ -44,7 +44,9 @@ final class StoredRecords {
 
     /// What an earlier life of the node has left for the sink, in order: a client's records may be of several shards. Reads nothing of it yet.
     func takeLeftovers(of sink: String) -> [RecordOverflow.Run] {
-        var queues = records.takeLeftovers(of: sink).map { Leftover(number: $0, uses: uses(of: $0), list(of: $0)) }
+        let numbers = records.takeLeftovers(of: sink)
+        inbox.own(sources: numbers)
+        var queues = numbers.map { Leftover(number: $0, uses: uses(of: $0), list(of: $0)) }
         var runs: [RecordOverflow.Run] = []
         var run = RecordOverflow.Run(enqueuedAt: nil)
         while let first = queues.indices.min(by: { queues[$0].time < queues[$1].time }), queues[first].time < .max {

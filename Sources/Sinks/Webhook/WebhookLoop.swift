@@ -112,9 +112,11 @@ extension WebhookLoop {
             hadAny = true
             let sink = request.sink
             let (batch, outcome) = sink.finish(request, message.pointee.data.result)
-            guard let batch, let worker = sink.worker,
-                case .finished(let verdict, let delivered, let except, let refusal) = outcome
-            else { continue }
+            guard let batch, let worker = sink.worker else { continue }
+            guard case .finished(let verdict, let delivered, let except, let refusal) = outcome else {
+                worker.noteAnswer(MonotonicClock.nanoseconds)
+                continue
+            }
             worker.complete(
                 batch, verdict, delivered: delivered, except: except, refusal: refusal, now: MonotonicClock.nanoseconds)
             worker.scheduler.window = sink.window
@@ -124,12 +126,12 @@ extension WebhookLoop {
 
     private func removeFinished() {
         let now = MonotonicClock.nanoseconds
-        guard workers.contains(where: { $0.isFinished(now) }) else { return }
+        // Each is asked once: other threads have a say in the answer.
         for worker in workers where worker.isFinished(now) {
             worker.sink.close()
             worker.finish()
+            workers.removeAll { $0 === worker }
         }
-        workers.removeAll { $0.isFinished(now) }
     }
 
     /// - Returns: nil when a worker has something to do at once.

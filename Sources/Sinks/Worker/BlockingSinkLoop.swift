@@ -41,11 +41,12 @@ final class BlockingSinkLoop: Sendable {
         return min(next ?? .max, now + 100_000_000)
     }
 
-    /// A bounded share of work, so that what is handed over meanwhile is taken and counted.
+    /// A bounded share of work, so that what is handed over meanwhile is taken and counted, and a drain ends in time.
     private func deliver() {
+        let end = MonotonicClock.nanoseconds + 100_000_000
         for _ in 0..<64 {
             let now = MonotonicClock.nanoseconds
-            guard let batch = worker.scheduler.nextBatch(now) else { return }
+            guard now < end, let batch = worker.scheduler.nextBatch(now) else { return }
             switch worker.sink.write(batch, now: now) {
             case .finished(let verdict, let delivered, let except, let refusal):
                 worker.complete(

@@ -57,6 +57,8 @@ final class SinkInbox: Sendable {
         var trouble = SinkTrouble()
         /// Whether trouble has begun or ended without the worker's knowing.
         var hasNewTrouble = false
+        /// The numbers of those in the ``RecordStore`` that bear this sink's name for its sake.
+        var sources: Set<Int> = []
     }
 
     let state = Mutex(State())
@@ -94,6 +96,10 @@ final class SinkInbox: Sendable {
 
     func key(ofUse index: Int) -> UseKey { state.withLock { $0.useKeys[index] } }
 
+    func own(sources: some Sequence<Int>) { state.withLock { $0.sources.formUnion(sources) } }
+
+    func giveAwaySources() -> Set<Int> { state.withLock { exchange(&$0.sources, with: []) } }
+
     /// What became of one use's records.
     func counters(use: Int) -> SinkCounters { state.withLock { $0.uses[use] } }
 
@@ -129,28 +135,27 @@ final class SinkInbox: Sendable {
 
     /// Takes what another sink had not delivered: it goes in front of all that has come since, which nobody has taken yet if the worker
     /// was told to ``expect(bytes:until:)`` them. Of more than the bound the oldest are dropped, unless the newest were to be: then there may be both.
-    func acceptOlder(_ older: [(chunk: RecordChunk, tally: AppendTally)]) {
+    /// - Returns: false when this one has ended, and takes nothing.
+    func acceptOlder(_ older: [(chunk: RecordChunk, tally: AppendTally)]) -> Bool {
         state.withLock { state in
+            guard state.phase != .stopped else { return false }
             state.expectedBytes = 0
             for (chunk, tally) in older.reversed() {
                 count(tally, &state)
                 chunk.forEachRecord { state.uses[Int($0.header.use)].queuingBytes += $0.length }
-                guard state.phase != .stopped else {
-                    chunk.forEachRecord { Self.drop($0, &state) { $0.droppedStopped += 1 } }
-                    continue
-                }
                 chunk.isInherited = true
                 state.chunks.prepend(chunk)
                 state.bytes += chunk.buffer.count
                 state.records += tally.rendered
             }
             let overflow = state.bytes + state.takenBytes - state.pendingDrop - maxBytes
-            guard overflow > 0 else { return }
+            guard overflow > 0 else { return true }
             switch onFull {
             case .dropOldest: makeRoom(overflow, &state)
             case .dropNewest: break
             case .block: congest(&state)
             }
+            return true
         }
     }
 
@@ -314,7 +319,7 @@ extension SinkInbox {
     }
 
     /// Publishes what the scheduler counted and takes what shards handed over.
-    /// - Parameter isLast: takes it also while older records are still to come.
+    /// - Parameter isLast: takes it also while older records are still to come, and nothing after it.
     func beginRound(
         _ scheduler: DeliveryScheduler, _ connection: SinkStatus.State?, isLast: Bool = false
     ) -> Round {
@@ -331,6 +336,7 @@ extension SinkInbox {
                 round.heldUntil = state.heldUntil
                 return round
             }
+            if isLast { state.phase = .stopped }
             round.dropBytes = state.pendingDrop
             swap(&round.chunks, &state.chunks)
             // What is to be dropped is gone already, for who hands over next.

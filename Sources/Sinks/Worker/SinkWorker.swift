@@ -111,8 +111,16 @@ package final class SinkWorker: @unchecked Sendable {
     /// - Parameter keepsStored: what is in the log and can't be delivered stays there for the node's next start.
     package func beginDrain(until deadline: ContinuousClock.Instant, keepsStored: Bool = false) {
         if keepsStored { self.keepsStored.store(true, ordering: .relaxed) }
+        if let successor { passOnSources(to: successor) }
         let left = ContinuousClock.now.duration(to: deadline).nanoseconds
         inbox.setPhase(.draining(until: MonotonicClock.nanoseconds.addingSaturating(max(0, left))))
+    }
+
+    /// After a restart what this one has on disk is the other one's: its own name may be gone by then, or stand for another receiver.
+    private func passOnSources(to successor: SinkWorker) {
+        let sources = inbox.giveAwaySources()
+        if successor.id != id, !sources.isEmpty { records.give(sources, to: successor.id) }
+        successor.inbox.own(sources: sources)
     }
 
     /// Takes the place of another sink: what that one can't deliver before it ends comes to this one, which delivers nothing itself until
@@ -172,7 +180,9 @@ extension SinkWorker {
         if phase == .running || round.heldUntil != 0 { heardAt = now }
         phase = round.phase
         heldUntil = round.heldUntil
-        if case .draining = phase { scheduler.flush(now) }
+        guard case .draining = phase else { return }
+        scheduler.flush(now)
+        publish()
     }
 
     /// What an earlier sink had comes before what has been handed over since.
@@ -235,6 +245,9 @@ extension SinkWorker {
 
     private func removeSettled() { stored.remove(scheduler.takeSettled()) }
 
+    /// The target has answered for a part of a batch.
+    func noteAnswer(_ now: Int64) { heardAt = now }
+
     /// See ``WriteOutcome/finished(_:delivered:except:refusal:)``.
     func complete(
         _ batch: SinkBatch, _ verdict: Verdict, delivered: Int = 0, except: [Int] = [], refusal: String? = nil,
@@ -291,13 +304,13 @@ extension SinkWorker {
     /// Whether it waits for the records of an earlier sink.
     var isHeld: Bool { heldUntil != 0 }
 
-    /// Whether the worker has nothing more to do for ever.
+    /// Whether the worker has nothing more to do for ever. Not while an earlier sink's records are still to come.
     func isFinished(_ now: Int64) -> Bool {
         switch phase {
         case .running: false
+        case .draining where isHeld: false
         case .draining(let deadline):
-            scheduler.isEmpty && heldUntil == 0 || now >= deadline
-                || hasSuccessor && heldUntil == 0 && (isStuck || now >= heardAt + silence)
+            scheduler.isEmpty || now >= deadline || hasSuccessor && (isStuck || now >= heardAt + silence)
                 || settings.isStored && keepsStored.load(ordering: .relaxed) && isStuck
         case .stopped: true
         }
@@ -311,8 +324,8 @@ extension SinkWorker {
         if heldUntil != 0 { deadline = min(deadline, heldUntil) }
         if let due = refusals.due { deadline = min(deadline, due) }
         if let due = trouble.due { deadline = min(deadline, due) }
-        if case .draining(let until) = phase {
-            deadline = min(deadline, hasSuccessor && heldUntil == 0 ? min(until, heardAt + silence) : until)
+        if case .draining(let until) = phase, !isHeld {
+            deadline = min(deadline, hasSuccessor ? min(until, heardAt + silence) : until)
         }
         guard deadline > now else { return nil }
         // With nothing here it has no time to wake at: what comes next is to wake it.
@@ -353,7 +366,6 @@ extension SinkWorker {
             uses[use] = made
             return made
         }
-        var sources: Set<Int> = []
         scheduler.forEachRecord { record, enqueuedAt, wasTried in
             // A chunk's records count as of the first one's time, and are younger by a sixteenth of its age at most: with one for each time
             // they would take more memory than they have bytes.
@@ -364,7 +376,6 @@ extension SinkWorker {
                 chunk.enqueuedAt = enqueuedAt
             }
             var header = record.header
-            if header.place.isStored { sources.insert(header.place.source) }
             let use = theirs(header.use)
             header.use = UInt32(use)
             if renderer.attempt == AttemptNumber.mark { header.holdsAttempt = 1 }
@@ -378,14 +389,14 @@ extension SinkWorker {
             if chunk.buffer.count >= RecordChunk.size { close() }
         }
         close()
-        successor.inbox.acceptOlder(chunks)
+        passOnSources(to: successor)
+        // A write here has hung for longer than the other one has lived.
+        guard successor.inbox.acceptOlder(chunks) else { return keepsStored.store(true, ordering: .relaxed) }
         let runs = scheduler.giveAwayOverflow().map { run in
             count += run.places.count
-            for range in run.places.ranges { sources.insert(range.source) }
             return run.mapUses { theirs(UInt32($0)) }
         }
         successor.inherited.withLock { $0 += runs }
-        if successor.id != id { records.give(sources, to: successor.id) }
         scheduler.abandonAll { $0.received -= 1 }
         // They are in the log for the successor.
         _ = scheduler.takeSettled()
@@ -413,7 +424,7 @@ extension SinkWorker {
         if let successor { handOver(to: successor) }
         scheduler.abandonAll()
         inbox.stop(scheduler)
-        let dropped = status().counters.droppedStopped - leaveStored()
+        let dropped = status().counters.droppedStopped - leaveStored(for: successor?.id ?? id)
         lost.store(dropped, ordering: .releasing)
         if dropped > 0 {
             logger.error(
@@ -424,7 +435,7 @@ extension SinkWorker {
     }
 
     /// - Returns: how many of the records that the worker has not delivered are there after the node's next start.
-    private func leaveStored() -> Int {
+    private func leaveStored(for sink: String) -> Int {
         var left = scheduler.takeSettled()
         left.append(inbox.takeSettled())
         guard keepsStored.load(ordering: .relaxed) else {
@@ -432,7 +443,7 @@ extension SinkWorker {
             return 0
         }
         if left.count > 0 {
-            records.leave(Set(left.ranges.map(\.source)), for: id)
+            records.leave(Set(left.ranges.map(\.source)), for: sink)
             logger.notice(
                 "Records that could not be delivered wait on disk for the node's next start.",
                 metadata: ["sink.records": "\(left.count)"])
