@@ -38,9 +38,10 @@ def test_a_full_disk_refuses_and_goes_on_when_there_is_room(client, topic, small
                 break
     assert refused > 20, "the full disk was not noticed"
     assert publisher.publish(unique("t"), "unstored", qos=1) == 0x10
-    old = client(broker)
-    old.send(old.publish_packet(topic, b"old client", 1, False, 1))
-    old.wait_closed()
+    for stored in (topic, f"$delayed/60/{topic}"):
+        old = client(broker)
+        old.send(old.publish_packet(stored, b"old client", 1, False, 1))
+        old.wait_closed()
     small_disk.make_room()
     wait_for(lambda: publisher.publish(topic, b"%06d" % 999_999, qos=1) == 0, 5, "messages to be taken again")
     taken.append(999_999)

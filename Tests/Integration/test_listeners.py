@@ -258,3 +258,30 @@ def test_a_proxy_on_a_unix_socket_is_trusted(sluice, tmp_path):
     broker = with_socket(sluice, path, proxy_protocol="on", proxy_trusted_addresses=[])
     with UnixClient(path, broker.port, v2()) as client:
         assert broker.ctl_json("clients", "show", client.client_id)["peername"] == "192.0.2.1:40001"
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+def test_a_quick_reader_gets_all_of_many_times_what_its_buffer_holds(sluice, kind):
+    """A socket that takes a whole buffer at once has room again before the write is over."""
+    broker, connect = start(sluice, kind, {})
+    publisher, subscriber = Client(broker.port, unique()), connect()
+    topics = {f"r/{number}" for number in range(500)}
+    for name in topics:
+        publisher.publish(name, b"x" * 16384, qos=1, retain=True)
+    for _ in range(5):
+        subscriber.subscribe("r/#")
+        assert {message.topic for message in subscriber.receive(len(topics))} == topics
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio"])
+def test_what_a_rate_has_held_back_is_answered_when_it_is_read(sluice, kind, topic):
+    """Not with the next timer, which comes twice a second: each round would take that long."""
+    _, connect = start(sluice, kind, {"messages_rate": "1000/s"}, node={"shards": 1})
+    waits = []
+    for _ in range(9):
+        with connect() as publisher:
+            began = time.monotonic()
+            publisher.send(publisher.publish_packet(topic) * 1002 + publisher.publish_packet(topic, qos=1, identifier=1))
+            publisher.until(lambda: publisher.replies)
+            waits.append(time.monotonic() - began)
+    assert sum(wait > 0.35 for wait in waits) < 3, waits

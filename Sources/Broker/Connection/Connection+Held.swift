@@ -25,7 +25,7 @@ extension Connection {
         guard let buffer = released else { return }
         guard let taken = give(buffer) else { return }
         heldBytes -= taken
-        guard buffer.isEmpty else { return }
+        guard buffer.isEmpty, released === buffer else { return }
         released = nil
         shard.giveBack(buffer)
         // The rest is the ordinary flush's.

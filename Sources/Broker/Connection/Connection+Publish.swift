@@ -86,16 +86,17 @@ extension Connection {
     @inline(__always)
     private func publish(_ packet: PublishView, topic: Bytes, session: Session) throws(ProtocolViolation) {
         if topic.first == UInt8(ascii: "$") || shard.rewritesPublishes {
-            try publishSpecial(packet, topic: topic, session: session)
+            try publishSpecial(packet, topic: topic)
         } else {
             try publish(packet, topic: topic, authorizing: topic, dueAt: nil, session: session)
         }
     }
 
     @inline(never)
-    private func publishSpecial(
-        _ packet: PublishView, topic: Bytes, session: Session
-    ) throws(ProtocolViolation) {
+    private func publishSpecial(_ packet: PublishView, topic: Bytes) throws(ProtocolViolation) {
+        // A reference that counts: a refusal may end the connection, and with it the session.
+        guard let session else { return }
+        defer { withExtendedLifetime(session) {} }
         try withSpecialTopic(topic, session: session) { special, authorizing throws(ProtocolViolation) in
             switch special {
             case .topic(let topic, let dueAt):

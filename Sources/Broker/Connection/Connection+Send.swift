@@ -51,7 +51,8 @@ extension Connection {
             guard released == nil else { return }
         }
         guard let buffer = out else { return }
-        guard give(buffer) != nil else { return }
+        // NIO reads what is left when a write fails, which may lead here again.
+        guard give(buffer) != nil, out === buffer else { return }
         if buffer.count < highWaterMark { endBacklogPause() }
         guard buffer.isEmpty else { return }
         out = nil
@@ -68,7 +69,7 @@ extension Connection {
             transportClosed("tcp_closed")
             return nil
         }
-        let taken = before - buffer.count
+        let taken = max(0, before - buffer.count)
         shard.counters.bytesSent.add(taken)
         if !buffer.isEmpty, !isStalled || taken > 0 { noteStall() }
         return taken

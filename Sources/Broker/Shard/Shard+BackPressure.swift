@@ -30,7 +30,7 @@ extension Shard {
                     throttled.append(connection)
                 } else {
                     connection.isPausedByRate = false
-                    connection.resumeIfPossible()
+                    resumeBehindTick(connection)
                 }
             }
         }
@@ -58,7 +58,13 @@ extension Shard {
         paused.removeAll(keepingCapacity: true)
         for connection in waiting {
             connection.isPausedByPressure = false
-            connection.resumeIfPossible()
+            resumeBehindTick(connection)
         }
+    }
+
+    /// The tick has written all: what comes of the packets that have waited needs another one.
+    private func resumeBehindTick(_ connection: Connection) {
+        connection.resumeIfPossible()
+        wake()
     }
 }

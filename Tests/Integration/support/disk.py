@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from .broker import POISONED_HEAP
 from .namespaces import namespaces
 
 ENDLESS = {"durability": "process", "mqtt": {"max_mqueue_len": "infinity", "max_mqueue_bytes": "1GB"}}
@@ -19,7 +20,7 @@ class SmallDisk:
         probe = subprocess.run(["unshare", "-rm", "mount", "-t", "tmpfs", "-o", "size=1m", "none", str(folder)], capture_output=True)
         if probe.returncode != 0:
             pytest.skip("mounts in a private namespace are not permitted")
-        self.broker = sluice({**ENDLESS, "node": {"data_dir": str(folder / "data"), "shards": 2}}, wrapper=[
+        self.broker = sluice({**ENDLESS, "node": {"data_dir": str(folder / "data"), "shards": 2}}, env=POISONED_HEAP, wrapper=[
             "unshare", "-rm", "sh", "-c", f'mount -t tmpfs -o size=64m none {folder}; exec "$@"', "sh"])
         self.filler = f"/proc/{self.broker.pid}/root{folder}/filler"
 

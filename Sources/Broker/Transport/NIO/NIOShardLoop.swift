@@ -62,8 +62,17 @@ final class NIOShardLoop: @unchecked Sendable {
         // The mail first: what it brings was sent before anything that its sender's clients then said.
         shard.drainMailbox()
         eventLoop.execute {
-            self.isInTick = false
+            // Channels call back while they are written to and closed: that begins no tick, and takes no mail.
             self.shard.endTick()
+            self.isInTick = false
+        }
+    }
+
+    /// Has a connection go on whose channel has room again. Not at once: NIO says so in the middle of the write that has filled it.
+    func writeSoon(_ connection: Connection) {
+        eventLoop.assumeIsolated().execute {
+            self.beginTick()
+            connection.transportWritable()
         }
     }
 }

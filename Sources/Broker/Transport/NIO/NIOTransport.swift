@@ -17,7 +17,7 @@ final class NIOTransport: Transport {
     }
 
     override func write(_ out: OutputBuffer) -> Bool {
-        guard context.channel.isActive else { return false }
+        guard !isClosed, context.channel.isActive else { return false }
         // What the socket has no room for stays with the connection, where its bounds are.
         guard context.channel.isWritable, !out.isEmpty else { return true }
         var buffer = context.channel.allocator.buffer(capacity: out.count)
@@ -97,9 +97,7 @@ final class NIOConnectionHandler: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        guard context.channel.isWritable else { return }
-        loop.beginTick()
-        connection?.transportWritable()
+        if context.channel.isWritable, let connection { loop.writeSoon(connection) }
     }
 
     func channelInactive(context: ChannelHandlerContext) { end("tcp_closed") }

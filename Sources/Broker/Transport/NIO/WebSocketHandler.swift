@@ -72,9 +72,7 @@ final class WebSocketHandler: ChannelInboundHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        guard context.channel.isWritable else { return }
-        loop.beginTick()
-        connection?.transportWritable()
+        if context.channel.isWritable, let connection { loop.writeSoon(connection) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
