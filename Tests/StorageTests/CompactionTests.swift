@@ -30,6 +30,34 @@ import Testing
         #expect(store.size(of: queue) == (0, 0))
     }
 
+    @Test func `segments that a snapshot stands for go as well, and what is needed of them stays`() throws {
+        let directory = TemporaryDirectory()
+        let text = String(repeating: "a", count: 400)
+        func life(_ body: (DurableStore, StoreBatch) throws -> Void) throws {
+            let (store, report) = try DurableStore.open(options(directory))
+            defer { store.close() }
+            #expect(report.findings.isEmpty)
+            try body(store, store.makeBatch())
+        }
+        try life { store, batch in
+            let queue = try batch.makeQueue(store, name: "q")
+            for number in 0..<200 {
+                try batch.append("\(number)\(text)", to: queue)
+                try store.commit(batch)
+            }
+        }
+        #expect(directory.logs.count > 8 && directory.names.contains("snapshot"))
+        try life { store, batch in
+            batch.remove(1..<200, from: try #require(store.queues().first))
+            try store.commit(batch)
+            Self.wait { directory.logs.count <= 2 }
+        }
+        try life { store, _ in
+            let left = try store.queues().map(store.text(of:))
+            #expect(left == [["0" + text]])
+        }
+    }
+
     @Test
     func `one old message does not keep the log: the rest around it is given back, and all is there after a start`()
         throws

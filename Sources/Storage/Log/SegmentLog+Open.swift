@@ -109,7 +109,11 @@ private struct LogReader {
             guard let file = try open(number, isLast: isLast) else { continue }
             segments.append(file.segment)
             file.segment.written.store(file.size, ordering: .releasing)
-            guard number >= start?.location.segment ?? 0 else { continue }
+            guard number >= start?.location.segment ?? 0 else {
+                // Not read, since the snapshot has it; but to be compacted like any other.
+                file.segment.sealedSize = file.size
+                continue
+            }
             if number == start?.location.segment { isStartSeen = true }
             unsynced.append(file.segment)
             let follows = previous == number - 1 || (start != nil && previous == nil)

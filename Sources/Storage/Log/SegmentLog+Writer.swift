@@ -77,7 +77,9 @@ extension SegmentLog {
         }
         work.removeAll(keepingCapacity: true)
         workIndex = 0
-        if pendingBytes <= options.pendingBytes / 2 { clear(.backlog) }
+        guard pendingBytes <= options.pendingBytes / 2 else { return }
+        clear(.backlog)
+        isHalfFull.store(false, ordering: .relaxed)
     }
 
     /// Writes what is pending on the calling thread, if nobody else is writing: for a producer that would otherwise

@@ -52,6 +52,8 @@ package final class SegmentLog: @unchecked Sendable {
     private let syncedMark: Atomic<UInt64>
     private let committedMark: Atomic<UInt64>
     private let admissionBits = Atomic<UInt8>(0)
+    /// Changed under the monitor.
+    let isHalfFull = Atomic(false)
     private var thread: NamedThread?
     private let lockDescriptor: Int32
     let segmentList: SegmentList
@@ -86,7 +88,9 @@ package final class SegmentLog: @unchecked Sendable {
         self.segmentList = segmentList
         nextSequence = lastSequence + 1
         writtenMark = Atomic(lastSequence)
-        syncedMark = Atomic(lastSequence)
+        // What a killed process has written may not be on the disk, and may be the only copy of a segment that is about to be deleted.
+        syncedMark = Atomic(0)
+        syncTarget = options.durability == .fsync ? lastSequence : 0
         committedMark = Atomic(lastSequence)
         reserve = DiskReserve(options: options, files: files)
         dirty = unsynced
@@ -127,6 +131,9 @@ package final class SegmentLog: @unchecked Sendable {
     @inline(__always)
     package var admission: Admission { Admission(rawValue: admissionBits.load(ordering: .relaxed)) }
 
+    /// Whether the writer gets on, but more slowly than content comes: who can wait should, so that nothing has to be refused. Any thread.
+    package var isBehind: Bool { isHalfFull.load(ordering: .relaxed) && admission.isSubset(of: .backlog) }
+
     /// Throws what ``admission`` says. Costs a nanosecond.
     @inline(__always)
     package func admit() throws(StorageError) {
@@ -161,6 +168,7 @@ package final class SegmentLog: @unchecked Sendable {
             batch.records = 0
             committedMark.store(placement.lastSequence, ordering: .releasing)
             if pendingBytes > options.pendingBytes { set(.backlog) }
+            if pendingBytes > options.pendingBytes / 2 { isHalfFull.store(true, ordering: .relaxed) }
             return placement
         }
     }

@@ -92,7 +92,8 @@ extension DurableStore {
             let damage = outcome.findings.filter { $0.kind == .damaged }
             guard damage.isEmpty, outcome.isSealed else {
                 for finding in damage { store.report(finding) }
-                if !damage.isEmpty { store.lock.withLock { segment.isDamaged = true } }
+                // Also one that ends too soon: it would be chosen again and again.
+                store.lock.withLock { if !store.isStopping { segment.isDamaged = true } }
                 return false
             }
             guard moveChunk(), moveRemovals() else {

@@ -32,7 +32,8 @@ extension DurableStore {
                 if index.isCompactionDue || isDiskFull {
                     if let (segment, isOldest) = index.nextVictim(
                         segmentBytes: options.log.segmentBytes,
-                        room: isDiskFull ? max(0, files.freeBytes(options.log.directory)) : nil, below: victimBound)
+                        room: isDiskFull ? max(0, files.freeBytes(options.log.directory)) : nil,
+                        below: isDiskFull ? .max : victimBound)
                     {
                         return .compact(segment, isOldest: isOldest)
                     }
@@ -46,7 +47,7 @@ extension DurableStore {
     }
 
     /// Segments that the snapshot needs are left alone until the next one, when the log is so large that a start would
-    /// miss it. Under the lock.
+    /// miss it; not on a full disk, where no next one comes. Under the lock.
     private var victimBound: UInt32 {
         guard snapshotSegment > 0, options.snapshotEveryBytes > 0 else { return .max }
         let size = index.segments.reduce(0) { $0 + ($1?.sealedSize ?? 0) }

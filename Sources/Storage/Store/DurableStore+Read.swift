@@ -25,6 +25,7 @@ extension DurableStore {
             return (location, segment)
         }
         guard let (location, segment) = found else { return [] }
+        try awaitWritten(LogFormat.frameBytes, at: location, in: segment)
         var head = [UInt8](repeating: 0, count: LogFormat.frameBytes)
         let count = head.withUnsafeMutableBytes { segment.read(into: $0, at: location.offset) }
         let length = head.withUnsafeBytes { Int($0.raw(4, as: UInt32.self)) }
@@ -77,11 +78,15 @@ extension DurableStore {
         }
     }
 
+    /// For what is committed, or moved by compaction, and not written yet.
+    private func awaitWritten(_ size: Int, at location: LogLocation, in segment: Segment) throws(StorageError) {
+        if segment.written.load(ordering: .acquiring) < location.offset + size { try log.waitForWriter() }
+    }
+
     private func withRecord<R>(
         _ location: LogLocation, _ size: Int, _ segment: Segment, type: UInt8, _ body: (Bytes) -> R?
     ) throws(StorageError) -> R {
-        // Committed, or moved by compaction, and not written yet.
-        if segment.written.load(ordering: .acquiring) < location.offset + size { try log.waitForWriter() }
+        try awaitWritten(size, at: location, in: segment)
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 8)
         defer { buffer.deallocate() }
         let count = segment.read(into: buffer, at: location.offset)
