@@ -42,7 +42,8 @@ def slowly(request, number):
     time.sleep(0.02)
 
 
-def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_kill_9(sluice, client, faulty_receiver):
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_kill_9(sluice, client, faulty_receiver, is_removed):
     """Sinks that stand in a rule are named by their place."""
     slow, quick = faulty_receiver(slowly), faulty_receiver()
 
@@ -53,13 +54,16 @@ def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_k
     broker = sluice(config={"node": {"shards": 1}}, rules={"r.yaml": rule(slow, quick)})
     publish(client(broker, "p"), "h/a", 500)
     wait_for(lambda: len(rows(quick)) == 500, 20, "the quick one's rows")
-    broker.write_rules("r.yaml", rule(quick, slow))
+    broker.write_rules("r.yaml", rule(quick) if is_removed else rule(quick, slow))
     broker.ask("rules reload")
     publish(client(broker, "p"), "h/a", 1, first=500)
     broker.kill()
     slow.fault = quick.fault
     broker.start()
-    wait_for(lambda: len(set(numbers(slow))) == 501, 20, lambda: f"all rows: {len(rows(slow))}, and {len(rows(quick))} at the other")
+    publish(client(broker, "p"), "h/a", 1, first=501)
+    wait_for(lambda: 501 in numbers(quick), 20, "the last row")
+    assert len(rows(quick)) < 510, "only what was under way comes twice"
+    wait_for(lambda: is_removed or len(set(numbers(slow))) == 502, 20, lambda: f"all rows, have {len(rows(slow))}")
 
 
 @pytest.mark.parametrize("lacks", ["file", "variable"])

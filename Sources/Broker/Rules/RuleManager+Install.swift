@@ -47,8 +47,10 @@ extension RuleManager {
         for sink in gone.values { sink.watch.end() }
         state.retired =
             state.retired.filter { $0.sink.worker.status().state != .stopped } + gone.map { (id: $0, sink: $1) }
-        let wanted = gone.filter { id, sink in sink.worker.lacksSuccessor && sinks[id] == nil && Self.wants(id, loaded)
-        }
+        let orphans = gone.filter(\.value.worker.lacksSuccessor)
+        let displaced = orphans.filter { sinks[$0.key] != nil }.map(\.value.worker)
+        if !displaced.isEmpty { node.whenInstalled { for worker in displaced { worker.giveUpName() } } }
+        let wanted = orphans.filter { sinks[$0.key] == nil && Self.wants($0.key, loaded) }
         retire(gone.values.map(\.worker) + returned, keeping: wanted.values.map(\.worker), until: deadline)
     }
 

@@ -224,7 +224,7 @@ package final class RuleManager: Sendable {
     package func drain(until deadline: ContinuousClock.Instant) -> [(name: String, lost: Int)] {
         let (retired, running) = state.withLock { ($0.retired.map(\.sink.worker), $0.sinks.values.map(\.worker)) }
         // Those that run may wait for those whose place they took. Nobody would take what a removed one leaves.
-        for worker in retired { worker.beginDrain(until: deadline) }
+        for worker in retired { worker.shortenDrain(to: deadline) }
         return SinkRuntime.drain(running, until: deadline, keepsStored: true)
             + SinkRuntime.drain(retired, until: deadline)
     }

@@ -220,6 +220,8 @@ package final class RecordStore: @unchecked Sendable {
 
     /// Another sink has what of these is not delivered, also after a restart. For sources that nobody adds to any more.
     func give(_ numbers: Set<Int>, to sink: String) {
+        let numbers = numbers.filter { source($0).sink != sink }
+        guard !numbers.isEmpty else { return }
         change { batch throws(StorageError) in
             for number in numbers {
                 lock.withLock { sources[number - 1].sink = sink }

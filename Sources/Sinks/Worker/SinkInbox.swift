@@ -96,6 +96,11 @@ final class SinkInbox: Sendable {
 
     func key(ofUse index: Int) -> UseKey { state.withLock { $0.useKeys[index] } }
 
+    /// Monotonic nanoseconds; nil unless it drains.
+    var drainEnd: Int64? { state.withLock { if case .draining(let until) = $0.phase { until } else { nil } } }
+
+    var sources: Set<Int> { state.withLock { $0.sources } }
+
     func own(sources: some Sequence<Int>) { state.withLock { $0.sources.formUnion(sources) } }
 
     func giveAwaySources() -> Set<Int> { state.withLock { exchange(&$0.sources, with: []) } }
@@ -457,7 +462,7 @@ extension SinkInbox {
     /// - Returns: records that are given up, those under way included.
     func giveUp() -> Int {
         state.withLock { state in
-            discard(&state)
+            defer { discard(&state) }
             state.state = .stopped
             return state.uses.reduce(0) { $0 + $1.queuing + $1.inflight }
         }

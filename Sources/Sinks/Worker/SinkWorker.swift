@@ -119,8 +119,17 @@ package final class SinkWorker: @unchecked Sendable {
     /// After a restart what this one has on disk is the other one's: its own name may be gone by then, or stand for another receiver.
     private func passOnSources(to successor: SinkWorker) {
         let sources = inbox.giveAwaySources()
-        if successor.id != id, !sources.isEmpty { records.give(sources, to: successor.id) }
+        records.give(sources, to: successor.id)
         successor.inbox.own(sources: sources)
+    }
+
+    /// Another sink has this one's name, and does not take its place: it is not to find its rows after a restart. When no shard uses it any more.
+    package func giveUpName() { records.give(inbox.sources, to: "\(id) (removed)") }
+
+    /// Has a drain end no later than this; who takes the sink's place waits no longer than it was told at first. Any thread.
+    package func shortenDrain(to deadline: ContinuousClock.Instant) {
+        let left = inbox.drainEnd.map { Duration.nanoseconds($0 - MonotonicClock.nanoseconds) }
+        beginDrain(until: left.map { min(deadline, .now + $0) } ?? deadline)
     }
 
     /// Takes the place of another sink: what that one can't deliver before it ends comes to this one, which delivers nothing itself until
