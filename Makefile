@@ -145,13 +145,14 @@ sanitize: export TSAN_OPTIONS := ignore_interceptors_accesses=1 ignore_noninstru
 # What is freed is kept for a while to catch later uses: little of it, since the tests bound the memory.
 sanitize: export ASAN_OPTIONS := quarantine_size_mb=16
 sanitize: export LSAN_OPTIONS := print_suppressions=0:suppressions=$(CURDIR)/scripts/leaks.supp
-sanitize: $(VENV)/ready ## a minute of churn and some kills against a binary built with SANITIZER=thread or address
+sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills against a binary built with SANITIZER=thread or address
 	@scripts/setup.sh build test
 	$(SWIFT) build --sanitize $(SANITIZER) --scratch-path .build-$(SANITIZER) --product sluice
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
 	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
-	    $(PYTHON) -m pytest Tests/Integration/test_bad_company.py Tests/Integration/test_durability.py -k 'come_and_go or fights or kills' $(PYTEST_ARGS)
+	    $(PYTHON) -m pytest Tests/Integration/test_bad_company.py Tests/Integration/test_durability.py Tests/Integration/test_changes_under_load.py \
+	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)
 
 .PHONY: rules-test
 rules-test: build ## check the rule files in rules/ and run their inline tests

@@ -1,7 +1,5 @@
 """Joins that are cut off, or wait."""
 
-import contextlib
-import socket
 import threading
 
 import pytest
@@ -9,42 +7,8 @@ import pytest
 from support.broker import free_port
 from support.cluster import join, rule_ids, status
 from support.faults import rule
+from support.gate import Gate
 from support.waiting import wait_for
-
-
-class Gate:
-    """In front of a port: the first connections pass, the others hang until it is opened."""
-
-    def __init__(self, port: int, passes: int):
-        self.port, self.passes, self.hanging = port, passes, []
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self.run, daemon=True).start()
-
-    def run(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                connection, _ = self.listener.accept()
-                self.passes -= 1
-                if self.passes < 0:
-                    self.hanging.append(connection)
-                    continue
-                with contextlib.suppress(ConnectionRefusedError):
-                    other = socket.create_connection(("127.0.0.1", self.port))
-                    for ends in (connection, other), (other, connection):
-                        threading.Thread(target=self.copy, args=ends, daemon=True).start()
-
-    @staticmethod
-    def copy(source: socket.socket, target: socket.socket) -> None:
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
-                target.sendall(data)
-        for end in source, target:
-            with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
-
-    def open(self) -> None:
-        self.passes = 1 << 30
 
 
 @pytest.fixture

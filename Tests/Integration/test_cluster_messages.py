@@ -1,13 +1,21 @@
-"""What crosses a link is what was published."""
+"""What crosses a link is what was published, also when it is more than the link takes."""
 
 import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from support.broker import free_port
 from support.cluster import join, wait_for_nodes
+from support.disk import ENDLESS
+from support.faults import heal, separate
+from support.gate import Gate
+from support.mqtt import publish_at_once
 from support.waiting import wait_for
 
-EXPIRY, RETAIN_AS_PUBLISHED = 0x02, 0x08
+EXPIRY, MAXIMUM_PACKET_SIZE, RETAIN_AS_PUBLISHED = 0x02, 0x27, 0x08
+KEPT = {"version": 5, "clean": False, "properties": {0x11: 600}, "timeout": 60}
 
 
 @pytest.mark.parametrize("level", [{}, {"SLUICE_CLUSTER__FEATURE_LEVEL": "4"}], ids=["same version", "older version"])
@@ -47,3 +55,95 @@ def test_bursts_of_messages_that_differ_in_one_thing_arrive_as_they_were_sent(cl
         assert sorted(got, key=lambda m: m[0]) == sorted(sent, key=lambda m: m[0]), f"seed {seed}"
         shared = [payload for _, topic, payload, *_ in sent if topic == "t/group"]
         assert [m.payload for m in member.receive(len(shared))] == shared, f"seed {seed}"
+
+
+def arrived(node) -> int:
+    return node.ask("broker metrics")["messages.forward.in"]
+
+
+@pytest.fixture
+def distant(cluster):
+    """Two nodes with 20 MB a second between them."""
+    gates = [Gate(free_port(), rate=20e6) for _ in range(2)]
+    nodes = [cluster(name, config={**ENDLESS, "cluster": {"listen": f"127.0.0.1:{gate.port}", "advertise": gate.address}})
+             for name, gate in zip(("n1", "n2"), gates)]
+    nodes[0].mesh = gates[0].address
+    join(nodes[1], nodes[0])
+    wait_for_nodes(nodes, 2)
+    yield nodes
+    for node, gate in zip(nodes, gates):
+        node.kill()
+        gate.listener.close()
+
+
+@pytest.mark.parametrize("prefix", ["", "$delayed/1/"], ids=["publishers", "delayed"])
+def test_more_than_may_wait_for_a_node_comes_at_once_and_is_not_lost(distant, client, prefix):
+    here, there = distant
+    subscriber, probe = client(there, timeout=60), client(here, version=5)
+    subscriber.subscribe("t", qos=1)
+    wait_for(lambda: probe.publish("t", qos=1) == 0, 10, "the route")
+    subscriber.message()
+    publishers = [client(here, version=5, timeout=60) for _ in range(200)]
+    publish_at_once(publishers, prefix + "t", b"x" * 500_000)
+    subscriber.receive(len(publishers), deadline=40)
+
+
+def test_publishers_do_not_outrun_a_node_that_catches_up(distant, client):
+    """What is kept for it has a bound, beyond which acknowledged messages would be dropped."""
+    here, there = distant
+    subscriber, publisher = client(there, "kept", **KEPT), client(here, version=5, timeout=60)
+    subscriber.subscribe("t", qos=1)
+    subscriber.disconnect()
+    wait_for(lambda: publisher.publish("t", qos=1) == 0, 10, "the route")
+    payloads = [b"%4d" % number * 25_000 for number in range(1000)]
+
+    separate([here], [there])
+    publisher.publish_all("t", payloads[:200], qos=1)
+    heal(distant)
+    wait_for(lambda: arrived(there) > 2, 20, "the first page")
+    publisher.publish_all("t", payloads[200:], qos=1)
+    assert arrived(there) > 700
+    assert [message.payload for message in client(there, "kept", **KEPT).receive(1001)] == [b"", *payloads]
+
+
+def test_a_session_moves_over_a_link_that_publishers_fill(distant, client):
+    here, there = distant
+    mover, flooder = client(here, "mover", **KEPT), client(here, version=5, timeout=60)
+    mover.subscribe("queued", qos=1)
+    mover.disconnect()
+    flooder.publish_all("queued", [b"x" * 100_000] * 100, qos=1)
+    client(there, version=5, properties={MAXIMUM_PACKET_SIZE: 100}).subscribe("t")
+    stop = threading.Event()
+
+    def flood():
+        while not stop.is_set():
+            flooder.publish("t", b"x" * 100_000)
+
+    with ThreadPoolExecutor() as pool:
+        flooding = pool.submit(flood)
+        try:
+            wait_for(lambda: arrived(there) > 50, 20, "the flood")
+            client(there, "mover", **KEPT).receive(100)
+        finally:
+            stop.set()
+    flooding.result()
+
+
+def test_a_node_asks_others_to_wait_whichever_of_its_shards_is_behind(cluster, client):
+    """All comes in by the first one, which passes it on faster than the second one can offer it to its subscribers."""
+    here = cluster("n1", config={"node": {"shards": 1}})
+    there = cluster("n2", config={"node": {"shards": 2}})
+    join(here, there)
+    subscribers = [client(there, version=5, properties={MAXIMUM_PACKET_SIZE: 100}) for _ in range(900)]
+    for subscriber in subscribers[1::2]:  # connections are dealt out in turn
+        subscriber.subscribe("t")
+    publisher = client(here, version=5, timeout=60)
+    wait_for(lambda: publisher.publish("t", qos=1) == 0, 10, "the route")
+    before = there.rss_kb(peak=True)
+    for step in range(60):
+        publisher.send(publisher.publish_packet("t", b"x" * 500) * 10_000)
+        # The first one is never behind.
+        wait_for(lambda: arrived(there) >= step * 10_000, 60, "those before")
+    publisher.publish("t", b"last")
+    subscribers[1].receive(2, deadline=60)
+    assert there.rss_kb(peak=True) - before < 100_000

@@ -15,7 +15,7 @@ from pathlib import Path
 from support.access import acl
 from support.disk import ENDLESS
 from support.killing import Publisher, Subscriber, receive_all
-from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, unique
+from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, publish_at_once, unique
 from support.packets import PacketStream
 from support.waiting import wait_for
 
@@ -498,3 +498,14 @@ def test_fsync_acknowledges_after_the_sync(sluice, client, topic, tmp_path):
             assert synced > written > answered, f"{line}: an acknowledgement before its message was written and synced"
             answered = index
     assert acknowledgements == 20
+
+
+def test_a_burst_that_is_faster_than_the_disk_waits_and_is_not_refused(sluice, client, topic):
+    """150 MB in one moment, of clients that could only be closed."""
+    broker = sluice({"durability": "fsync", "mqtt": {"max_mqueue_bytes": "1GB"}, "node": {"shards": 1}})
+    away = client(broker, "away", clean=False)
+    away.subscribe(topic, qos=1)
+    away.disconnect()
+    publishers = [client(broker, timeout=60) for _ in range(300)]
+    publish_at_once(publishers, topic, b"x" * 500_000)
+    client(broker, "away", clean=False, timeout=60).receive(len(publishers))

@@ -230,8 +230,9 @@ def test_a_message_that_waits_for_a_decision_is_judged_by_what_the_client_has_pr
         renewed.wait(5)
         return 200, {"result": result}
 
-    client = enter(start(sluice, authorization={"sources": [{"type": "http", "url": service(answer).url, "body": {"topic": "${topic}"}}]}),
-                   Scram("pump", "s3cret"))
+    # One at a time, so that the service sees them in their order.
+    source = {"type": "http", "url": service(answer).url, "body": {"topic": "${topic}"}, "pool_size": 1}
+    client = enter(start(sluice, authorization={"sources": [source]}), Scram("pump", "s3cret"))
     again = Scram("pump", "s3cret")
     client.send(auth(0x19, again.method, again.first()))
     proof = auth(0x18, again.method, again.final(reply(client, AUTH)[1][DATA]))

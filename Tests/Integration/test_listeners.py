@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from support.mqtt import Client, Closed, unique
+from support.mqtt import DISCONNECT, Client, Closed, Will, packet, unique
 from support.proxy import Behind, v2
-from support.waiting import wait_for
+from support.waiting import holds_for, wait_for
 from support.websocket import WebSocketClient, request
 
 
@@ -285,3 +285,33 @@ def test_what_a_rate_has_held_back_is_answered_when_it_is_read(sluice, kind, top
             publisher.until(lambda: publisher.replies)
             waits.append(time.monotonic() - began)
     assert sum(wait > 0.35 for wait in waits) < 3, waits
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("says_goodbye", [True, False])
+def test_what_a_client_sent_before_it_went_counts_though_it_was_not_read_yet(sluice, client, kind, says_goodbye, topic):
+    """It subscribes to its own messages: writing them to who has gone brings a reset."""
+    broker, connect = start(sluice, kind, {"messages_rate": "50/s"})
+    watcher, leaver = client(broker), connect(connect=False)
+    leaver.send(leaver.connect_packet(will=Will(topic, b"will")))
+    leaver.finish_connect()
+    for subscriber in (watcher, leaver):
+        subscriber.subscribe(topic)
+    payloads = [b"%d" % number for number in range(100)]
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads[:80]))
+    leaver.message()
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads[80:]) + packet(DISCONNECT, 0, b"") * says_goodbye)
+    leaver.close()
+    expected = payloads + [b"will"] * (not says_goodbye)
+    assert [message.payload for message in watcher.receive(len(expected))] == expected
+    wait_for(lambda: len(broker.ask("clients list")) == 1, 5, "the end of its session")
+    watcher.nothing_came(topic)
+
+
+@pytest.mark.parametrize("kind", ["nio", "ws"])
+def test_a_reader_that_stays_behind_is_not_taken_for_one_that_reads_nothing(sluice, client, kind, topic):
+    broker, connect = start(sluice, kind, {"tcp_options": {"send_timeout": "2s", "sndbuf": "16KB"}})
+    slow = connect()
+    slow.subscribe(topic)
+    client(broker).publish_all(topic, [b"x" * 50_000] * 800)
+    holds_for(lambda: slow.sock.recv(8192) and len(broker.ask("clients list")) == 2, 4, "its connection")

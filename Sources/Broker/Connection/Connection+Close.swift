@@ -56,8 +56,7 @@ extension Connection {
         case .authenticating, .exchanging: checkAuthenticationDeadline()
         case .awaitingSession, .connected:
             guard nextDeadline != .max else { return }
-            // Who is not read from cannot be heard.
-            if isPausedByPressure || isPausedByRate || !isReading { lastReceived = shard.now }
+            if isKeptWaiting { lastReceived = shard.now }
             if shard.now >= min(credentialsEndAt, authentication?.endsAt ?? .max) {
                 close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
             } else if shard.now >= nextDeadline {

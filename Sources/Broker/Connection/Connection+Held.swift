@@ -18,6 +18,8 @@ extension Connection {
             released = bytes
         }
         writeReleased()
+        // Of a client that keeps publishing something is always held: what waits for room must not wait for the end of that.
+        if released == nil, heldCount > 0 || isHeld { sendWaiting() }
     }
 
     /// Released bytes that the socket has not taken yet: in front of all others.

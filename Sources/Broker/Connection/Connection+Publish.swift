@@ -135,9 +135,14 @@ extension Connection {
     ) throws(ProtocolViolation) {
         let shard = shard
         let hash = topicHash(topic)
-        let cached = shard.cachedRoute(topic, hash: hash)
+        var cached = shard.cachedRoute(topic, hash: hash)
         // A topic in the cache has been checked when it came first.
         if cached == nil { try check(topic, of: packet) }
+        if shard.overfullNodes != 0 || shard.isLogBehind {
+            let route = cached?.takeUnretainedValue() ?? shard.readRoute(topic, hash: hash)
+            guard shard.hasRoom(for: packet, on: dueAt == nil ? route : nil) else { return shard.awaitRoom(self) }
+            cached = shard.cachedRoute(topic, hash: hash)
+        }
         if shard.rules.watchesAccess {
             let isPlain = authorizing.baseAddress == topic.baseAddress && authorizing.count == topic.count
             // Zero is no route's number.

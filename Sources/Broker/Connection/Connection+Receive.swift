@@ -36,7 +36,7 @@ extension Connection {
 
     /// Messages stop at the high-water mark by themselves; answers stop when nothing is read that asks for them.
     func pauseForBacklog() {
-        guard !isPausedByBacklog, phase != .closed else { return }
+        guard !isPausedByBacklog, phase != .closed, lastBytes == nil else { return }
         isPausedByBacklog = true
         transport.pauseReading()
     }
@@ -72,8 +72,7 @@ extension Connection {
                 guard rest.count >= size else { break }
                 offset += size
                 try handle(header, body: Bytes(rebasing: rest[header.headerLength..<size]))
-                // It is read once more when it is known whether it may be, and counts then.
-                if isAwaitingDecision {
+                if isPutBack {
                     offset -= size
                     shard.counters.putBack(header.type)
                 }
@@ -84,6 +83,13 @@ extension Connection {
         if offset > 0 { lastReceived = shard.now }
         return offset
     }
+
+    /// The packet at the front is read once more when its turn has come, and counts then.
+    @inline(__always)
+    private var isPutBack: Bool { !awaited.isDisjoint(with: [.decision, .room]) }
+
+    /// Whether this side keeps the client from being heard.
+    var isKeptWaiting: Bool { isPausedByPressure || isPausedByRate || !isReading }
 
     /// Whether packets are taken from what has been received.
     @inline(__always)
@@ -120,7 +126,7 @@ extension Connection {
         switch header.type {
         case .publish:
             try handlePublish(body, flags: header.flags)
-            if let limiter, !isAwaitingDecision, !limiter.receivedMessage(now: shard.now) { shard.throttle(self) }
+            if let limiter, !isPutBack, !limiter.receivedMessage(now: shard.now) { shard.throttle(self) }
         case .puback, .pubrec, .pubrel, .pubcomp: try handleAcknowledgement(body, header: header)
         default: try handleOther(header, body: body)
         }
@@ -153,7 +159,8 @@ extension Connection {
         guard isReading, !isPausedByPressure, !isPausedByBacklog, !isPausedByRate else { return }
         consumePending()
         // What was read may have stopped the reading again.
-        guard isReading, !isPausedByPressure, !isPausedByRate else { return }
+        guard !isKeptWaiting else { return }
+        if let lastBytes { return readOn(lastBytes) }
         if backlog > answerLimit { pauseForBacklog() } else { transport.resumeReading() }
     }
 }

@@ -48,7 +48,8 @@ extension Connection {
         if isHeld || heldCount > 0, let durable = shard.durable, durable.holdBack(self) { return }
         if released != nil {
             writeReleased()
-            guard released == nil else { return }
+            // What has been sent behind them may have to wait for the log in its turn.
+            guard released == nil, !isHeld else { return }
         }
         guard let buffer = out else { return }
         // NIO reads what is left when a write fails, which may lead here again.
@@ -66,12 +67,13 @@ extension Connection {
     func give(_ buffer: OutputBuffer) -> Int? {
         let before = buffer.count
         guard transport.write(buffer) else {
-            transportClosed("tcp_closed")
+            peerEnded("tcp_closed")
             return nil
         }
         let taken = max(0, before - buffer.count)
         shard.counters.bytesSent.add(taken)
-        if !buffer.isEmpty, !isStalled || taken > 0 { noteStall() }
+        if taken > 0 { lastTaken = shard.now }
+        if !buffer.isEmpty, !isStalled { noteStall() }
         return taken
     }
 
@@ -93,14 +95,15 @@ extension Connection {
     }
 
     func transportWritable() {
+        guard isHeld || heldCount > 0 || released != nil else { return flush() }
+        writeReleased()
         // What waits for the log is looked at when the tick ends.
-        if isHeld || heldCount > 0 || released != nil { writeReleased() } else { flush() }
+        if out != nil { shard.markDirty(self) }
     }
 
     @inline(never)
     private func noteStall() {
         lastTaken = shard.now
-        guard !isStalled else { return }
         isStalled = true
         shard.stalled.append(self)
     }
@@ -112,6 +115,7 @@ extension Connection {
             isStalled = false
             return false
         }
+        if transport.hasSentMore() { lastTaken = shard.now }
         guard shard.now - lastTaken >= sendTimeout else { return true }
         isStalled = false
         shard.counters.sendTimeouts.add(1)

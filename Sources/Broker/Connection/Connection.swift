@@ -6,6 +6,7 @@ struct AwaitedAnswers: OptionSet {
     let rawValue: UInt8
     static let decision = AwaitedAnswers(rawValue: 1)
     static let nodes = AwaitedAnswers(rawValue: 2)
+    static let room = AwaitedAnswers(rawValue: 4)
 }
 
 /// One network connection: bytes → packets → what they ask for. Confined to its shard's thread.
@@ -31,7 +32,7 @@ final class Connection: Hashable {
     /// Set once, by the transport that made the connection.
     var transport: Transport
     /// Bytes that the client has not taken, from which on messages wait in its session.
-    let highWaterMark: Int
+    var highWaterMark: Int
     /// Bytes that the client has not taken, from which on nothing more is read from it: messages and answers to it.
     var answerLimit: Int { highWaterMark + shard.settings.maxPacketSize + 64 * 1024 }
     /// Milliseconds; `.max` for none.
@@ -71,6 +72,11 @@ final class Connection: Hashable {
         get { awaited.contains(.nodes) }
         set { if newValue { awaited.insert(.nodes) } else { awaited.remove(.nodes) } }
     }
+    /// The message at the front is for a link, or the log, that takes nothing more just now.
+    var isAwaitingRoom: Bool {
+        get { awaited.contains(.room) }
+        set { if newValue { awaited.insert(.room) } else { awaited.remove(.room) } }
+    }
     /// Monotonic milliseconds: when the client's credentials end, and when an authentication is given up.
     var credentialsEndAt: Int64 = .max
     var authenticationEndsAt: Int64 = .max
@@ -107,6 +113,8 @@ final class Connection: Hashable {
     var heldCount = 0
     var heldBytes = 0
     var pending: OutputBuffer?
+    /// There when the transport has ended, and what it has brought is still being read.
+    var lastBytes: LastBytes?
     var released: OutputBuffer?
     var isDirty = false
     var isPausedByPressure = false

@@ -134,7 +134,11 @@ final class DurableStage {
     }
 
     /// Before a message's record: one message may have many copies of its own, and only what is committed counts for the log's bound.
-    func boundBatch() { if batch.byteCount > Self.commitBytes { commit(writesNow: false) } }
+    func boundBatch() {
+        guard batch.byteCount > Self.commitBytes else { return }
+        commit(writesNow: false)
+        shard.isLogBehind = store.log.isBehind
+    }
 
     /// Begins a message's record. Publishers are refused before anybody has a message; one that was let in is stored for all whom it goes to,
     /// though the log may have become full meanwhile: sent again it would come twice to some.

@@ -8,6 +8,7 @@ extension Shard {
     func persistDelayed(_ delayed: DelayedMessage) -> Bool {
         guard let stage = durable else { return true }
         stage.closeOpen()
+        stage.boundBatch()
         isStorageTouched = true
         let view = delayed.message.view
         return withExtendedLifetime(delayed.message) {
@@ -49,10 +50,8 @@ extension BrokerNode {
     func forgetDelayed(_ ids: [MessageID]) {
         guard !ids.isEmpty else { return }
         let count = shards.count
-        _ = collect { shard in
+        changeStored { shard in
             for id in ids where id.shard % count == shard.index { shard.removeDelayed(id) }
-            shard.durable?.commit()
-            return [Void]()
         }
     }
 

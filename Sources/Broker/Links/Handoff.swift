@@ -68,6 +68,25 @@ final class Handoff {
     var isRefused = false
     var flushes: [FlushMarks.Key: Flush] = [:]
 
+    /// By how much publishers are ahead since the node is back, in bytes. What they add counts twice, so that the queue comes to its end.
+    private var lead = 0
+    private static let mostLead = 8 << 20
+
+    /// Whether publishers have to wait: the queue of a node that is there must not grow until it drops what they were promised.
+    var isOutrun: Bool { lead > Self.mostLead && isCatchingUp }
+    private var isCatchingUp: Bool { isDiverted && isBack && !isRefused }
+
+    /// - Parameter bytes: of topic, properties and payload, as for ``noteSent(bytes:)``.
+    func noteStored(bytes: Int) {
+        unseenBytes += bytes
+        lead = isCatchingUp ? lead + 2 * bytes : 0
+    }
+
+    func noteSent(bytes: Int) { lead = max(0, lead - bytes) }
+
+    /// The disk gives nothing: to wait for it would be for ever.
+    func forgetLead() { lead = 0 }
+
     init(slot: Int) { self.slot = slot }
 
     var isReading: Bool { questions.contains { $0.page != nil && !$0.isAnswered } }
@@ -182,6 +201,7 @@ final class Handoff {
     func lose() -> [Question] {
         defer { questions = [] }
         flushes = [:]
+        lead = 0
         isRefused = false
         isOpen = false
         unclaimed = (0, 0)

@@ -270,12 +270,6 @@ extension NodeLinks {
     private func deliver(_ bytes: Bytes, lane: MeshLane, from slot: Int, to shard: Int) {
         inboxes[shard].append(batch: bytes, lane: lane, from: slot)
         if shards[shard].mailbox.post(inboxes[shard]) { shards[shard].wake() }
-        // Bounded by asking the other end to wait, since what is here can't be sent back.
-        let bit: UInt64 = 1 << UInt64(slot)
-        if shards[shard].mailbox.backlog.load(ordering: .relaxed) > Mailbox.highWaterMark,
-            pressing.bitwiseOr(bit, ordering: .acquiringAndReleasing).oldValue & bit == 0
-        {
-            _ = mesh.post(MessageBatch.pressure(true), to: slot, lane: .messages)
-        }
+        pressIfFull(slot)
     }
 }

@@ -59,6 +59,8 @@ final class NodeLinks: @unchecked Sendable {
     let pressedBy = Atomic<UInt64>(0)
     /// Nodes that this one has asked to wait.
     let pressing = Atomic<UInt64>(0)
+    /// They hear of its changes in the order in which these were made.
+    private let pressureOrder = Mutex(())
     /// Nodes that are up.
     let up = Atomic<UInt64>(0)
     /// Whether any node has been up since the start.
@@ -126,18 +128,6 @@ final class NodeLinks: @unchecked Sendable {
         pressedBy.load(ordering: .relaxed) & 1 << UInt64(slot) != 0 || mesh.backlog(of: slot) > mark
     }
 
-    /// The same of several nodes, by slot, at the mark where publishers begin to wait.
-    func congested(among nodes: UInt64) -> UInt64 {
-        var found: UInt64 = 0
-        var left = nodes
-        while left != 0 {
-            let slot = left.trailingZeroBitCount
-            left &= left &- 1
-            if isCongested(slot, above: highWaterMark) { found |= 1 << UInt64(slot) }
-        }
-        return found
-    }
-
     /// The last batch of messages that has reached that node.
     func acknowledged(by slot: Int) -> UInt64 { acknowledgements[slot].load(ordering: .acquiring) }
 
@@ -150,11 +140,25 @@ final class NodeLinks: @unchecked Sendable {
         guard shards.allSatisfy({ $0.mailbox.backlog.load(ordering: .relaxed) < Mailbox.highWaterMark / 2 }) else {
             return
         }
-        var slots = pressing.exchange(0, ordering: .acquiringAndReleasing)
-        while slots != 0 {
-            let slot = slots.trailingZeroBitCount
-            slots &= slots &- 1
-            _ = mesh.post(MessageBatch.pressure(false), to: slot, lane: .messages)
+        pressureOrder.withLock { _ in
+            var slots = pressing.exchange(0, ordering: .acquiringAndReleasing)
+            while slots != 0 {
+                let slot = slots.trailingZeroBitCount
+                slots &= slots &- 1
+                _ = mesh.post(MessageBatch.pressure(false), to: slot, lane: .messages)
+            }
+        }
+    }
+
+    /// Asks a node to wait when a mailbox is full, since what is here can't be sent back. Any mailbox: shards pass on what they get.
+    func pressIfFull(_ slot: Int) {
+        guard shards.contains(where: { $0.mailbox.backlog.load(ordering: .relaxed) > Mailbox.highWaterMark }) else {
+            return
+        }
+        let bit: UInt64 = 1 << UInt64(slot)
+        pressureOrder.withLock { _ in
+            guard pressing.bitwiseOr(bit, ordering: .acquiringAndReleasing).oldValue & bit == 0 else { return }
+            _ = mesh.post(MessageBatch.pressure(true), to: slot, lane: .messages)
         }
     }
 

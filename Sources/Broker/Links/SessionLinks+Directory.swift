@@ -106,7 +106,7 @@ extension SessionLinks {
 
     private func continueDump(to slot: Int, on shard: Shard) {
         guard let links = shard.links else { return }
-        while mesh.backlog(of: slot) < links.hub.highWaterMark / 2 {
+        while mesh.sessionBacklog(of: slot) < links.hub.highWaterMark / 2 {
             // Before the clients: whose session comes from here has its filters as long as it had them here.
             if exclusive.announce(to: slot) { continue }
             let isFinished = state.withLock { state in

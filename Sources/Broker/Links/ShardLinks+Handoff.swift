@@ -210,7 +210,8 @@ extension ShardLinks {
         }
         guard let queue = handoff.queues.last else { return }
         stage.append(message, to: queue, group: group, note: UInt32(flags.rawValue))
-        handoff.unseenBytes += message.topic.count + message.properties.count + message.payload.count
+        handoff.noteStored(bytes: message.topic.count + message.properties.count + message.payload.count)
+        if handoff.isOutrun { congested |= 1 << UInt64(handoff.slot) }
         guard handoff.unseenBytes > Self.mostWaiting / 64 || queue.nextPosition & 0xFFFF == 0 else { return }
         handoff.unseenBytes = 0
         dropOldest(queue, of: handoff, stage)
@@ -315,6 +316,8 @@ extension ShardLinks {
                 endDiversion(handoff)
             }
         } else {
+            if case .failed = outcome { handoff.forgetLead() }
+            if !stage.store.log.admission.isDisjoint(with: [.diskFull, .failed]) { handoff.forgetLead() }
             // Not written yet.
             shard.node.scheduleWake(of: shard)
         }
@@ -373,6 +376,7 @@ extension ShardLinks {
             return
         }
         var view = message.view
+        handoffs[slot]?.noteSent(bytes: view.topic.count + view.properties.count + view.payload.count)
         let publisher = message.makePublisher()
         view.publisher = publisher
         let flags = KeptFlags(rawValue: UInt8(truncatingIfNeeded: stored.note)).union(.repeated)

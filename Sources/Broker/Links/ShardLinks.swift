@@ -34,7 +34,7 @@ final class ShardLinks {
     private var written = 0
     private var retained: OutputBuffer?
     /// Nodes whose links carry more than they should, by slot.
-    private(set) var congested: UInt64 = 0
+    var congested: UInt64 = 0
     /// Messages of this tick for groups, whose batch has no number yet.
     private var unnumbered: [(slot: Int, message: Message, group: UInt32)] = []
     private var unconfirmed: [Deque<Unconfirmed>] = Array(repeating: [], count: 64)
@@ -203,7 +203,11 @@ final class ShardLinks {
         guard let batch = retained else { return }
         retained = nil
         let nodes = hub.postToAll(batch)
-        congested |= hub.congested(among: nodes)
+        var left = nodes
+        while left != 0 {
+            noteCongestion(left.trailingZeroBitCount)
+            left &= left &- 1
+        }
     }
 
     // MARK: The end of a tick
@@ -247,8 +251,22 @@ final class ShardLinks {
         }
         let number = hub.mesh.post(batch, to: slot, lane: .messages, association: associations[slot])
         if !unnumbered.isEmpty { numberUnconfirmed(slot, number) }
-        if hub.isCongested(slot, above: hub.highWaterMark) { congested |= 1 << UInt64(slot) }
+        noteCongestion(slot)
     }
+
+    private func noteCongestion(_ slot: Int) {
+        guard hub.isCongested(slot, above: hub.highWaterMark) else { return }
+        congested |= 1 << UInt64(slot)
+        if hub.mesh.backlog(of: slot) > 2 * hub.highWaterMark { shard.overfullNodes |= 1 << UInt64(slot) }
+    }
+
+    private func endCongestion(_ slot: Int) {
+        congested &= ~(1 << UInt64(slot))
+        shard.overfullNodes &= congested
+    }
+
+    /// Whether what the node publishes by itself, and can't be paused like a client, has to wait for a link.
+    func isOverfull() -> Bool { lookAtCongestion() && shard.overfullNodes != 0 }
 
     /// - Returns: whether some node still has publishers wait.
     func lookAtCongestion() -> Bool {
@@ -256,7 +274,10 @@ final class ShardLinks {
         while candidates != 0 {
             let slot = candidates.trailingZeroBitCount
             candidates &= candidates &- 1
-            if !hub.isCongested(slot, above: hub.highWaterMark / 2) { congested &= ~(1 << UInt64(slot)) }
+            guard !hub.isCongested(slot, above: hub.highWaterMark / 2), handoffs[slot]?.isOutrun != true else {
+                continue
+            }
+            endCongestion(slot)
         }
         return congested != 0
     }
@@ -304,7 +325,7 @@ final class ShardLinks {
     func nodeLost(_ peer: MeshPeer, acknowledged: UInt64) {
         let slot = peer.slot
         associate(slot, 0)
-        congested &= ~(1 << UInt64(slot))
+        endCongestion(slot)
         replays.removeAll { $0.slot == slot }
         let lost = unconfirmed[slot]
         unconfirmed[slot] = []

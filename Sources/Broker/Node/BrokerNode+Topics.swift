@@ -39,10 +39,9 @@ extension BrokerNode {
     package func deleteRetained(matching filter: String) -> Int {
         let topics = retainedTopics(matching: filter)
         guard !topics.isEmpty else { return 0 }
-        _ = collect { shard -> [Void] in
-            guard shard.index == 0 else { return [] }
+        changeStored { shard in
+            guard shard.index == 0 else { return }
             for topic in topics { withBytes(topic) { shard.deleteRetained($0) } }
-            return []
         }
         return topics.count
     }

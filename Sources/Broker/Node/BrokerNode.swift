@@ -314,6 +314,18 @@ package final class BrokerNode: @unchecked Sendable {
         for shard in shards { shard.execute { _ in gate.pass() } }
     }
 
+    /// Has every shard do something, and waits until the log has it. Blocks for at most some seconds; not for a shard's thread.
+    func changeStored(_ body: @escaping @Sendable (Shard) -> Void) {
+        for shard in shards {
+            let done = DoneSignal()
+            shard.execute { shard in
+                body(shard)
+                if let durable = shard.durable { durable.whenLogged(done.signal) } else { done.signal() }
+            }
+            done.wait(milliseconds: 5000)
+        }
+    }
+
     /// Collects something from every shard, on its thread. Blocks for at most some seconds; not for a shard's thread.
     func collect<T: Sendable>(_ body: @escaping @Sendable (Shard) -> [T]) -> [T] {
         let results = Guarded<[T]>([])

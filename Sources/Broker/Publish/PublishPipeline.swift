@@ -16,8 +16,7 @@ extension Shard {
     func publish(_ message: MessageView, hash: UInt64, cached: Unmanaged<Route>?, from connection: Connection) -> Bool {
         let route = cached ?? Unmanaged.passUnretained(readRoute(message.topic, hash: hash))
         let result = route._withUnsafeGuaranteedRef { route -> Bool in
-            // What is retained goes to all nodes.
-            if isCongested(route) || message.traits.isRetained && isCongested(nodes: .max) { pause(connection) }
+            if isCongested(route, message) { pause(connection) }
             return dispatch(message, route: route)
         }
         // Whoever sets off the messages of rules waits for them as for its own.
@@ -25,13 +24,14 @@ extension Shard {
         return result
     }
 
-    /// Whether a shard or sink that the route feeds asks its publishers to wait. A shared group may feed any shard.
+    /// Whether a shard or sink that the route feeds asks its publishers to wait. A shared group may feed any shard; what is retained goes
+    /// to all nodes.
     @inline(__always)
-    private func isCongested(_ route: Route) -> Bool {
+    private func isCongested(_ route: Route, _ message: MessageView) -> Bool {
         congestedShards != 0 && (congestedShards & route.remoteShards != 0 || !route.groups.isEmpty)
             || route.rules != nil && rules.isCongested
             || route.remoteNodes != 0 && isCongested(nodes: route.remoteNodes)
-            || !route.groups.isEmpty && isCongested(nodes: .max)
+            || (!route.groups.isEmpty || message.traits.isRetained) && isCongested(nodes: .max)
     }
 
     @inline(never)
@@ -60,7 +60,7 @@ extension Shard {
         let view = message.view
         let hash = topicHash(view.topic)
         let route = cachedRoute(view.topic, hash: hash) ?? Unmanaged.passUnretained(readRoute(view.topic, hash: hash))
-        return route._withUnsafeGuaranteedRef { (dispatch(view, route: $0, message: message), isCongested($0)) }
+        return route._withUnsafeGuaranteedRef { (dispatch(view, route: $0, message: message), isCongested($0, view)) }
     }
 
     /// What rules published meanwhile follows the message that they saw; their hop limit bounds the loop.

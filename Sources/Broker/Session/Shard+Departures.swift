@@ -72,7 +72,7 @@ extension Shard {
     func send(_ departure: SessionDeparture) {
         let session = departure.session
         guard let links, session.departure === departure || session.isTerminated else { return }
-        while links.hub.mesh.backlog(of: departure.slot) < links.hub.highWaterMark / 2 {
+        while links.hub.mesh.sessionBacklog(of: departure.slot) < links.hub.highWaterMark / 2 {
             guard let (part, end) = nextPart(of: departure) else { break }
             let message = TakeoverMessage.part(departure.number, end, Array(part.bytes))
             guard links.hub.mesh.post(message.batch, to: departure.slot, lane: .sessions) != 0, end == .more else {

@@ -54,8 +54,8 @@ extension Shard {
             node.leftovers.wrappingSubtract(1, ordering: .relaxed)
             return stage.drop(queue)
         }
-        // Others could not store it either.
-        guard !stage.refuses else { return stage.leftovers.append(leftovers) }
+        // Others could not store it either, or their links take no more.
+        guard !stage.refuses, links?.isOverfull() != true else { return stage.leftovers.append(leftovers) }
         let count = passOn(positions, of: leftovers, stage)
         guard count > 0 else { return stage.leftovers.append(leftovers) }
         let passedOn = positions.prefix(count)

@@ -1,3 +1,5 @@
+import MQTTCodec
+
 /// Clients that are not read from for a while.
 extension Shard {
     /// Stops reading from a publisher until the shards and sinks that it feeds have caught up.
@@ -6,6 +8,22 @@ extension Shard {
         connection.isPausedByPressure = true
         connection.transport.pauseReading()
         paused.append(connection)
+    }
+
+    /// Whether a message is certain to go to none of the ``overfullNodes``, nor into a log that is behind.
+    /// - Parameter route: nil for one that is delayed.
+    func hasRoom(for packet: PublishView, on route: Route?) -> Bool {
+        guard let route else { return !isLogBehind }
+        // What is retained, for a group or republished may go anywhere.
+        guard !packet.isRetained, route.groups.isEmpty, route.rules?.mayWait != false else { return false }
+        guard route.remoteNodes & overfullNodes == 0 else { return false }
+        return !isLogBehind || packet.qos == .atMostOnce || !route.isStored && route.storedNodes == 0
+    }
+
+    /// Pauses a publisher before its message instead of behind it.
+    func awaitRoom(_ connection: Connection) {
+        connection.isAwaitingRoom = true
+        pause(connection)
     }
 
     /// Stops reading from a client that has sent more than its listener takes, until it may go on.
@@ -49,7 +67,7 @@ extension Shard {
         }
         congestedShards = stillCongested
         let nodesAreCongested = links.map { $0.lookAtCongestion() } ?? false
-        guard stillCongested == 0, !nodesAreCongested, !rules.isCongested else {
+        guard stillCongested == 0, !nodesAreCongested, !isLogBehind, !rules.isCongested else {
             // The other side drains within milliseconds; look again soon, also when nothing else wakes this loop.
             node.scheduleWake(of: self)
             return
@@ -58,6 +76,7 @@ extension Shard {
         paused.removeAll(keepingCapacity: true)
         for connection in waiting {
             connection.isPausedByPressure = false
+            connection.isAwaitingRoom = false
             resumeBehindTick(connection)
         }
     }

@@ -30,6 +30,8 @@ final class Shard: @unchecked Sendable {
     var usedOutboxes: UInt64 = 0
     /// Shards whose mailbox is above its mark.
     var congestedShards: UInt64 = 0
+    /// Congested nodes whose links have twice what they should: publishers do not finish what they have begun, since they may be many.
+    var overfullNodes: UInt64 = 0
     /// Nil without a mesh. Set before the thread starts.
     var links: ShardLinks? {
         didSet { uncountedLinks = links.map { Unmanaged.passUnretained($0) } }
@@ -59,6 +61,7 @@ final class Shard: @unchecked Sendable {
     var sessions: [ObjectIdentifier: Session] = [:]
     /// Connections whose client has not taken what is theirs: looked at until it has.
     var stalled: [Connection] = []
+    var unfinished = UnfinishedConnections()
     var nextRetry: Int64 = 0
     var nextReleaseCheck: Int64 = 0
     /// Sessions on their way here: what came for them meanwhile.
@@ -94,6 +97,8 @@ final class Shard: @unchecked Sendable {
     var isStorageTouched = false
     /// What would have to be stored is refused at the moment; read once per tick.
     var isStorageRefusing = false
+    /// Publishers of what has to be stored wait for the disk; read behind commits.
+    var isLogBehind = false
 
     init(index: Int, node: BrokerNode, router: Router, settings: MQTTZone, rules: RuleStage, logger: Logger) {
         self.index = index
@@ -159,8 +164,11 @@ final class Shard: @unchecked Sendable {
             dirty.removeAll(keepingCapacity: true)
         } while usedOutboxes != 0 || !republished.isEmpty || (durable.map { $0.isUnsettled } ?? false)
             || (links.map { $0.isUsed } ?? false)
-        durable?.endRelays()
-        durable?.awaitLog()
+        if let durable {
+            durable.endRelays()
+            durable.awaitLog()
+            isLogBehind = durable.store.log.isBehind
+        }
         rules.endTick(now: now)
         if !paused.isEmpty { resumePaused() }
         if !throttled.isEmpty { resumeThrottled() }
@@ -183,6 +191,7 @@ final class Shard: @unchecked Sendable {
         }
         if settings.retryInterval != .max || settings.awaitReleaseTimeout != .max { checkExchanges() }
         checkStalled()
+        for connection in unfinished.sweep(now: now) { connection.endIfPeerHas() }
         rules.reportFailures(now: now)
         if index == 0 {
             sweepRetained()
@@ -254,6 +263,7 @@ final class Shard: @unchecked Sendable {
         durable = nil
         (dirty, paused, throttled, stalled) = ([], [], [], [])
         postponed = []
+        unfinished = UnfinishedConnections()
         mailbox.discard()
         keepAlive.removeAll()
         connections = []

@@ -35,6 +35,8 @@ extension Shard {
         guard node.letsClientsIn else { return }
         // While the disk is full, persistent sessions would miss them.
         guard !(durable?.refuses ?? false), !(durable?.isPlacing ?? false) else { return }
+        // The next timer goes on.
+        guard links?.isOverfull() != true else { return }
         let due = node.delayed.takeDue(now: wall, most: Self.delayedBatch, bytes: Self.delayedBytes)
         guard !due.isEmpty else { return }
         guard let durable, durable.keepPlaces(of: due) else { return publish(due) }

@@ -1,15 +1,19 @@
 import Access
 import Buffers
 
-/// What carries a connection's bytes, in order and without loss: the four operations that the protocol and session code
+/// What carries a connection's bytes, in order and without loss: the operations that the protocol and session code
 /// sees. [MQTT-4.2.0-1] [MQTT3-7.1.1-1]
 ///
 /// A class and not a protocol: one virtual call, no existential. Confined to the shard's thread. The transport in turn
-/// calls ``Connection/receive(_:)``, ``Connection/transportWritable()`` and ``Connection/transportClosed(_:)``.
+/// calls ``Connection/receive(_:)``, ``Connection/transportWritable()`` and ``Connection/peerEnded(_:)``.
 class Transport {
     /// Writes as much as goes without waiting and consumes it; the rest stays and the connection hears of room later.
     /// - Returns: false when the connection is gone.
     func write(_ out: OutputBuffer) -> Bool { preconditionFailure("each kind of transport writes in its own way") }
+    /// Whether something of what `write` has taken has left since the last call, where that is not at once.
+    func hasSentMore() -> Bool { false }
+    /// Appends what has come and was not read, of a connection that has ended.
+    func readRest(into buffer: OutputBuffer) {}
     func pauseReading() {}
     func resumeReading() {}
     /// Says that nothing more comes from here, and takes what still comes from there.

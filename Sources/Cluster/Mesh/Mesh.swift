@@ -163,6 +163,10 @@ package final class Mesh: MeshLinks {
         core.outboxes.indices.contains(slot) ? core.outboxes[slot].backlog : 0
     }
 
+    package func sessionBacklog(of slot: Int) -> Int {
+        core.outboxes.indices.contains(slot) ? core.outboxes[slot].sessionBacklog : 0
+    }
+
     package func takeBuffer() -> OutputBuffer { core.pool.take() }
 
     /// As long as a lane is held, the node there sends no more of it than ``MeshOptions/window``: for an owner that can't keep up.

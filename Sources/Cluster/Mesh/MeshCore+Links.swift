@@ -83,7 +83,7 @@ extension MeshCore {
             isNews = true
         }
         guard isNews, let identity = peer.peer else { return }
-        peer.outbox.acknowledged(freed)
+        peer.outbox.acknowledged(freed, of: lane.lane)
         owners[Int(lane.lane.rawValue) - 1]?.acknowledged(upTo: number, by: identity)
     }
 

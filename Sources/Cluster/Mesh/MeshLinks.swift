@@ -106,6 +106,9 @@ package protocol MeshLinks: AnyObject, Sendable {
     /// Bytes that wait for that node, not acknowledged. Above ``highWaterMark`` senders stop reading from their clients.
     func backlog(of slot: Int) -> Int
 
+    /// Those of them on the lane `sessions`, or more. A client waits for these: they must not wait for publishers to leave room.
+    func sessionBacklog(of slot: Int) -> Int
+
     /// Asks a node; the answer comes on the mesh's thread, exactly once.
     func call(
         _ node: NodeName, method: MeshMethod, body: [UInt8], timeoutMilliseconds: Int,
@@ -131,6 +134,8 @@ extension MeshLinks {
     package func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane) -> UInt64 {
         post(batch, to: slot, lane: lane, association: nil)
     }
+
+    package func sessionBacklog(of slot: Int) -> Int { backlog(of: slot) }
 
     package func takeBuffer() -> OutputBuffer { OutputBuffer(capacity: 1024) }
 }

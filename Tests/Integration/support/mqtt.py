@@ -394,5 +394,14 @@ class Wire:
         c._handle = note
 
 
+def publish_at_once(publishers: list[Client], topic: str, payload: bytes) -> None:
+    """One QoS 1 message of each, all complete in the same moment; all must be taken."""
+    whole = publishers[0].publish_packet(topic, payload, qos=1, identifier=1)
+    for part in (whole[:-1], whole[-1:]):
+        for publisher in publishers:
+            publisher.send(part)
+    assert {publisher.reply(PUBACK, 1)[:1] for publisher in publishers} <= {b"", b"\0"}
+
+
 def unique(prefix="c") -> str:
     return f"{prefix}-{os.getpid()}-{random.randrange(1 << 32):x}"

@@ -123,10 +123,8 @@ final class EpollLoop: @unchecked Sendable {
         let count = recv(transport.descriptor, readBuffer, Self.readSize, 0)
         if count > 0 {
             connection.receive(Bytes(start: readBuffer, count: count))
-        } else if count == 0 {
-            connection.transportClosed("tcp_closed")
-        } else if errno != EAGAIN, errno != EINTR {
-            connection.transportClosed("tcp_closed")
+        } else if count == 0 || errno != EAGAIN && errno != EINTR {
+            transport.peerGone()
         }
     }
 
@@ -305,6 +303,13 @@ final class EpollTransport: Transport {
         connection?.transportWritable()
     }
 
+    override func readRest(into buffer: OutputBuffer) {
+        var waiting: Int32 = 0
+        guard descriptor >= 0, ioctl(descriptor, UInt(FIONREAD), &waiting) == 0, waiting > 0 else { return }
+        buffer.reserve(Int(waiting))
+        buffer.advance(max(0, recv(descriptor, buffer.writePointer, Int(waiting), 0)))
+    }
+
     override func pauseReading() {
         guard isReading else { return }
         isReading = false
@@ -329,7 +334,7 @@ final class EpollTransport: Transport {
     }
 
     fileprivate func peerGone() {
-        if let connection { connection.transportClosed("tcp_closed") } else { close() }
+        if let connection { connection.peerEnded("tcp_closed") } else { close() }
     }
 
     override func close() {

@@ -20,6 +20,12 @@ final class IdleDeadline {
 
     func noteActivity() { lastActivity = .now() }
 
+    /// For who is called back and waits once more.
+    func restart() {
+        noteActivity()
+        schedule()
+    }
+
     func cancel() {
         task?.cancel()
         task = nil

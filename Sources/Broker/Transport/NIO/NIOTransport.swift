@@ -10,6 +10,8 @@ final class NIOTransport: Transport {
     /// What the close frame of a WebSocket says.
     var closeCode = WebSocketErrorCode.normalClosure
     private var isClosed = false
+    /// Bytes that the channel had at the last look.
+    private var unsent = 0
 
     init(context: ChannelHandlerContext, isWebSocket: Bool) {
         self.context = context
@@ -30,6 +32,14 @@ final class NIOTransport: Transport {
             context.writeAndFlush(NIOAny(buffer), promise: nil)
         }
         return true
+    }
+
+    override func hasSentMore() -> Bool {
+        guard !isClosed, let options = context.channel.syncOptions else { return false }
+        let before = unsent
+        // Fails only on a channel that has closed meanwhile.
+        do { unsent = try options.getOption(.bufferedWritableBytes) } catch { return false }
+        return unsent < before
     }
 
     override func pauseReading() { setAutoRead(false) }
@@ -111,7 +121,7 @@ final class NIOConnectionHandler: ChannelInboundHandler {
 
     private func end(_ reason: String) {
         loop.beginTick()
-        connection?.transportClosed(reason)
+        connection?.peerEnded(reason)
         connection = nil
     }
 }

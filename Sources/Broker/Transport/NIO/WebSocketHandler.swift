@@ -36,7 +36,7 @@ final class WebSocketHandler: ChannelInboundHandler {
         loop.beginTick()
         if idleTimeout != .max {
             idle = IdleDeadline(on: context.eventLoop, timeout: .milliseconds(idleTimeout)) { [unowned self] in
-                end("idle_timeout", context)
+                if self.connection?.isKeptWaiting == true { idle?.restart() } else { end("idle_timeout", context) }
             }
         }
         let transport = NIOTransport(context: context, isWebSocket: true)
@@ -92,7 +92,7 @@ final class WebSocketHandler: ChannelInboundHandler {
         idle?.cancel()
         if let connection {
             self.connection = nil
-            connection.transportClosed(reason)
+            connection.peerEnded(reason)
         } else {
             context.close(promise: nil)
         }

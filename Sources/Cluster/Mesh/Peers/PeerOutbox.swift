@@ -7,7 +7,7 @@ struct Batch {
     let buffer: OutputBuffer
 }
 
-/// Where shards leave batches for one node until the mesh's thread takes them. Thread-safe: everything but ``bytes`` stands
+/// Where shards leave batches for one node until the mesh's thread takes them. Thread-safe: everything but the counts of bytes stands
 /// under the lock, hence the unchecked conformance.
 final class PeerOutbox: @unchecked Sendable {
     private let lock = Mutex(())
@@ -21,11 +21,13 @@ final class PeerOutbox: @unchecked Sendable {
     private var pending = [[Batch]](repeating: [], count: PeerOutbox.laneCount)
     /// Not acknowledged, by ``weight(of:)``.
     private let bytes = Atomic<Int>(0)
+    private let sessionBytes = Atomic<Int>(0)
 
     static let laneCount = MeshLane.allCases.count
 
     init(limit: Int) { self.limit = limit }
 
+    var sessionBacklog: Int { sessionBytes.load(ordering: .relaxed) }
     var backlog: Int { bytes.load(ordering: .relaxed) }
 
     /// - Parameter expected: the association that the batch is for; nil for any.
@@ -44,6 +46,7 @@ final class PeerOutbox: @unchecked Sendable {
             }
             lastNumbers[lane] &+= 1
             bytes.add(count, ordering: .relaxed)
+            if lane == Int(MeshLane.sessions.rawValue) - 1 { sessionBytes.add(count, ordering: .relaxed) }
             pending[lane].append(Batch(number: lastNumbers[lane], buffer: batch))
             return (lastNumbers[lane], wakes)
         }
@@ -61,6 +64,7 @@ final class PeerOutbox: @unchecked Sendable {
                 pending[lane].removeAll()
             }
             bytes.store(0, ordering: .relaxed)
+            sessionBytes.store(0, ordering: .relaxed)
         }
     }
 
@@ -69,6 +73,7 @@ final class PeerOutbox: @unchecked Sendable {
             isUp = false
             for lane in 0..<Self.laneCount { pending[lane].removeAll() }
             bytes.store(0, ordering: .relaxed)
+            sessionBytes.store(0, ordering: .relaxed)
         }
     }
 
@@ -85,7 +90,10 @@ final class PeerOutbox: @unchecked Sendable {
         }
     }
 
-    func acknowledged(_ bytes: Int) { self.bytes.subtract(bytes, ordering: .relaxed) }
+    func acknowledged(_ bytes: Int, of lane: MeshLane) {
+        self.bytes.subtract(bytes, ordering: .relaxed)
+        if lane == .sessions { sessionBytes.subtract(bytes, ordering: .relaxed) }
+    }
 
     /// What a batch counts for: a message is not cut, and one may be larger than all that may wait.
     func weight(of batch: OutputBuffer) -> Int { min(batch.count, limit / 4) }

@@ -1,0 +1,73 @@
+import Buffers
+
+/// What a transport still had when it ended.
+final class LastBytes {
+    let reason: String
+    let unread = OutputBuffer(capacity: 0)
+
+    init(reason: String) { self.reason = reason }
+}
+
+/// Connections whose clients have gone while packets of theirs still wait: for a rate, a decision, or room. Confined to its shard.
+struct UnfinishedConnections {
+    /// Milliseconds that they have. The will of who sent no DISCONNECT is so much later at most.
+    private static let patience: Int64 = 30_000
+    /// Of all of them, since they count for no listener any more. Beyond it what waits is lost; none of it was acknowledged.
+    private static let mostBytes = 64 << 20
+    private static let connectionBytes = 4096
+
+    private var entries: [(connection: Connection, bytes: Int, until: Int64)] = []
+    private var bytes = 0
+
+    /// - Returns: false when there is no room.
+    mutating func add(_ connection: Connection, holding held: Int, now: Int64) -> Bool {
+        let size = held + Self.connectionBytes
+        guard bytes + size <= Self.mostBytes else { return false }
+        bytes += size
+        entries.append((connection, size, now + Self.patience))
+        return true
+    }
+
+    /// Forgets those that have ended.
+    /// - Returns: those whose time is up.
+    mutating func sweep(now: Int64) -> [Connection] {
+        entries.removeAll { $0.connection.phase == .closed }
+        bytes = entries.reduce(0) { $0 + $1.bytes }
+        return entries.prefix { $0.until <= now }.map(\.connection)
+    }
+}
+
+/// What a client has sent before it went counts, also when it was not read from just then: its last messages, and the DISCONNECT that takes
+/// back its will.
+extension Connection {
+    /// The other end has closed the connection, or it broke.
+    func peerEnded(_ reason: String) {
+        guard phase == .connected, let session, !isPausedByBacklog else { return transportClosed(reason) }
+        guard lastBytes == nil else { return }
+        let last = LastBytes(reason: reason)
+        transport.readRest(into: last.unread)
+        let waiting = last.unread.count + (pending?.count ?? 0)
+        guard waiting > 0, shard.unfinished.add(self, holding: waiting + backlog, now: shard.now) else {
+            return transportClosed(reason)
+        }
+        lastBytes = last
+        // Messages wait in its session from now on, and those of groups go to other members.
+        highWaterMark = 0
+        session.setOnline(false)
+        shard.router.advertise(session)
+        transport.close()
+        shard.resumeReading(self)
+    }
+
+    /// As much in a turn as a socket gives, so that rates and back-pressure hold.
+    func readOn(_ last: LastBytes) {
+        guard !last.unread.isEmpty else { return endIfPeerHas() }
+        let part = Bytes(rebasing: last.unread.bytes.prefix(64 * 1024))
+        receive(part)
+        last.unread.consume(part.count)
+        shard.resumeReading(self)
+    }
+
+    /// Nothing more is read of a client that has gone.
+    func endIfPeerHas() { if let lastBytes { transportClosed(lastBytes.reason) } }
+}
