@@ -37,7 +37,7 @@ from support.waiting import wait_for  # noqa: E402
 
 BUILD = ROOT / ".build-bench"
 SLUICE, MOSQUITTO = "sluice", "mosquitto"
-# Of short runs, on two brokers that are compared with each other, before these are started anew.
+# Of short runs, on two brokers that are compared with each other, for each of `--runs`.
 PAIRS = 10
 MISS_SQL = 'SELECT payload.temp as t, clientid FROM "t/#" WHERE payload.temp > 1000'
 HIT_SQL = 'SELECT payload.temp as t, clientid FROM "t/#" WHERE payload.temp >= 0'
@@ -339,16 +339,16 @@ class Bench:
         """The same work on brokers of two kinds: the mean quotient of many pairs of short runs, and how sure it is.
 
         A difference of 5 % is looked for, and a machine's speed drifts by more within a minute; so both brokers are up, and the runs of a pair
-        follow each other at once. `kinds` names how each is made, the one to compare with first; `second` are arguments of the load on the other alone.
+        follow each other at once. Each pair has new ones, since two processes of one kind may differ for as long as they live.
+        `kinds` names how each is made, the one to compare with first; `second` are arguments of the load on the other alone.
         """
         base, other = kinds
         runs = {name: [] for name in kinds}
-        for _ in range(self.options.runs):
-            brokers = {name: make() for name, make in kinds.items()}
-            for pair in range(2 if self.options.quick else PAIRS):
-                for name in (other, base) if pair % 2 else (base, other):
-                    arguments = [*load_, "--duration", "1", "--warmup", "0.3", *(second if name == other else ())]
-                    runs[name].append(self.run_load(brokers[name], arguments))
+        for pair in range(2 if self.options.quick else PAIRS * self.options.runs):
+            brokers = {name: kinds[name]() for name in ((other, base) if pair % 2 else (base, other))}
+            for name, broker in brokers.items():
+                arguments = [*load_, "--duration", "1", "--warmup", "0.3", *(second if name == other else ())]
+                runs[name].append(self.run_load(broker, arguments))
             for broker in brokers.values():
                 self.stop(broker)
         cpu = {name: [f["measured"][key] for f in got] for name, got in runs.items()}
