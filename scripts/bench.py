@@ -124,6 +124,7 @@ ROWS += [
 ]
 ROWS += [
     Row("access-fanin", "fan-in 100 → 1, QoS 0, users and an access list ÷ without", "access", 1.05, load("fanin", 0)),
+    Row("access-pairs", "200 pairs, QoS 0, saturated, users and an access list ÷ without", "access", 1.05, load("p2p", 0)),
     Row("access-paced", "20,000/s over 200 pairs, QoS 0, users and an access list ÷ without", "access", 1.05,
         load("p2p", 0, "--rate", "20000")),
     Row("churn", "connect, subscribe, disconnect, µs a client", "churn", 1.2, load("churn", 0, "--src-ips", "8"), seconds=8),
