@@ -12,7 +12,9 @@ public func fuzz(_ start: UnsafePointer<UInt8>, _ count: Int) -> CInt {
     let first = start[0] & 1 == 0 ? request : []
     let whole = receive([first + input])
     let pieces = receive([first] + cut(input, Int(start[0] >> 1) + 1))
-    guard whole == pieces else { fatalError("in one: \(whole), in pieces: \(pieces)") }
+    // More than a request may have is refused when it comes before the answer.
+    let isTooMuch = first.count + input.count > maxRequestSize
+    guard whole == pieces || isTooMuch && whole.isEmpty else { fatalError("in one: \(whole), in pieces: \(pieces)") }
     guard whole.count <= input.count else { fatalError("\(whole.count) bytes of \(input.count)") }
     return 0
 }
@@ -37,6 +39,8 @@ private let request = Array(
 
     """.utf8)
 
+private let maxRequestSize = 2048
+
 private let rules = WebSocketRules(
     path: "/mqtt", failsWithoutSubprotocol: true, subprotocols: ["mqtt", "mqtt-v5"],
     origins: ["https://example.org"], allowsMissingOrigin: true)
@@ -48,7 +52,7 @@ private func receive(_ pieces: [[UInt8]]) -> [UInt8] {
     let bound = NIOLoopBound(reader, eventLoop: channel.eventLoop)
     do {
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-        try rules.addStages(to: channel, maxRequestSize: 2048, maxFrameSize: 1024, timeout: .hours(1)) {
+        try rules.addStages(to: channel, maxRequestSize: maxRequestSize, maxFrameSize: 1024, timeout: .hours(1)) {
             channel, head, limit in
             limit.isOver = { true }
             _ = head.headers[canonicalForm: "X-Forwarded-For"]

@@ -1,6 +1,7 @@
 """MQTT over WebSocket: the upgrade, frames, and who the client is behind a proxy."""
 
 import socket
+import time
 
 import pytest
 
@@ -147,6 +148,38 @@ def test_who_does_not_come_to_the_point_is_closed(sluice, data):
         slow.sendall(data)
         while slow.recv(4096):
             pass
+
+
+def test_the_time_for_a_connect_does_not_begin_anew_behind_the_request(sluice):
+    broker = sluice({"mqtt": {"idle_timeout": "5s"}}, websocket=True)
+    with socket.create_connection(("127.0.0.1", broker.ws_port), timeout=3.5) as slow:
+        with pytest.raises(TimeoutError):
+            slow.recv(1)
+        slow.settimeout(20)
+        asked = time.monotonic()
+        slow.sendall(request())
+        while slow.recv(4096):
+            pass
+        assert time.monotonic() - asked < 4.9
+
+
+@pytest.mark.parametrize("header", [b"", b"Connection: Upgrade\t\r\n", b"Connection: keep-alive\r\n", b"Connection: Upgrade\r\n"],
+                         ids=["none", "a tab", "another word", "as it should be"])
+def test_what_follows_the_request_is_frames_whatever_the_http_parser_takes_it_for(sluice, header):
+    """A second request behind one that the parser did not take for an upgrade ended the broker."""
+    broker = broker_with(sluice)
+    upgrade = request().replace(b"Connection: Upgrade\r\n", header)
+    code, _, sock = answer(broker.ws_port, upgrade + b"GET / HTTP/1.1\r\nHost: x\r\n\r\n" * 8)
+    with sock:
+        assert (code, sock.recv(1)) == (101, b"\x88"), "no close frame"
+    code, _, sock = answer(broker.ws_port, upgrade + frame(PING, b"early"))
+    with sock:
+        assert (code, sock.recv(7, socket.MSG_WAITALL)) == (101, b"\x8a\x05early")
+
+
+@pytest.mark.parametrize("headers, code", [({"Content_Length": 0}, 101), ({"Content_Length": 3}, 400), ({"Transfer_Encoding": "chunked"}, 400)])
+def test_a_request_for_a_websocket_has_no_body(shared_broker, headers, code):
+    assert status(shared_broker.ws_port, request(**headers)) == code
 
 
 def test_endless_headers_are_refused(sluice):

@@ -118,6 +118,8 @@ final class Connection: Hashable {
     var released: OutputBuffer?
     var isDirty = false
     var isPausedByPressure = false
+    /// A full sink is among the causes of that.
+    var waitsForSink = false
     /// What waits is looked at again in a moment: see ``Shard/awaitsReunion(_:_:_:)``.
     var isLookedAtAgain = false
     /// Not read from until the client has taken its answers.
@@ -139,7 +141,9 @@ final class Connection: Hashable {
     /// Where the shard's wheel holds this connection.
     var wheelPlace: (slot: Int, position: Int)?
 
-    init(shard: Shard, transport: Transport, endpoints: Endpoints, listener: ListenerContext) {
+    /// - Parameter acceptedAt: monotonic milliseconds from which the time for its CONNECT runs, where that is not now.
+    init(shard: Shard, transport: Transport, endpoints: Endpoints, listener: ListenerContext, acceptedAt: Int64? = nil)
+    {
         self.shard = shard
         self.transport = transport
         self.endpoints = endpoints
@@ -148,9 +152,9 @@ final class Connection: Hashable {
         sendTimeout = listener.sendTimeout
         limiter = listener.makeLimiter(now: shard.now)
         lastReceived = shard.now
-        acceptedAt = shard.now
+        self.acceptedAt = acceptedAt ?? shard.now
         shard.connections.insert(self)
-        shard.keepAlive.add(self, at: shard.now + shard.settings.idleTimeout)
+        shard.keepAlive.add(self, at: self.acceptedAt + shard.settings.idleTimeout)
     }
 
     deinit { allowedPublishes.deallocate() }

@@ -17,19 +17,22 @@ final class WebSocketHandler: ChannelInboundHandler {
     private let idleTimeout: Int64
     private var idle: IdleDeadline?
     private let limit: ReceivingLimitHandler
+    private let acceptedAt: Int64
 
     /// - Parameters:
     ///   - limit: in front of the frames' decoder, until the client has introduced itself.
     ///   - idleTimeout: milliseconds between two frames; `.max` for any time.
+    ///   - acceptedAt: monotonic milliseconds at which the wait for the HTTP request began.
     init(
         loop: NIOShardLoop, listener: ListenerContext, endpoints: Endpoints, limit: ReceivingLimitHandler,
-        idleTimeout: Int64
+        idleTimeout: Int64, acceptedAt: Int64
     ) {
         self.loop = loop
         self.listener = listener
         self.endpoints = endpoints
         self.limit = limit
         self.idleTimeout = idleTimeout
+        self.acceptedAt = acceptedAt
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -41,7 +44,8 @@ final class WebSocketHandler: ChannelInboundHandler {
         }
         let transport = NIOTransport(context: context, isWebSocket: true)
         self.transport = transport
-        let connection = Connection(shard: loop.shard, transport: transport, endpoints: endpoints, listener: listener)
+        let connection = Connection(
+            shard: loop.shard, transport: transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt)
         self.connection = connection
         limit.isOver = { [weak connection] in connection?.isOpening != true }
     }

@@ -13,8 +13,13 @@ struct WebSocketRules: Sendable {
 
     /// - Returns: the headers of the answer, nil to refuse.
     func accept(_ head: HTTPRequestHead) -> HTTPHeaders? {
-        guard Self.leads(head, to: path), allowsOrigin(head) else { return nil }
+        guard Self.leads(head, to: path), allowsOrigin(head), !Self.hasBody(head) else { return nil }
         return chosen(head)
+    }
+
+    private static func hasBody(_ head: HTTPRequestHead) -> Bool {
+        head.headers.contains(name: "Transfer-Encoding")
+            || head.headers[canonicalForm: "Content-Length"].contains { Int($0) != 0 }
     }
 
     /// Some clients and proxies write a slash behind the path.
@@ -49,24 +54,67 @@ extension WebSocketRules {
     ) throws {
         let refusal = NoWebSocketHandler(path: path, timeout: timeout)
         let limit = ReceivingLimitHandler(limit: maxRequestSize)
-        let bound = NIOLoopBound((refusal, limit), eventLoop: channel.eventLoop)
+        let request = RequestEndHandler()
+        let bound = NIOLoopBound((refusal: refusal, limit: limit, request: request), eventLoop: channel.eventLoop)
         let upgrader = NIOWebSocketServerUpgrader(
             maxFrameSize: maxFrameSize, automaticErrorHandling: true,
-            shouldUpgrade: { channel, head in channel.eventLoop.makeSucceededFuture(accept(head)) },
+            shouldUpgrade: { channel, head in
+                bound.value.request.hasEnded = true
+                return channel.eventLoop.makeSucceededFuture(accept(head))
+            },
             upgradePipelineHandler: { channel, head in
                 channel.eventLoop.makeCompletedFuture {
-                    let (refusal, limit) = bound.value
+                    let (refusal, limit, request) = bound.value
                     channel.pipeline.syncOperations.removeHandler(refusal, promise: nil)
                     // A client's first packet may be as large, and come in one piece with the next.
                     limit.restart(limit: 2 * maxRequestSize)
                     try upgraded(channel, head, limit)
+                    channel.pipeline.syncOperations.removeHandler(request, promise: nil)
                 }
             })
         let pipeline = channel.pipeline.syncOperations
-        try pipeline.addHandler(limit)
+        try pipeline.addHandlers(limit, request)
         try pipeline.configureHTTPServerPipeline(
             withServerUpgrade: (upgraders: [upgrader], completionHandler: { _ in }))
         try pipeline.addHandler(refusal)
+    }
+}
+
+/// Keeps what follows a request for a WebSocket from the HTTP parser, until it is removed.
+///
+/// The parser stops by itself only where it takes the request for an upgrade, and NIO upgrades others as well, such as one without
+/// `Connection: Upgrade`. A second request would then come to the frames' decoder as HTTP, which traps. So the parser gets a line at a time: a
+/// request's head ends with one.
+final class RequestEndHandler: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+
+    /// Set while the head's last line is being read.
+    var hasEnded = false
+    /// Bounded by the ``ReceivingLimitHandler`` in front.
+    private var rest: ByteBuffer?
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        var bytes = Self.unwrapInboundIn(data)
+        while !hasEnded, context.channel.isActive, let line = Self.takeLine(of: &bytes) {
+            context.fireChannelRead(Self.wrapInboundOut(line))
+        }
+        if bytes.readableBytes > 0 { rest.setOrWriteBuffer(&bytes) }
+    }
+
+    /// - Returns: a line with its end, or as much of it as is there; nil when nothing is.
+    private static func takeLine(of bytes: inout ByteBuffer) -> ByteBuffer? {
+        guard bytes.readableBytes > 0 else { return nil }
+        let end = bytes.readableBytesView.firstIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? bytes.writerIndex
+        return bytes.readSlice(length: end - bytes.readerIndex)
+    }
+
+    func removeHandler(context: ChannelHandlerContext, removalToken: ChannelHandlerContext.RemovalToken) {
+        if let rest = rest.take() {
+            context.fireChannelRead(Self.wrapInboundOut(rest))
+            context.fireChannelReadComplete()
+        }
+        context.leavePipeline(removalToken: removalToken)
     }
 }
 

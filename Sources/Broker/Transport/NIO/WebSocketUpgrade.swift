@@ -23,6 +23,8 @@ struct WebSocketUpgrade: Sendable {
     }
 
     func begin(_ channel: any Channel) throws {
+        loop.beginTick()
+        let acceptedAt = loop.shard.now
         try rules.addStages(
             to: channel, maxRequestSize: ListenerContext.maximumConnectSize, maxFrameSize: maxFrameSize,
             timeout: .milliseconds(min(loop.shard.settings.idleTimeout, 86_400_000))
@@ -32,7 +34,7 @@ struct WebSocketUpgrade: Sendable {
             try channel.pipeline.syncOperations.addHandler(
                 WebSocketHandler(
                     loop: loop, listener: listener.context, endpoints: client, limit: limit,
-                    idleTimeout: listener.options.webSocketIdleTimeout))
+                    idleTimeout: listener.options.webSocketIdleTimeout, acceptedAt: acceptedAt))
         }
     }
 
