@@ -1,5 +1,6 @@
 """What is kept: sessions, queues and retained messages over `kill -9`. Needs no root."""
 
+import contextlib
 import os
 import random
 import re
@@ -7,16 +8,18 @@ import shutil
 import struct
 import subprocess
 import tarfile
+import threading
 import time
 
 import pytest
 
 from pathlib import Path
 from support.access import acl
-from support.disk import ENDLESS
+from support.disk import ENDLESS, stalled_disk
 from support.killing import Publisher, Subscriber, receive_all
-from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, publish_at_once, unique
+from support.mqtt import PUBACK, PUBCOMP, PUBREC, PUBREL, Client, Will, packet, publish_at_once, unique
 from support.packets import PacketStream
+from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 
 ROUNDS = int(os.environ.get("DURABILITY_ROUNDS", "10"))
@@ -500,12 +503,64 @@ def test_fsync_acknowledges_after_the_sync(sluice, client, topic, tmp_path):
     assert acknowledgements == 20
 
 
-def test_a_burst_that_is_faster_than_the_disk_waits_and_is_not_refused(sluice, client, topic):
+@pytest.fixture
+def syncing(sluice, client, topic):
+    """Starts a broker that syncs what is published to `topic` for the absent client `away`."""
+    def start(**more):
+        broker = sluice({"durability": "fsync", "mqtt": {"max_mqueue_bytes": "1GB"}, "node": {"shards": 1}}, **more)
+        away = client(broker, "away", clean=False)
+        away.subscribe(topic, qos=1)
+        away.disconnect()
+        return broker
+    return start
+
+
+@contextlib.contextmanager
+def behind_its_disk(broker, publisher, topic):
+    """More waits for the disk than may, so that the publisher is not read from. Afterwards all of its messages must be acknowledged."""
+    def received():
+        return broker.ask("broker metrics")["messages.qos1.received"]
+
+    count, payload = 48, b"x" * (1 << 19)
+    packets = b"".join(publisher.publish_packet(topic, payload, qos=1, identifier=number + 1) for number in range(count))
+    sending = threading.Thread(target=publisher.send, args=(packets,), daemon=True)
+    with stalled_disk(broker):
+        sending.start()
+        wait_for(lambda: received() >= 32, 30, "16 MB that wait")
+        yield
+        assert received() < count, "nobody has had to wait"
+    for number in range(count):
+        publisher.reply(PUBACK, number + 1)
+
+
+def test_who_has_waited_for_the_disk_does_not_wait_for_a_full_sink_of_other_topics(syncing, client, topic, faulty_receiver):
+    receiver = faulty_receiver()
+    receiver.stop()
+    rule = webhook_rule("hook", "h", receiver.url).replace("max_bytes: 64MB", "max_bytes: 64KB, on_full: block")
+    broker = syncing(rules={"hook.yaml": rule})
+    feeder, publisher = client(broker), client(broker, timeout=30)
+
+    def feed_until_held():
+        feeder.send(feeder.publish_packet("h", b'{"n":1}') * 100)
+        return "holding publishers" in broker.ctl("sinks", "list").stdout
+    wait_for(feed_until_held, 30, "a full sink")
+    with behind_its_disk(broker, publisher, topic):
+        pass
+    assert "holding publishers" in broker.ctl("sinks", "list").stdout
+
+
+def test_a_disk_that_stands_still_does_not_stop_qos_0_to_a_shared_group(syncing, client, topic):
+    broker = syncing()
+    member, other, publisher = client(broker), client(broker), client(broker, timeout=30)
+    member.subscribe("$share/g/live")
+    with behind_its_disk(broker, publisher, topic):
+        other.publish("live", b"goes on")
+        assert member.message().payload == b"goes on"
+
+
+def test_a_burst_that_is_faster_than_the_disk_waits_and_is_not_refused(syncing, client, topic):
     """150 MB in one moment, of clients that could only be closed."""
-    broker = sluice({"durability": "fsync", "mqtt": {"max_mqueue_bytes": "1GB"}, "node": {"shards": 1}})
-    away = client(broker, "away", clean=False)
-    away.subscribe(topic, qos=1)
-    away.disconnect()
+    broker = syncing()
     publishers = [client(broker, timeout=60) for _ in range(300)]
     publish_at_once(publishers, topic, b"x" * 500_000)
     client(broker, "away", clean=False, timeout=60).receive(len(publishers))

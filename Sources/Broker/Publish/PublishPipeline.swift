@@ -16,11 +16,11 @@ extension Shard {
     func publish(_ message: MessageView, hash: UInt64, cached: Unmanaged<Route>?, from connection: Connection) -> Bool {
         let route = cached ?? Unmanaged.passUnretained(readRoute(message.topic, hash: hash))
         let result = route._withUnsafeGuaranteedRef { route -> Bool in
-            if isCongested(route, message) { pause(connection) }
+            if isCongested(route, message) { pause(connection, feedsSinks: route.rules != nil) }
             return dispatch(message, route: route)
         }
         // Whoever sets off the messages of rules waits for them as for its own.
-        if !republished.isEmpty, publishRepublished() { pause(connection) }
+        if !republished.isEmpty, publishRepublished() { pause(connection, feedsSinks: true) }
         return result
     }
 

@@ -3,7 +3,9 @@ import MQTTCodec
 /// Clients that are not read from for a while.
 extension Shard {
     /// Stops reading from a publisher until the shards and sinks that it feeds have caught up.
-    func pause(_ connection: Connection) {
+    /// - Parameter feedsSinks: whether rules have seen its message.
+    func pause(_ connection: Connection, feedsSinks: Bool) {
+        if feedsSinks, rules.isCongested { connection.waitsForSink = true }
         guard !connection.isPausedByPressure else { return }
         connection.isPausedByPressure = true
         connection.transport.pauseReading()
@@ -14,16 +16,18 @@ extension Shard {
     /// - Parameter route: nil for one that is delayed.
     func hasRoom(for packet: PublishView, on route: Route?) -> Bool {
         guard let route else { return !isLogBehind }
-        // What is retained, for a group or republished may go anywhere.
-        guard !packet.isRetained, route.groups.isEmpty, route.rules?.mayWait != false else { return false }
-        guard route.remoteNodes & overfullNodes == 0 else { return false }
-        return !isLogBehind || packet.qos == .atMostOnce || !route.isStored && route.storedNodes == 0
+        // What is retained or republished may go anywhere, and be stored at any QoS.
+        guard !packet.isRetained, route.rules?.mayWait != false else { return false }
+        // Any member of a group may be chosen.
+        let isForGroup = !route.groups.isEmpty
+        guard (isForGroup ? .max : route.remoteNodes) & overfullNodes == 0 else { return false }
+        return !isLogBehind || packet.qos == .atMostOnce || !route.isStored && route.storedNodes == 0 && !isForGroup
     }
 
     /// Pauses a publisher before its message instead of behind it.
     func awaitRoom(_ connection: Connection) {
         connection.isAwaitingRoom = true
-        pause(connection)
+        pause(connection, feedsSinks: false)
     }
 
     /// Stops reading from a client that has sent more than its listener takes, until it may go on.
@@ -55,7 +59,25 @@ extension Shard {
         if !throttled.isEmpty { node.scheduleWake(of: self) }
     }
 
+    /// Shards, links and the log catch up within moments. A sink may not for days: that holds only those who feed one.
     func resumePaused() {
+        if !isAnyBehind() {
+            let isSinkFull = rules.isCongested
+            let waiting = isSinkFull ? paused : pausedBySinks + paused
+            paused.removeAll(keepingCapacity: true)
+            if !isSinkFull { pausedBySinks = [] }
+            for connection in waiting {
+                if isSinkFull, connection.waitsForSink { pausedBySinks.append(connection) } else { resume(connection) }
+            }
+        }
+        // Look again soon, also when nothing else wakes this loop.
+        if hasPaused { node.scheduleWake(of: self) }
+    }
+
+    var hasPaused: Bool { !paused.isEmpty || !pausedBySinks.isEmpty }
+
+    /// Whether a shard, a link or the log still asks publishers to wait.
+    private func isAnyBehind() -> Bool {
         var stillCongested: UInt64 = 0
         var candidates = congestedShards
         while candidates != 0 {
@@ -67,18 +89,14 @@ extension Shard {
         }
         congestedShards = stillCongested
         let nodesAreCongested = links.map { $0.lookAtCongestion() } ?? false
-        guard stillCongested == 0, !nodesAreCongested, !isLogBehind, !rules.isCongested else {
-            // The other side drains within milliseconds; look again soon, also when nothing else wakes this loop.
-            node.scheduleWake(of: self)
-            return
-        }
-        let waiting = paused
-        paused.removeAll(keepingCapacity: true)
-        for connection in waiting {
-            connection.isPausedByPressure = false
-            connection.isAwaitingRoom = false
-            resumeBehindTick(connection)
-        }
+        return stillCongested != 0 || nodesAreCongested || isLogBehind
+    }
+
+    private func resume(_ connection: Connection) {
+        connection.isPausedByPressure = false
+        connection.waitsForSink = false
+        connection.isAwaitingRoom = false
+        resumeBehindTick(connection)
     }
 
     /// The tick has written all: what comes of the packets that have waited needs another one.

@@ -43,8 +43,10 @@ final class Shard: @unchecked Sendable {
 
     private var dirty: [Connection] = []
     private var pool: [OutputBuffer] = []
-    /// Publishers that are not read from until a congested shard or sink has caught up.
+    /// Publishers that are not read from until a congested shard, link or log has caught up.
     var paused: [Connection] = []
+    /// Those of them that go on waiting, for a full sink.
+    var pausedBySinks: [Connection] = []
     /// Clients that are ahead of their rates, and when to look at them again.
     var throttled: [Connection] = []
     var throttledUntil: Int64 = 0
@@ -170,7 +172,7 @@ final class Shard: @unchecked Sendable {
             isLogBehind = durable.store.log.isBehind
         }
         rules.endTick(now: now)
-        if !paused.isEmpty { resumePaused() }
+        if hasPaused { resumePaused() }
         if !throttled.isEmpty { resumeThrottled() }
     }
 
@@ -261,7 +263,7 @@ final class Shard: @unchecked Sendable {
     func end() {
         durable?.close()
         durable = nil
-        (dirty, paused, throttled, stalled) = ([], [], [], [])
+        (dirty, paused, pausedBySinks, throttled, stalled) = ([], [], [], [], [])
         postponed = []
         unfinished = UnfinishedConnections()
         mailbox.discard()

@@ -1,7 +1,8 @@
-"""Disks that run full, for a broker alone: in mount namespaces of their own."""
+"""Disks that run full or stand still, for a broker alone."""
 
 import contextlib
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,7 +15,7 @@ ENDLESS = {"durability": "process", "mqtt": {"max_mqueue_len": "infinity", "max_
 
 
 class SmallDisk:
-    """A broker on a disk of 64 MB."""
+    """A broker on a disk of 64 MB, in a mount namespace of its own."""
 
     def __init__(self, sluice, folder):
         probe = subprocess.run(["unshare", "-rm", "mount", "-t", "tmpfs", "-o", "size=1m", "none", str(folder)], capture_output=True)
@@ -45,3 +46,19 @@ def fill(filler) -> None:
                 pass
     except OSError:
         pass
+
+
+@contextlib.contextmanager
+def stalled_disk(broker):
+    """No `fdatasync` of the broker returns meanwhile."""
+    if not shutil.which("strace"):
+        pytest.skip("strace is not there")
+    tracer = subprocess.Popen(["strace", "-f", "-p", str(broker.pid), "-o", "/dev/null", "-e", "trace=fdatasync",
+                               "-e", "inject=fdatasync:delay_enter=600s"], stderr=subprocess.PIPE, text=True)
+    try:
+        if "attached" not in tracer.stderr.readline():
+            pytest.skip("strace may not trace the broker")
+        yield
+    finally:
+        tracer.kill()
+        tracer.communicate()
