@@ -42,20 +42,23 @@ def slowly(request, number):
     time.sleep(0.02)
 
 
-@pytest.mark.parametrize("is_removed", [False, True])
-def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_kill_9(sluice, client, faulty_receiver, is_removed):
-    """Sinks that stand in a rule are named by their place."""
+@pytest.mark.parametrize("orders", ["sq qs", "sq q", "qs q nq"])
+def test_rows_stay_with_their_receiver_when_webhooks_change_places_just_before_kill_9(sluice, client, faulty_receiver, orders):
+    """Sinks that stand in a rule are named by their place. A word is a version of the rule: its slow, quick and new receiver."""
     slow, quick = faulty_receiver(slowly), faulty_receiver()
+    receivers, (first, *changes) = {"s": slow, "q": quick, "n": faulty_receiver()}, orders.split()
+    is_removed = "s" not in changes[-1]
 
-    def rule(*receivers):
-        actions = ", ".join(f'{{webhook: "{receiver.url}"}}' for receiver in receivers)
+    def rule(order):
+        actions = ", ".join(f'{{webhook: "{receivers[letter].url}"}}' for letter in order)
         return f'rules: {{r: {{sql: \'SELECT clientid, payload.n AS n FROM "h/#"\', actions: [{actions}]}}}}'
 
-    broker = sluice(config={"node": {"shards": 1}}, rules={"r.yaml": rule(slow, quick)})
+    broker = sluice(config={"node": {"shards": 1}}, rules={"r.yaml": rule(first)})
     publish(client(broker, "p"), "h/a", 500)
     wait_for(lambda: len(rows(quick)) == 500, 20, "the quick one's rows")
-    broker.write_rules("r.yaml", rule(quick) if is_removed else rule(quick, slow))
-    broker.ask("rules reload")
+    for order in changes:
+        broker.write_rules("r.yaml", rule(order))
+        broker.ask("rules reload")
     publish(client(broker, "p"), "h/a", 1, first=500)
     broker.kill()
     slow.fault = quick.fault

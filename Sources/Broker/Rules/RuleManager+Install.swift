@@ -47,10 +47,12 @@ extension RuleManager {
         for sink in gone.values { sink.watch.end() }
         state.retired =
             state.retired.filter { $0.sink.worker.status().state != .stopped } + gone.map { (id: $0, sink: $1) }
-        let orphans = gone.filter(\.value.worker.lacksSuccessor)
-        let displaced = orphans.filter { sinks[$0.key] != nil }.map(\.value.worker)
+        // Also those that an earlier change has removed.
+        let displaced = state.retired.filter { $0.sink.worker.lacksSuccessor && sinks[$0.id] != nil }.map(\.sink.worker)
         if !displaced.isEmpty { node.whenInstalled { for worker in displaced { worker.giveUpName() } } }
-        let wanted = orphans.filter { sinks[$0.key] == nil && Self.wants($0.key, loaded) }
+        let wanted = gone.filter {
+            $0.value.worker.lacksSuccessor && sinks[$0.key] == nil && Self.wants($0.key, loaded)
+        }
         retire(gone.values.map(\.worker) + returned, keeping: wanted.values.map(\.worker), until: deadline)
     }
 
