@@ -10,8 +10,8 @@ import time
 
 import pytest
 
-from support.cluster import KEEPING, cores, join, status, wait_for_nodes
-from support.faults import homes
+from support.cluster import KEEPING, cores, join, name, status, wait_for_nodes
+from support.faults import heal, homes, separate
 from support.killing import Publisher, Subscriber, receive_all
 from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, unique
 from support.waiting import wait_for
@@ -215,6 +215,23 @@ def test_a_node_that_has_to_join_again_gets_what_was_kept_for_its_sessions(clust
     with Client(far.port, "absent", **kept) as client:
         client.until(lambda: len([m for m in client.messages if m.payload != b"probe"]) == 10, what="the messages")
         assert [m.payload for m in client.messages if m.payload != b"probe"] == [b"%d" % number for number in range(10)]
+
+
+@pytest.mark.parametrize("home", [0, 1])
+def test_a_node_that_has_to_join_again_brings_what_it_has_kept_for_sessions_of_others(cluster, client, topic, home):
+    """While it joins it goes through the cluster's history, in which the others were no members yet."""
+    *others, alone = nodes = cores(cluster, "n1", "n2", "n3")
+    subscriber, publisher = client(others[home], version=5, properties={0x11: 3600}), client(alone, version=5, timeout=30)
+    subscriber.subscribe(topic, qos=1)
+    wait_for(lambda: publisher.publish(topic, b"probe", qos=1) == 0, 10, "a route")
+    separate([alone], others)
+    assert publisher.publish(topic, b"kept", qos=1) == 0
+    wait_for(lambda: status(others[0])["stopped_nodes"] == [name(alone)] and status(others[0])["quorum"], 20, "the loss")
+    others[0].ctl("cluster", "force-leave", name(alone))
+    heal(nodes)
+    wait_for(lambda: "removed" in (status(alone)["problem"] or ""), 20, "its insight")
+    join(alone, others[0])
+    subscriber.until(lambda: any(m.payload == b"kept" for m in subscriber.messages), what="the message")
 
 
 def test_who_leaves_does_not_take_what_is_kept_for_others_along(cluster, topic):

@@ -1,12 +1,12 @@
-"""Joins that are cut off, or wait."""
+"""Joins that are cut off, wait, or would lose something."""
 
 import threading
 
 import pytest
 
 from support.broker import free_port
-from support.cluster import join, rule_ids, status
-from support.faults import rule
+from support.cluster import cores, join, name, rule_ids, status
+from support.faults import apply, rule
 from support.gate import Gate
 from support.waiting import wait_for
 
@@ -64,3 +64,20 @@ def test_a_node_that_waits_to_be_let_in_ends_when_it_is_told_to(cluster):
     finally:
         node.process.kill()
         asking.join()
+
+
+def test_a_removed_node_does_not_give_its_rules_up_for_another_cluster_unless_it_is_told_to(cluster):
+    """Its own cluster may be gone: then it has the last copy. The other one is younger, so that its members are as of an earlier command."""
+    first, _, removed = cores(cluster, "n1", "n2", "n3")
+    apply(removed, "applied.yaml", rule("applied"))
+    removed.terminate()
+    wait_for(lambda: status(first)["stopped_nodes"] == [name(removed)] and status(first)["quorum"], 20, "its end")
+    first.ctl("cluster", "force-leave", name(removed))
+    removed.start()
+    wait_for(lambda: "removed" in (status(removed)["problem"] or ""), 20, "its insight")
+    stranger = cluster("n4")
+    refused = removed.ctl("cluster", "join", stranger.mesh, check=False)
+    assert refused.returncode != 0 and "applied by a command" in refused.stderr and "--discard" in refused.stderr, refused
+    assert rule_ids(removed) == ["applied"]
+    join(removed, stranger, "--discard")
+    wait_for(lambda: rule_ids(removed) == [], 10, "the other cluster's rules")

@@ -107,10 +107,11 @@ extension ClusterNode {
 
     /// - Parameter ownsRules: whether its rules and settings are nowhere else.
     private func checkFree(discards: Bool, ownsRules: Bool, joining cluster: UInt64? = nil) throws(MetaFailure) {
-        // What it has is the cluster's, as of then.
-        if exclusion != nil { return }
+        let isExcluded = exclusion != nil
+        // What it has is its cluster's, as of then. Another one has none of that.
+        if isExcluded, cluster == nil || cluster == identity.clusterID { return }
         let state = store.state
-        let others = others.sorted()
+        let others = isExcluded ? [] : others.sorted()
         // A replicant whose cores are gone for good has nobody to let it go, nor has a core whose others are of another cluster now.
         let isLeftAlone =
             options.role == .replicant && !mesh.peers.contains { $0.role == .core }
@@ -288,6 +289,8 @@ extension ClusterNode {
                     noteMembers(machine.state)
                     identity.joining = []
                     try take(identity)
+                    // Now without those that were members before alone.
+                    noteMembers(machine.state)
                     return cluster.notes
                 case .refused(let reason): throw reason
                 case .open: continue

@@ -29,7 +29,7 @@ extension ClusterNode {
             if options.role == .core { try storage.writeCopy(copy) }
             logger.notice("The node left its cluster.", metadata: ["cluster.folder": "\(folder)"])
             machine.reset()
-            current.withLock { $0.membersAsOf = 0 }
+            current.withLock { ($0.membersAsOf, $0.linked) = (0, []) }
             mesh.setMembers([], removed: [], asOf: 0)
             if options.role == .core {
                 try begin(identity, bootstraps: true)

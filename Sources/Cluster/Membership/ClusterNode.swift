@@ -49,6 +49,8 @@ package final class ClusterNode: Sendable {
         var ownFolder: String?
         /// After how many commands the members were as the mesh knows them.
         var membersAsOf: UInt64 = 0
+        /// The others among them.
+        var linked: [ClusterMember] = []
         /// What the node tells others of its clients.
         var load: (@Sendable () -> NodeLoad)?
 

@@ -54,8 +54,14 @@ extension ClusterNode {
         current.withLock { current in
             guard known.sequence >= current.membersAsOf else { return false }
             current.membersAsOf = known.sequence
-            mesh.setMembers(
-                known.members.filter { $0.name != options.name }, removed: Set(known.removed), asOf: known.sequence)
+            var others = known.members.filter { $0.name != options.name }
+            // Who joins goes through the cluster's history from its beginning. What it has kept for a member ends with that one's
+            // membership, so nobody is given up before it has come to the present.
+            if !current.identity.joining.isEmpty {
+                others += current.linked.filter { earlier in !known.members.contains { $0.name == earlier.name } }
+            }
+            current.linked = others
+            mesh.setMembers(others, removed: Set(known.removed), asOf: known.sequence)
             return true
         }
     }
