@@ -54,8 +54,11 @@ extension RuleManager {
         let store = try required()
         let defined = RuleIndex.definitions(files.map(source))
         let deadline = ContinuousClock.now + Self.longestRace
+        var losses = 0
+        defer { if losses >= Self.lossesBeforePrecedence { store.precedence.release() } }
         while true {
-            let cluster = store.state
+            if losses < Self.lossesBeforePrecedence { store.precedence.giveWay() }
+            let (cluster, began) = (store.state, ContinuousClock.now)
             do throws(ApplyFailure) {
                 return try apply(files, defining: defined, options, to: cluster, store)
             } catch {
@@ -64,12 +67,15 @@ extension RuleManager {
                     ContinuousClock.now < deadline
                 else { throw error }
             }
+            losses += 1
+            if losses >= Self.lossesBeforePrecedence { store.precedence.claim(for: began.duration(to: .now) * 2) }
         }
     }
 
-    /// How long a change is tried again on top of others'. Large files take longer to check than small ones to commit, so that they need
-    /// many tries where somebody changes rules all the time.
+    /// How long a change is tried again on top of others'.
     private static let longestRace = Duration.seconds(10)
+    /// Large files take longer to check than small ones to commit: after so many tries the others wait, for as long as two more would take.
+    private static let lossesBeforePrecedence = 3
 
     private func source(_ file: RuleFileContent) -> SourceFile { SourceFile(name: file.path, bytes: file.bytes) }
 

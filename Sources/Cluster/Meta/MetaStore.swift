@@ -7,6 +7,7 @@ import Synchronization
 /// Thread-safe. A command that has to be sent again keeps its key, so that it counts once.
 package final class MetaStore: Sendable {
     package let machine: MetaStateMachine
+    package let precedence = RulePrecedence()
     private let name: NodeName
     private let queue = DispatchQueue(label: "meta-store")
     private let ways = Mutex(Ways())
@@ -49,6 +50,7 @@ package final class MetaStore: Sendable {
     /// Forwards by these links from now on, and takes what other nodes forward. Once.
     package func attach(_ links: any MeshLinks) {
         ways.withLock { $0.links = links }
+        precedence.attach(links)
         links.handle(.propose) { [weak self] _, body, reply in
             guard let self else { return reply(.failure(.refused("stopping"))) }
             guard let steps = body.first else { return reply(.failure(.refused("there is no command"))) }
