@@ -14,10 +14,10 @@ import pytest
 from support.broker import ROOT, Refused, binary, clean_environment, free_port, run_sluice, to_yaml
 from support.cluster import cores, join, leader, member, name, rule_ids, status, wait_for_nodes
 from support.dns import NameServer
-from support.faults import rule
-from support.mqtt import CONNACK, Client, decode_properties, unique
+from support.faults import apply, heal, homes, rule, separate
+from support.mqtt import CONNACK, Client, Will, decode_properties, unique
 from support.rule_texts import file_rule, republish_rule, sink_lines, webhook_rule
-from support.waiting import wait_for
+from support.waiting import holds_for, wait_for
 
 SERVER_REFERENCE = 0x1C
 USE_ANOTHER_SERVER, SERVER_MOVED = 0x9C, 0x9D
@@ -139,6 +139,50 @@ def test_sessions_of_absent_clients_leave_a_drained_node_with_what_waits_in_them
     for client in away:
         with Client(nodes[2].port, client.client_id, **session) as back:
             assert back.session_present and back.message().payload == b"kept"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restarts", [False, True], ids=["to a node that runs on", "to a node that is restarted"])
+def test_a_will_and_the_end_of_a_session_keep_their_time_when_the_session_is_moved(cluster, client, topic, restarts):
+    """Counted anew from the move, they would be later by what had passed until then. [MQTT-3.1.2-8] [MQTT-3.1.3-9]"""
+    due, passed = 22, 5
+    nodes = cores(cluster, "n1", "n2", "n3")
+    watcher = client(nodes[2], version=5)
+    watcher.subscribe(topic, qos=1)
+    # The will of the second one tells of the end of its session.
+    away = [client(nodes[0], who, version=5, properties={0x11: expiry}, will=Will(topic, who.encode(), qos=1, properties={0x18: delay}))
+            for who, expiry, delay in (("stays", 3600, due), ("ends", due, 3600))]
+    left = time.monotonic()
+    for device in away:
+        device.close()
+    holds_for(lambda: not watcher.read(0), passed, "no will")
+    nodes[0].ctl("node", "drain", "--to", name(nodes[1]), "--wait")
+    assert homes([nodes[1]]) == {"stays": [False], "ends": [False]}
+    if restarts:
+        nodes[1].kill()
+        nodes[1].start(60)
+    came = {watcher.message(2 * due).payload: time.monotonic() - left for _ in away}
+    assert set(came) == {b"stays", b"ends"} and all(due - 0.5 < seconds < due + passed for seconds in came.values()), came
+    holds_for(lambda: not watcher.read(0), 2, "no second will")
+    assert homes(nodes) == {watcher.client_id: [True], "stays": [False]}
+
+
+def test_a_node_that_is_drained_with_grace_is_not_ready_at_once_and_keeps_its_clients_so_long(cluster, client):
+    health, grace = free_port(), 8
+    nodes = [cluster("n1", config={"health": {"listen": f"127.0.0.1:{health}"}}), cluster("n2")]
+    join(nodes[1], nodes[0])
+    wait_for_nodes(nodes, 2)
+    early = client(nodes[0], version=5)
+    assert http(health, "/readyz")[0] == 200
+    begun = time.monotonic()
+    nodes[0].ctl("node", "drain", "--grace", str(grace))
+    assert http(health, "/readyz")[0] == 503
+    assert nodes[0].ask("node status")["state"] == "waiting_health_check"
+    # Load balancers that have not noticed yet still bring some.
+    late = client(nodes[0], version=5)
+    for connected in (early, late):
+        assert goodbye(connected) == (USE_ANOTHER_SERVER, f"127.0.0.1:{nodes[1].port}")
+        assert time.monotonic() - begun > grace - 0.1
 
 
 def test_clients_go_to_the_nodes_or_addresses_that_the_operator_names(cluster):
@@ -475,6 +519,24 @@ def test_a_recovery_does_not_unseat_cores_that_are_there(cluster):
     assert refused.returncode == 1 and "n1@127.0.0.1, n2@127.0.0.1 can be reached" in refused.stderr, refused.stderr
     nodes[2].start(60)
     wait_for_nodes(nodes, 3)
+
+
+def test_a_recovery_gives_up_cores_that_are_there_when_it_is_told_to(cluster):
+    *others, kept = nodes = cores(cluster, "n1", "n2", "n3")
+    apply(kept, "before.yaml", rule("before"))
+    kept.terminate()
+    kept.ctl("cluster", "recover", "--keep", name(kept), "--live")
+    kept.start(60)
+    wait_for(lambda: status(kept)["quorum"], 20, lambda: f"a quorum of one:\n{kept.output}")
+    apply(kept, "after.yaml", rule("after"))
+    for node in others:
+        wait_for(lambda: "recovered without it" in (status(node)["problem"] or ""), 20, lambda: f"its insight: {status(node)}")
+        assert not status(node)["quorum"]
+    for node in others:
+        join(node, kept)
+    wait_for_nodes(nodes, 3)
+    for node in nodes:
+        wait_for(lambda: rule_ids(node) == ["after", "before"], 15, lambda: f"both rules: {rule_ids(node)}")
 
 
 def test_files_that_were_in_conflict_are_taken_when_the_conflict_is_gone(cluster):
@@ -821,3 +883,15 @@ def test_who_joins_by_a_replicant_that_is_in_no_cluster_is_told_so(cluster):
     node, replicant = cluster("n1"), cluster("r2", role="replicant")
     refused = node.ctl("cluster", "join", replicant.mesh, check=False)
     assert refused.returncode == 1 and "r2@127.0.0.1 is a replicant in no cluster" in refused.stderr, refused.stderr
+
+
+def test_a_node_that_is_behind_says_so_of_itself(cluster):
+    """Who restarts one node after the other waits for its lag to be 0, and asks there."""
+    nodes = cores(cluster, "n1", "n2", "n3")
+    first = leader(nodes)
+    behind = next(node for node in nodes if node is not first)
+    separate([behind], [first])
+    apply(first, "missed.yaml", rule("missed"))
+    wait_for(lambda: member(behind, name(behind))["lag"] > 0, 10, lambda: f"a lag\n{status(behind)}")
+    heal(nodes)
+    wait_for(lambda: [entry["lag"] for entry in status(behind)["nodes"]] == [0, 0, 0], 20, lambda: f"no lag\n{status(behind)}")

@@ -20,6 +20,13 @@ struct SessionOffer {
     var reachedBy: [String] = []
     var subscriptions: [SubscriptionRecord] = []
 
+    /// Milliseconds since the client left, as far as anything depends on that.
+    var absentFor: Int64 {
+        if expiresIn >= 0 { return max(0, Int64(record.expiryInterval) * 1000 - expiresIn) }
+        guard willIn >= 0, let will = record.will else { return 0 }
+        return max(0, Int64(will.delay) * 1000 - willIn)
+    }
+
     static func encode(
         _ session: Session, now: Int64, wall: Int64, sentBelow: UInt64, reachedBy nodes: [String]
     ) -> [UInt8] {

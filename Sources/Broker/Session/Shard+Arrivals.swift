@@ -174,6 +174,8 @@ extension Shard {
         sessions[ObjectIdentifier(session)] = session
         session.leftAt = wall
         guard let offer = arrival.offer else { return }
+        // After a restart the times run from this.
+        session.leftAt = max(1, wall - offer.absentFor)
         if offer.expiresIn >= 0 { session.expiresAt = now + offer.expiresIn }
         if offer.willIn >= 0 { session.willAt = now + offer.willIn }
         // Another one of the client's may still follow it.

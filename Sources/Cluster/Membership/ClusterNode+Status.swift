@@ -77,7 +77,7 @@ package struct ClusterStatus: Sendable {
         package var isLeader: Bool
         /// `voter`, `standby`, `joining` or `stream`; `none` for a core that has to join again.
         package var part: String
-        /// Commands that it has not applied yet, as far as this node has; nil when it did not say.
+        /// Commands that it has not applied yet, as far as any node that answers has; nil when it did not say.
         package var lag: UInt64?
         package var rulesGeneration: UInt64?
         package var failure: String?
@@ -124,6 +124,8 @@ extension ClusterNode {
         // A replicant knows what the cores say.
         let seen = engine == nil ? answers.values.first { $0.hasQuorum } ?? answers.values.first : nodeStatus
         let leader = seen.flatMap { $0.leader.isEmpty ? nil : $0.leader }
+        // This node may be the one that is behind.
+        let furthest = answers.values.map(\.sequence).reduce(state.sequence, max)
         let nodes = state.members.values.sorted { $0.name < $1.name }.map { member -> ClusterStatus.Node in
             let role = engine?.members.first { $0.id == member.id }?.role
             let said = member.name == options.name ? nodeStatus : answers[member.name]
@@ -132,7 +134,7 @@ extension ClusterNode {
                 member: member, isAlive: isAlive, isSelf: member.name == options.name,
                 isLeader: leader == member.name,
                 part: engine == nil && member.role == .core ? "core" : part(of: member, role, isAlive: isAlive),
-                lag: said.map { state.sequence > $0.sequence ? state.sequence - $0.sequence : 0 },
+                lag: said.map { furthest - min(furthest, $0.sequence) },
                 rulesGeneration: said?.rulesGeneration, failure: said.flatMap { $0.failure.isEmpty ? nil : $0.failure },
                 load: said?.load)
         }
