@@ -59,6 +59,12 @@ struct AccessSettingsTests {
         #expect(!ProblemRenderer().render(loaded.problems).contains("canary-51c9"))
     }
 
+    @Test func `the address of a key set has no password in the file`() {
+        let loaded = load(
+            "authentication: [{mechanism: jwt, use_jwks: true, endpoint: \"https://u:canary-51c9@a/\"}]\n")
+        #expect(loaded.problems.map(\.code) == [.literalSecret])
+    }
+
     @Test func `no secret is taken from the file itself`() throws {
         let literal = load("node: {cookie: canary-51c9}\n")
         #expect(literal.configuration == nil)

@@ -16,6 +16,7 @@ from support.broker import free_port, run_sluice
 from support.certificates import make_certificates
 from support.mqtt import (CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text,
                           unique)
+from support.tls import TLSClient, trusting
 from support.waiting import wait_for
 
 COMPOSED, DECOMPOSED = "jos\u00e9", "jose\u0301"  # Look the same, are two names. [MQTT-1.5.4-1]
@@ -79,6 +80,24 @@ def test_a_known_user_without_a_password_is_refused(sluice):
     assert connack(broker.port, username="", password="pw") == 0x86
     assert connack(broker.port, password="pw") == 0x86
     assert connack(broker.port, client_id="", username="ann", password="pw") == 0
+
+
+@pytest.mark.parametrize("backend", ["built_in_database", "file"])
+def test_a_password_can_belong_to_a_client_identifier(sluice, client, tmp_path, backend):
+    """The user name says nothing then, not even when its user is removed."""
+    path = tmp_path / "passwords"
+    path.write_text(f"pump:{BCRYPT_OF_PW}\nvalve:{BCRYPT_OF_PW}\n")
+    source = {"path": str(path)} if backend == "file" else {}
+    broker = sluice({"authentication": [{"mechanism": "password_based", "backend": backend, "user_id_type": "clientid", **source}]})
+    if backend != "file":
+        broker.ctl("users", "import", str(path))
+    assert connack(broker.port, "pump", username="pump", password="no") == 0x86
+    assert connack(broker.port, "stranger", username="pump", password="pw") == 0x86
+    pump, valve = (client(broker, name, version=5, username=user, password="pw") for name, user in [("pump", None), ("valve", "pump")])
+    path.write_text(f"valve:{BCRYPT_OF_PW}\n")
+    broker.ctl(*(("access", "reload") if backend == "file" else ("users", "del", "pump")))
+    assert pump.wait_closed()[0] == 0x98
+    valve.ping()
 
 
 def test_a_removed_user_is_disconnected(sluice, client):
@@ -219,6 +238,22 @@ def test_the_http_authenticator_is_asked_and_a_failure_lets_nobody_in(sluice, se
     assert "canary" not in broker.output
 
 
+@pytest.mark.parametrize("setting, code, asked", [(True, 0, ["", "ann"]), ("quick_deny_anonymous", 0x87, ["ann"])], ids=["true", "quick"])
+def test_a_listener_can_refuse_clients_without_credentials_before_anybody_is_asked(sluice, service, setting, code, asked):
+    http_service = service(lambda request: 204)
+    broker = sluice({"listeners": {"tcp": {"default": {"enable_authn": setting}}}, "authentication": [
+        {"mechanism": "password_based", "backend": "http", "url": http_service.url + "/", "body": {"username": "${username}"}}]})
+    assert connack(broker.port) == code
+    assert connack(broker.port, username="ann", password="pw") == 0
+    assert [request["body"]["username"] for request in http_service.seen] == asked
+
+
+def test_a_listener_refuses_clients_without_credentials_also_where_there_is_nobody_to_ask(sluice):
+    broker = sluice({"listeners": {"tcp": {"default": {"enable_authn": "quick_deny_anonymous"}}}})
+    assert connack(broker.port) == 0x87
+    assert connack(broker.port, username="ann") == 0
+
+
 def test_a_client_that_goes_while_it_is_asked_about_leaves_nothing(sluice, service):
     http_service = service(lambda request: None)
     broker = sluice({"authentication": [{"mechanism": "password_based", "backend": "http", "url": http_service.url + "/",
@@ -262,6 +297,16 @@ def test_certificates_name_the_user(sluice, tmp_path, topic):
         assert named.publish(topic + "/client/x", qos=1) == 0x10
         assert named.publish(topic + "/server/x", qos=1) == 0x87
     assert connack(broker.port) == 0x87
+
+
+def test_rules_can_speak_of_the_whole_subject_of_a_certificate(sluice, tmp_path, topic):
+    folder, port, listeners = asking_for_certificates(tmp_path)
+    folder.authority.issue("pump", subject="/O=Example/CN=pump")
+    sluice({"listeners": listeners, **acl(topic, {"permission": "allow", "topics": [topic + "/${cert_subject}"]})})
+    subjects = ["CN=pump,O=Example", "CN=pump,O=Other", "pump", "", "${cert_subject}"]
+    for name, codes in [("pump", [0x10] + [0x87] * 4), (None, [0x87] * 5)]:
+        with TLSClient(port, trusting(folder, name), version=5) as opened:
+            assert [opened.publish(f"{topic}/{subject}", qos=1) for subject in subjects] == codes, name
 
 
 def test_a_certificate_vouches_for_its_own_names_alone(sluice, tmp_path):
@@ -341,6 +386,29 @@ def test_the_brokers_topics_are_closed_to_clients_whose_credentials_bring_no_rul
     assert plain.publish("$SYS/brokers/x/version", b"9", qos=1, retain=True) == 0x87
     named = client(broker, version=5, username="bob", password=token({"sub": "bob", "acl": {"pub": ["$SYS/x"]}}))
     assert named.publish("$SYS/x", qos=1) == 0x10
+
+
+@pytest.fixture(params=["jwt", "http"])
+def bringing(request, sluice, client, service):
+    """`bringing(claims)`: a client whose token, or whose service's answer, says so; its broker has no `authorization`."""
+    if request.param == "jwt":
+        entry, password = {"mechanism": "jwt", "secret": "${env:KEY}"}, token
+    else:
+        url = service(lambda asked: (200, {"result": "allow", **json.loads(asked["body"]["claims"])})).url
+        entry, password = {"mechanism": "password_based", "backend": "http", "url": url + "/", "body": {"claims": "${password}"}}, json.dumps
+    broker = sluice({"authentication": [entry]}, env={"KEY": "key"})
+    return lambda claims: client(broker, version=5, username="ann", password=password(claims))
+
+
+def test_a_client_that_brings_rules_may_do_nothing_else_though_there_is_no_authorization(bringing, topic):
+    held = bringing({"acl": [{"permission": "allow", "action": "publish", "topic": topic}]})
+    assert [held.publish(name, qos=1) for name in (topic, topic + "/other", "$SYS/broker/connection/b/state")] == [0x10, 0x87, 0x87]
+    assert suback(held, topic) == [0x87]
+
+
+def test_a_bridge_that_brings_no_rules_may_say_whether_it_is_connected(bringing, topic):
+    bridge = bringing({})
+    assert [bridge.publish(name, qos=1) for name in (topic, "$SYS/broker/other", "$SYS/broker/connection/b/state")] == [0x10, 0x87, 0x10]
 
 
 def test_what_clients_may_do_while_they_are_away_outlives_a_restart(sluice, client, topic):
@@ -676,6 +744,29 @@ def test_a_session_belongs_to_its_user(sluice, client):
         assert connack(broker.port, "shared", username="bob", password="pw") == 0x85
     again = client(broker, "shared", version=5, clean=False, username="ann", password="pw", properties=keep)
     assert again.session_present
+
+
+@pytest.mark.parametrize("end", ["kill", "terminate"])
+def test_a_session_is_its_users_after_a_restart_and_whole_after_another_has_asked_for_it(sluice, client, topic, end):
+    broker = sluice({"authentication": [BUILT_IN]})
+    for user in ("ann", "bob"):
+        broker.ctl("users", "add", user, "pw")
+    ann = {"version": 5, "clean": False, "username": "ann", "password": "pw", "properties": {0x11: 3600}}
+    held = client(broker, "shared", **ann)
+    held.subscribe(topic, qos=1)
+    held.disconnect()
+    # The second time it comes from what the first restart has written.
+    for payload in (b"1", b"2"):
+        assert client(broker, version=5, username="bob", password="pw").publish(topic, payload, qos=1) == 0
+        getattr(broker, end)()
+        broker.start()
+        for clean in (True, False):
+            assert connack(broker.port, "shared", username="bob", password="pw", clean=clean) == 0x85
+            assert connack(broker.port, "shared", username="bob", password="pw", clean=clean, version=4) == 2
+    again = client(broker, "shared", **ann)
+    assert again.session_present
+    again.publish(topic, b"3", qos=1)
+    assert [message.payload for message in again.receive(3)] == [b"1", b"2", b"3"]
 
 
 # ---------------------------------------------------------------- events, secrets

@@ -6,18 +6,20 @@ docs/benchmarks.md.
 
 import os
 import random
+import re
 import resource
 import socket
 import sys
 import threading
 import time
+from pathlib import Path
 
 import pytest
 
 from support.access import suback
 from support.broker import ROOT, counters
 from support.bystander import Bystander
-from support.mqtt import PINGREQ, PINGRESP, Client, Closed, packet
+from support.mqtt import CONNECT, PINGREQ, PINGRESP, Client, Closed, packet
 from support.overload import Overload
 from support.packets import PacketStream
 from support.storm import Storm, missing_descriptors
@@ -58,6 +60,11 @@ class Memory:
     def look(self) -> float:
         self.most = max(self.most, (self.broker.rss_kb() - self.before) / 1024)
         return self.most
+
+
+def allocated_mb(broker) -> float:
+    """With the pages that were never touched, which are not resident."""
+    return int(re.search(r"VmData:\s+(\d+)", Path(f"/proc/{broker.pid}/status").read_text())[1]) / 1024
 
 
 # ---------------------------------------------------------------- those that do not keep up
@@ -119,26 +126,65 @@ def test_a_storm_of_connections_is_served_and_again_after_a_crash(sluice, client
     row("10,000 clients connect at once, and once more after kill -9", "all in 10 s", "; again: ".join(measured))
 
 
-def test_thousands_of_half_open_connections_hurt_nobody(sluice, client, topic, row):
-    """CVE-2020-13849, CVE-2023-5632: silent connections take no more than their places, and those for a set time."""
+HALF_OPEN = 5_000
+# A CONNECT may have 65,536 bytes.
+BEGUN = packet(CONNECT, 0, b"\0\4MQTT".ljust(65_000))[:10]
+
+
+@pytest.fixture
+def half_open():
+    """`half_open(broker)` opens connections that never finish their CONNECT: four of five begin it. Returns how many bytes they have sent."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 8192)), hard))
-    broker = sluice({"mqtt": {"idle_timeout": "5s"}})
-    bystander, memory = Bystander(client(broker), topic), Memory(broker)
-    silent = [socket.create_connection(("127.0.0.1", broker.port), timeout=10) for _ in range(5000)]
-    for sock in silent[::2]:
-        sock.sendall(b"\x10\xff\xff\x03\x00\x04MQTT")  # The beginning of a CONNECT of 64 KB that never goes on.
+    silent = []
+
+    def open_all(broker) -> int:
+        sent = 0
+        for number in range(HALF_OPEN):
+            silent.append(socket.create_connection(("127.0.0.1", broker.port), timeout=60))
+            if number % 5:
+                sent += silent[-1].send(BEGUN)
+        return sent
+
+    yield open_all
+    for sock in silent:
+        sock.close()
+
+
+def connections(broker) -> int:
+    return broker.ask("listeners")[0]["current_conn"]
+
+
+def test_thousands_of_half_open_connections_hurt_nobody(sluice, client, half_open, topic, row):
+    """CVE-2020-13849, CVE-2023-5632: they take no more than their places. What they announce would be 248 MB; what has come is kept."""
+    broker = sluice({"mqtt": {"idle_timeout": "1h"}})
+    # Before the bystander's bytes are counted with theirs.
+    memory, allocated = Memory(broker), allocated_mb(broker)
+    sent = half_open(broker)
+    wait_for(lambda: connections(broker) == HALF_OPEN and broker.ask("broker metrics")["bytes.received"] == sent, 60, "all to be held and read")
+    bystander = Bystander(client(broker), topic)
     began = time.monotonic()
     client(broker).ping()
     entry = time.monotonic() - began
-    memory.look()
-    wait_for(lambda: broker.ctl_json("listeners")[0]["current_conn"] == 2, 30, "the silent ones to be closed")
+    wait_for(lambda: len(bystander.delays) >= 20, 30, "20 round trips")
     bystander.stop()
-    assert entry < 1 and bystander.percentile(90) < 0.5 and memory.most < 48, (entry, bystander.slowest, memory.most)
-    for sock in silent:
-        sock.close()
-    row("5,000 connections that never finish their CONNECT", "a new client gets in",
+    memory.look()
+    allocated = allocated_mb(broker) - allocated
+    assert connections(broker) == HALF_OPEN + 2
+    assert memory.most < 48 and allocated < 100, (memory.most, allocated)
+    assert entry < SLACK and bystander.percentile(90) < 0.5, (entry, bystander.slowest)
+    row(f"{HALF_OPEN:,} connections that never finish their CONNECT", "a new client gets in",
         f"in {entry * 1000:.0f} ms; +{memory.most:.0f} MB; bystander p99 {bystander.percentile(99) * 1000:.0f} ms")
+
+
+def test_thousands_of_half_open_connections_have_their_places_for_a_set_time(sluice, client, half_open, topic):
+    broker = sluice({"mqtt": {"idle_timeout": "5s"}})
+    bystander = Bystander(client(broker), topic)
+    half_open(broker)
+    client(broker).ping()  # Accepted after all of them.
+    wait_for(lambda: connections(broker) == 2, 60, "the silent ones to be closed")
+    bystander.stop()
+    assert bystander.percentile(90) < 0.5, bystander.slowest
 
 
 @pytest.mark.slow
@@ -231,38 +277,38 @@ def test_malformed_packets_cost_a_bystander_nothing(sluice, client, topic, row):
         f"+{memory.most:.0f} MB; {len(bystander.delays):,} messages of the bystander, none lost, p99 {bystander.percentile(99) * 1000:.0f} ms")
 
 
-# Each sends `count` of what is dear, and returns when the broker has had it.
+# Each sends `count` of what is dear, and returns when the broker has had it: with the reason codes of its answers, if it asks for any.
 
 
 def retained_messages(sender, topic: str, count: int) -> None:
     for number in range(count):
         sender.send(sender.publish_packet(f"{topic}/{number:08d}", b"r" * 4000, retain=True))
-    sender.ping()
+    settle(sender)
 
 
 def deep_retained_messages(sender, topic: str, count: int) -> None:
     for number in range(count):
         sender.send(sender.publish_packet(f"{topic}/{number}" + "/x" * 120, b"r", retain=True))
-    sender.ping()
+    settle(sender)
 
 
-def subscriptions(sender, topic: str, count: int) -> None:
-    for first in range(0, count, 100):
-        suback(sender, *(f"{topic}/{'s' * 2000}/{first + number}/+" for number in range(100)))
+def subscribe_to_all(sender, count: int, name) -> set[int]:
+    return {code for first in range(0, count, 100) for code in suback(sender, *map(name, range(first, first + 100)))}
 
 
-def deep_subscriptions(sender, topic: str, count: int) -> None:
+def subscriptions(sender, topic: str, count: int) -> set[int]:
+    return subscribe_to_all(sender, count, lambda number: f"{topic}/{'s' * 2000}/{number}/+")
+
+
+def deep_subscriptions(sender, topic: str, count: int) -> set[int]:
     """Levels that no other filter shares: the index has a node for each."""
-    for first in range(0, count, 100):
-        suback(sender, *(f"{topic}/{first + number}" + "/a" * 120 for number in range(100)))
+    return subscribe_to_all(sender, count, lambda number: f"{topic}/{number}" + "/a" * 120)
 
 
 def settle(sender) -> None:
-    """Returns when all that was sent has been handled; raises `Closed` when the broker has ended the connection, and said why."""
+    """Returns when all that was sent has been handled; raises `Closed` when the broker has ended the connection, and leaves its DISCONNECT."""
     sender.send(packet(PINGREQ, 0, b""))
-    kind, body = sender.until(lambda: sender.others.popleft() if sender.others else None)
-    if kind != PINGRESP:
-        raise Closed(f"{kind} {body!r}")
+    sender.until(lambda: (PINGRESP, b"") in sender.others)
 
 
 def user_properties(sender, topic: str, count: int) -> None:
@@ -278,26 +324,42 @@ def aliases(sender, topic: str, count: int) -> None:
     settle(sender)
 
 
-@pytest.mark.parametrize("flood, full, short, title", [
-    (retained_messages, 250_000, 20_000, "retained messages of 4 KB, each on a topic of its own; `max_retained_bytes: 32MB`"),
-    (deep_retained_messages, 100_000, 10_000, "retained messages on topics of 122 levels; `max_retained_bytes: 32MB`"),
-    (subscriptions, 100_000, 20_000, "subscriptions of one client, 2 KB each"),
-    (deep_subscriptions, 60_000, 20_000, "subscriptions of one client with 122 levels"),
-    (user_properties, 100_000, 5_000, "messages with 100 user properties of 220 bytes"),
-    (aliases, 65_535, 5_000, "topic aliases for topics of 4 KB"),
+STAYS = "the client stays"
+REFUSED = "the client stays, SUBACK 0x00 and 0x97"
+CLOSED = "the client is closed with 0x97"
+
+
+def outcome(flood, sender, topic: str, count: int) -> str:
+    try:
+        codes = flood(sender, topic, count)
+    except (Closed, ConnectionError):
+        reason = sender.wait_closed()
+        return f"the client is closed with {reason[0]:#04x}" if reason else "the client is closed without a word"
+    return f"{STAYS}, SUBACK " + " and ".join(f"{code:#04x}" for code in sorted(codes)) if codes else STAYS
+
+
+# `bound`: the setting that the log names.
+@pytest.mark.parametrize("flood, full, short, expected, bound, title", [
+    (retained_messages, 250_000, 20_000, STAYS, "retainer.max_retained_bytes",
+     "retained messages of 4 KB, each on a topic of its own; `max_retained_bytes: 32MB`"),
+    (deep_retained_messages, 100_000, 10_000, STAYS, "retainer.max_retained_bytes",
+     "retained messages on topics of 122 levels; `max_retained_bytes: 32MB`"),
+    (subscriptions, 100_000, 20_000, REFUSED, "mqtt.max_subscriptions", "subscriptions of one client, 2 KB each"),
+    (deep_subscriptions, 60_000, 20_000, REFUSED, "mqtt.max_subscriptions", "subscriptions of one client with 122 levels"),
+    (user_properties, 100_000, 5_000, STAYS, None, "messages with 100 user properties of 220 bytes"),
+    (aliases, 65_535, 5_000, CLOSED, None, "topic aliases for topics of 4 KB"),
 ], ids=lambda value: value.__name__ if callable(value) else "")
-def test_a_flood_of_what_is_dear_ends_at_a_bound(sluice, client, topic, row, flood, full, short, title):
+def test_a_flood_of_what_is_dear_ends_at_a_bound(sluice, client, topic, row, flood, full, short, expected, bound, title):
     broker = sluice({"retainer": {"max_retained_bytes": "32MB"}})
     bystander, memory = Bystander(client(broker), topic + "/bystander"), Memory(broker)
     sender, count = client(broker, version=5, timeout=60), size(full, short)
-    try:
-        flood(sender, topic, count)
-        end = "the client stays"
-    except (Closed, OSError):
-        end = "the client is closed"
+    end = outcome(flood, sender, topic, count)
     memory.look()
     bystander.stop()
     client(broker).ping()
+    assert end == expected
+    if bound:
+        broker.wait_for_output(bound, deadline=20)
     assert memory.most < 100 and bystander.percentile(99) < 0.5, (memory.most, bystander.slowest)
     row(f"{count:,} {title}", "RSS +100 MB", f"+{memory.most:.0f} MB, {end}; bystander p99 {bystander.percentile(99) * 1000:.0f} ms")
 

@@ -7,6 +7,7 @@ import struct
 
 import pytest
 
+from support.access import suback
 from support.mqtt import Client, Closed, Will, packet, text, unique
 from support.storm import Storm
 from support.waiting import wait_for
@@ -85,6 +86,20 @@ def test_a_first_packet_of_256_mb_is_refused_too(sluice):
         stranger.send(b"\x10\xff\xff\xff\x7f\0\4MQTT")
         stranger.wait_closed()
     assert broker.alive()
+
+
+@pytest.mark.parametrize("version, refusal, last_words", [(4, 0x80, None), (5, 0x8F, b"\x90")], ids=["3.1.1", "5.0"])
+def test_a_topic_has_128_levels_at_most(shared_broker, client, topic, version, refusal, last_words):
+    deepest = topic + "/a" * 127
+    subscriber, publisher = (client(shared_broker, version=version) for _ in range(2))
+    assert suback(subscriber, deepest, deepest + "/a", deepest + "/#") == [0, refusal, refusal]
+    publisher.publish(deepest, b"128", qos=1)
+    assert subscriber.message().payload == b"128"
+    subscriber.subscribe(topic + "/#")
+    publisher.publish(deepest + "/a", b"129")
+    reason = publisher.wait_closed()
+    assert (reason and reason[:1]) == last_words
+    subscriber.nothing_came(topic)
 
 
 @pytest.mark.parametrize("version", [4, 5])

@@ -2,19 +2,27 @@
 
 import os
 import socket
+import ssl
 import stat
 import time
 
 import pytest
 
+from support.broker import free_port
 from support.mqtt import DISCONNECT, Client, Closed, Will, packet, unique
 from support.proxy import Behind, v2
+from support.tls import TLSClient, trusting
 from support.waiting import holds_for, wait_for
 from support.websocket import WebSocketClient, request
 
 
-def start(sluice, kind: str, options: dict, **more):
-    """A broker with one listener of the kind (`epoll`, `nio`, `ws`), and a function that opens a client on it."""
+def start(sluice, kind: str, options: dict, certificates=None, **more):
+    """A broker with one listener of the kind (`epoll`, `nio`, `ws`; with certificates `ssl`, `wss`), and a function that opens a client on it."""
+    if kind in ("ssl", "wss"):
+        port, context = free_port(), trusting(certificates)
+        files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
+        broker = sluice({"listeners": {kind: {"default": {**options, "bind": f"127.0.0.1:{port}", "ssl_options": files}}}, **more})
+        return broker, lambda: TLSClient(port, context) if kind == "ssl" else WebSocketClient(port, tls=context)
     if kind == "ws":
         broker = sluice({"listeners": {"ws": {"default": options}}, **more}, websocket=True)
         return broker, lambda **arguments: WebSocketClient(broker.ws_port, **arguments)
@@ -23,12 +31,13 @@ def start(sluice, kind: str, options: dict, **more):
 
 
 def connections(broker, kind: str) -> int:
-    return next(row["current_conn"] for row in broker.ctl_json("listeners") if row["id"].startswith("ws" if kind == "ws" else "tcp"))
+    name = "tcp" if kind in ("epoll", "nio") else kind
+    return next(row["current_conn"] for row in broker.ctl_json("listeners") if row["id"] == f"{name}:default")
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
-def test_a_client_sends_as_many_messages_as_it_may_and_loses_none(sluice, kind, topic):
-    broker, connect = start(sluice, kind, {"messages_rate": "50/s"})
+@pytest.mark.parametrize("kind", ["epoll", "nio", "ws", "ssl", "wss"])
+def test_a_client_sends_as_many_messages_as_it_may_and_loses_none(sluice, certificates, kind, topic):
+    broker, connect = start(sluice, kind, {"messages_rate": "50/s"}, certificates)
     subscriber, fast, slow = connect(), connect(), connect()
     subscriber.subscribe(topic)
     began = time.monotonic()
@@ -104,12 +113,12 @@ def test_connections_beyond_the_rate_wait_and_all_get_in(sluice, kind):
         client.close()
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
-def test_no_more_connections_than_allowed(sluice, kind):
-    broker, connect = start(sluice, kind, {"max_connections": 3})
+@pytest.mark.parametrize("kind", ["epoll", "nio", "ws", "ssl", "wss"])
+def test_no_more_connections_than_allowed(sluice, certificates, kind):
+    broker, connect = start(sluice, kind, {"max_connections": 3}, certificates)
     clients = [connect() for _ in range(3)]
     for _ in range(5):
-        with pytest.raises((Closed, ConnectionError)):
+        with pytest.raises((Closed, ConnectionError, ssl.SSLEOFError)):
             connect()
     clients.pop().close()
     wait_for(lambda: connections(broker, kind) == 2, what="a place to be free")

@@ -10,6 +10,8 @@ from support.broker import ROOT, binary, clean_environment, free_port
 from support.mqtt import Client
 from support.waiting import wait_for
 
+UNIT = "usr/lib/systemd/system/sluice.service"
+
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory) -> Path:
@@ -52,9 +54,27 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
 def test_its_configuration_names_the_folder_of_the_service(installed):
     text = (installed / "etc/sluice/sluice.yaml").read_text()
     assert "\n  data_dir: /var/lib/sluice\n" in text
-    assert "StateDirectory=sluice\n" in (installed / "usr/lib/systemd/system/sluice.service").read_text()
+    assert "StateDirectory=sluice\n" in (installed / UNIT).read_text()
 
 
 def test_its_service_comes_back_after_a_reload_that_came_too_early(installed):
     """For systemd a service that SIGHUP ends has ended in order."""
-    assert "RestartForceExitStatus=SIGHUP\n" in (installed / "usr/lib/systemd/system/sluice.service").read_text()
+    assert "RestartForceExitStatus=SIGHUP\n" in (installed / UNIT).read_text()
+
+
+def test_its_service_has_no_privileges_and_keeps_its_files_to_itself(installed):
+    # Of two values the later one counts.
+    settings = dict(line.split("=", 1) for line in (installed / UNIT).read_text().splitlines() if "=" in line and not line.startswith("#"))
+    essential = {"DynamicUser": "yes", "User": None, "CapabilityBoundingSet": "", "AmbientCapabilities": None, "NoNewPrivileges": "yes",
+                 "ProtectSystem": "strict", "ProtectHome": "yes", "PrivateDevices": "yes", "RestrictAddressFamilies": "AF_INET AF_INET6 AF_UNIX",
+                 "StateDirectoryMode": "0700", "UMask": "0077", "LimitCORE": "0"}
+    assert {name: settings.get(name) for name in essential} == essential
+
+
+def test_systemd_finds_its_service_hardly_exposed(installed):
+    """At most 2.0 on a scale that ends at 10, where a service without any hardening has 9.6."""
+    if not shutil.which("systemd-analyze") or "--offline" not in subprocess.check_output(["systemd-analyze", "--help"], text=True, timeout=60):
+        pytest.skip("no systemd-analyze that looks at files")
+    judged = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", installed / UNIT],
+                            capture_output=True, text=True, timeout=60)
+    assert judged.returncode == 0, judged.stdout + judged.stderr

@@ -5,6 +5,7 @@ import hashlib
 import json
 import os
 import re
+import resource
 import socket
 import stat
 import statistics
@@ -160,8 +161,10 @@ def test_lines_that_strangers_cause_are_counted_and_not_written_by_the_thousand(
 
 
 def key_pair(folder, kind="rsa"):
+    """`kind`: `rsa`, or a curve."""
     key, public = folder / f"{unique()}.pem", folder / f"{unique()}.pub"
-    options = ["-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"]
+    options = ["-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"] if kind == "rsa" else [
+        "-algorithm", "EC", "-pkeyopt", f"ec_paramgen_curve:{kind}"]
     subprocess.run(["openssl", "genpkey", *options, "-out", key], check=True, capture_output=True)
     subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", public], check=True, capture_output=True)
     return key, public
@@ -171,10 +174,18 @@ def encoded(value: bytes) -> bytes:
     return base64.urlsafe_b64encode(value).rstrip(b"=")
 
 
-def signed(key, claims, **header) -> str:
-    data = encoded(json.dumps({"alg": "RS256", **header}).encode()) + b"." + encoded(json.dumps(claims).encode())
-    made = subprocess.run(["openssl", "dgst", "-sha256", "-sign", key], input=data, check=True, capture_output=True)
-    return (data + b"." + encoded(made.stdout)).decode()
+def side_by_side(signature: bytes, width: int) -> bytes:
+    """The two numbers of an ECDSA signature as tokens have them; openssl writes a sequence in DER. [RFC 7518 §3.4]"""
+    second = 4 + signature[3]
+    return b"".join(part.lstrip(b"\0").rjust(width, b"\0") for part in (signature[4:second], signature[second + 2:]))
+
+
+def signed(key, claims, alg="RS256", **header) -> str:
+    data = encoded(json.dumps({"alg": alg, **header}).encode()) + b"." + encoded(json.dumps(claims).encode())
+    family, bits = alg[:2], int(alg[2:])
+    padding = ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest"] if family == "PS" else []
+    made = subprocess.run(["openssl", "dgst", f"-sha{bits}", *padding, "-sign", key], input=data, check=True, capture_output=True).stdout
+    return (data + b"." + encoded(side_by_side(made, bits // 8) if family == "ES" else made)).decode()
 
 
 def jwk(public, name) -> dict:
@@ -182,6 +193,18 @@ def jwk(public, name) -> dict:
                            capture_output=True, text=True).stdout
     modulus = bytes.fromhex(shown.strip().removeprefix("Modulus="))
     return {"kty": "RSA", "kid": name, "use": "sig", "alg": "RS256", "n": encoded(modulus).decode(), "e": "AQAB"}
+
+
+@pytest.mark.parametrize("algorithm, kind", [
+    ("RS256", "rsa"), ("RS384", "rsa"), ("RS512", "rsa"), ("PS256", "rsa"), ("ES256", "P-256"), ("ES384", "P-384")])
+def test_a_public_key_lets_in_what_its_own_private_key_has_signed(sluice, tmp_path, algorithm, kind):
+    (key, public), (other, _) = key_pair(tmp_path, kind), key_pair(tmp_path, kind)
+    broker = sluice({"authentication": [{"mechanism": "jwt", "algorithm": "public-key", "public_key": str(public)}]})
+    good = signed(key, {"sub": "ann"}, algorithm)
+    head, _, signature = good.split(".")
+    changed = ".".join([head, encoded(b'{"is_superuser": true}').decode(), signature])
+    for password, code in [(good, 0), (signed(other, {"sub": "ann"}, algorithm), 0x86), (changed, 0x86)]:
+        assert connack(broker.port, username="ann", password=password) == code, password
 
 
 def test_a_public_key_is_never_a_secret_and_none_is_no_algorithm(sluice, tmp_path):
@@ -642,3 +665,11 @@ def test_all_that_the_broker_writes_is_its_owners_alone(sluice, client, topic):
     assert found
     for path in found:
         assert stat.S_IMODE(path.lstat().st_mode) & 0o077 == 0, f"{path} {oct(path.lstat().st_mode)}"
+
+
+def test_the_broker_writes_no_core_file_though_it_was_started_with_the_right_to(sluice):
+    """It would hold passwords and keys."""
+    if resource.getrlimit(resource.RLIMIT_CORE)[1] == 0:
+        pytest.skip("nobody may write core files here")
+    broker = sluice(wrapper=["sh", "-c", 'ulimit -Sc "$(ulimit -Hc)" && exec "$@"', "sh"])
+    assert resource.prlimit(broker.pid, resource.RLIMIT_CORE)[0] == 0

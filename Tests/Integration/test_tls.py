@@ -13,28 +13,11 @@ import pytest
 from support.broker import free_port
 from support.certificates import Authority
 from support.mqtt import Client, Closed, unique
+from support.tls import TLSClient, trusting
 from support.waiting import wait_for
 from support.websocket import WebSocketClient
 
 pytestmark = pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
-
-
-class TLSClient(Client):
-    """A raw client whose socket is wrapped before CONNECT."""
-
-    def __init__(self, port: int, context: ssl.SSLContext, *, host="127.0.0.1", username=None, no_delay=True, **kwargs):
-        super().__init__(port, unique("tls"), connect=False, **kwargs)
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, int(no_delay))
-        self.sock = context.wrap_socket(self.sock, server_hostname=host)
-        self.send(self.connect_packet(username=username))
-        self.finish_connect()
-
-    def read(self, timeout: float) -> bool:
-        if not self.sock.pending():
-            return super().read(timeout)
-        self.buffer += self.sock.recv(1 << 18)
-        self._handle_packets()
-        return True
 
 
 def start(sluice, certificates, mqtt=None, kind="ssl", **options):
@@ -113,14 +96,6 @@ def test_an_open_handshake_is_given_up(sluice, certificates):
     _, port = start(sluice, certificates, handshake_timeout="1s")
     with socket.create_connection(("127.0.0.1", port), timeout=8) as silent:
         assert silent.recv(1) == b""
-
-
-def trusting(certificates, name: str | None = None) -> ssl.SSLContext:
-    """A client's context; with the certificate of that name."""
-    context = ssl.create_default_context(cafile=certificates / "ca.pem")
-    if name:
-        context.load_cert_chain(certificates / f"{name}.pem", certificates / f"{name}.key")
-    return context
 
 
 def is_refused(port: int, context: ssl.SSLContext) -> bool:

@@ -41,8 +41,17 @@ package final class AuthorizationChain: Sendable {
         if let decision = client.ownRules?.decide(client, request) {
             return .decided(AccessDecision(isAllowed: decision, source: .clientInfo))
         }
-        guard isConfigured || client.ownRules != nil else { return .decided(byDefault(request, allows: true)) }
+        guard isConfigured || client.ownRules != nil else {
+            let isAllowed = request.action != .publish || Self.isOpenWithoutRules(request.topic)
+            return .decided(AccessDecision(isAllowed: isAllowed, source: .byDefault))
+        }
         return decide(client, request, from: 0)
+    }
+
+    /// Whether a client may publish there where nobody says who may what. `$SYS/…` is the broker's alone, [MQTT-4.7.2-1] but for the place
+    /// where Mosquitto's bridges say whether they are connected. Any thread.
+    package static func isOpenWithoutRules(_ topic: some Sequence<UInt8>) -> Bool {
+        !topic.starts(with: "$SYS/".utf8) || topic.starts(with: "$SYS/broker/connection/".utf8)
     }
 
     private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int) -> Step {
@@ -59,13 +68,13 @@ package final class AuthorizationChain: Sendable {
             case .http: return .asks(index)
             }
         }
-        return .decided(byDefault(request, allows: allowsNoMatch))
+        return .decided(byDefault(request))
     }
 
     /// `$SYS/…` is the broker's: only a rule lets others publish there. [MQTT-4.7.2-1]
-    private func byDefault(_ request: AccessRequest, allows: Bool) -> AccessDecision {
+    private func byDefault(_ request: AccessRequest) -> AccessDecision {
         let isSystem = request.action == .publish && request.topic.starts(with: "$SYS/".utf8)
-        return AccessDecision(isAllowed: allows && !isSystem, source: .byDefault)
+        return AccessDecision(isAllowed: allowsNoMatch && !isSystem, source: .byDefault)
     }
 
     /// Goes on where ``decide(_:_:)`` had to stop.

@@ -44,6 +44,14 @@ extension Connection {
 
     /// Finds out who the client is, then admits or refuses it. Bans come first: they cost nobody a hash.
     func identify(_ packet: ConnectPacket) {
+        let isBare =
+            packet.username == nil && packet.password == nil && endpoints.certificate == nil
+            && packet.properties.authenticationMethod == nil
+        if listener.authentication == .quickDeny, isBare, !isBanned(packet) {
+            finishIdentifying(
+                packet, .init(reason: .notAuthorized, isAnonymous: true, isSuperuser: false), access: nil)
+            return
+        }
         guard let control = shard.node.access else {
             guard packet.properties.authenticationMethod == nil else { return refuse(.badAuthenticationMethod, packet) }
             finishIdentifying(packet, .init(reason: .success, isAnonymous: true, isSuperuser: false), access: nil)
@@ -68,12 +76,6 @@ extension Connection {
                 clientID: packet.clientID, username: packet.username, peerHost: endpoints.peerHost,
                 listenerID: listener.id, certificate: request.certificate, isAnonymous: true)
             finishIdentifying(packet, .init(reason: .success, isAnonymous: true, isSuperuser: false), access: client)
-            return
-        }
-        let isBare = packet.username == nil && packet.password == nil && request.certificate == nil
-        if listener.authentication == .quickDeny, isBare {
-            finishIdentifying(
-                packet, .init(reason: .notAuthorized, isAnonymous: true, isSuperuser: false), access: nil)
             return
         }
         phase = .authenticating

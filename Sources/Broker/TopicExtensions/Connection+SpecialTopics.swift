@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import MQTTCodec
 import Topics
@@ -21,11 +22,9 @@ extension Connection {
 }
 
 extension Shard {
-    /// Where nobody says who may what, `$SYS/…` is the broker's alone, [MQTT-4.7.2-1] but for the place where Mosquitto's bridges say whether
-    /// they are connected.
+    /// Where somebody says who may what, that is asked afterwards.
     func mayPublish(toSystem topic: Bytes) -> Bool {
-        !topic.starts(with: "$SYS/".utf8) || node.access?.authorizes == true
-            || topic.starts(with: "$SYS/broker/connection/".utf8)
+        node.access?.authorizes == true || AuthorizationChain.isOpenWithoutRules(topic)
     }
 
     /// The topic that access lists speak of: without `$delayed/seconds/`, which must not hide it.

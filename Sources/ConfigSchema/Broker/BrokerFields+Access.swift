@@ -126,7 +126,7 @@ extension BrokerFields {
         static let secret = Field("secret", .secret, doc: "Of the HMAC.")
         static let secretIsBase64 = Field("secret_base64_encoded", .bool, default: false, doc: "Whether it is Base64.")
         static let publicKey = Field("public_key", .nonEmptyString, doc: "PEM, or the path of a file with it.")
-        static let endpoint = Field("endpoint", .nonEmptyString, doc: "The JWK set: a URL or a file.")
+        static let endpoint = Field("endpoint", .url(.nonEmptyString), doc: "The JWK set: a URL or a file.")
         static let refresh = Field(
             "refresh_interval", .duration(.seconds(1) ... .seconds(86_400)), default: .seconds(300),
             doc: "Between two looks at the JWK set.")
