@@ -89,7 +89,7 @@ def rule_changes(by_file: bool) -> str:
 
 
 def failover() -> str:
-    """From kill -9 of the leader to the next change that a survivor has acknowledged."""
+    """From kill -9 of the leader until a survivor has acknowledged a change that was begun after its death."""
     with Nodes() as nodes:
         took = []
         for _ in range(12):
@@ -100,11 +100,10 @@ def failover() -> str:
                 writer.start()
             wait_for(lambda: all(writer.acknowledged for writer in writers), 20, "changes")
             killed = time.monotonic()
-            first.process.kill()
+            first.kill()
             took.append(next_change(writers, killed))
             for writer in writers:
                 writer.end()
-            first.exit_code()
             first.start()
             wait_for_nodes(nodes.cores, 3)
     return f"median {statistics.median(took):.2f} s, largest {max(took):.2f} s, n {len(took)}"

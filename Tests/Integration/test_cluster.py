@@ -3,6 +3,7 @@
 import json
 import secrets
 import shutil
+import stat
 import struct
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from support.access import BUILT_IN, connack
 from support.broker import free_port, run_sluice
 from support.cluster import cores, join, rule_ids, status, wait_for_nodes
-from support.faults import agree, rule
+from support.faults import agree, apply, rule
 from support.mqtt import Client, unique
 from support.waiting import wait_for
 
@@ -50,6 +51,37 @@ def test_a_rule_file_on_one_node_runs_on_all_and_outlives_it(cluster):
     for node in [*nodes, replicant]:
         wait_for(lambda: rule_ids(node) == ["first", "second"], 30, lambda: f"both: {rule_ids(node)}\n{node.output}")
     assert nodes[0].ctl("cluster", "check").returncode == 0
+
+
+def test_each_node_knows_the_role_and_the_version_of_all(cluster):
+    nodes = [*cores(cluster, "n1", "n2"), cluster("r3", role="replicant")]
+    join(nodes[2], nodes[0])
+    wait_for_nodes(nodes, 2)
+    version = run_sluice("--version").stdout.split()[-1]
+    for node in nodes:
+        shown = {entry["node"]: (entry["role"], entry["version"]) for entry in node.ctl_json("cluster", "status")["nodes"]}
+        assert shown == {"n1@127.0.0.1": ("core", version), "n2@127.0.0.1": ("core", version), "r3@127.0.0.1": ("replicant", version)}
+
+
+def test_the_generation_of_a_rule_is_the_same_on_all_nodes_and_grows_when_it_is_changed(cluster):
+    """Also on a node that has come later, and has not seen the changes one by one."""
+    nodes = cores(cluster, "n1", "n2")
+
+    def generations(node) -> dict:
+        return {entry["id"]: entry["generation"] for entry in node.ctl_json("rules", "list")}
+
+    def all_show(expected):
+        for node in nodes:
+            wait_for(lambda: generations(node) == expected, 15, lambda: f"{expected}: {generations(node)}")
+
+    stays = apply(nodes[0], "a.yaml", RULE.format(id="stays", topic="t/#"))["generation"]
+    first = apply(nodes[0], "b.yaml", RULE.format(id="changes", topic="u/#"))["generation"]
+    all_show({"stays": stays, "changes": first})
+    second = apply(nodes[1], "b.yaml", RULE.format(id="changes", topic="v/#"))["generation"]
+    assert 0 < stays < first < second
+    nodes.append(cluster("r3", role="replicant"))
+    join(nodes[2], nodes[0])
+    all_show({"stays": stays, "changes": second})
 
 
 @pytest.mark.parametrize("qos", [0, 1, 2])
@@ -307,6 +339,23 @@ def test_a_node_with_another_cookie_stays_outside(cluster, sluice):
     refused = stranger.ctl("cluster", "join", inside.mesh, check=False)
     assert refused.returncode == 1 and "cookie" in refused.stderr, refused.stderr
     assert status(inside)["running_nodes"] == ["n1@127.0.0.1"]
+
+
+def test_a_node_without_a_cookie_makes_one_of_its_own_with_which_others_join(cluster):
+    first, second = (cluster(name, config={"node": {"cookie": None}}) for name in ("n1", "n2"))
+    cookie = first.data / "cookie"
+    assert stat.S_IMODE(cookie.stat().st_mode) == 0o600
+    said = first.wait_for_output(".*A cookie was made.*")[0]
+    assert str(cookie) in said and "copy the file into their data directories" in said, said
+    refused = second.ctl("cluster", "join", first.mesh, check=False)
+    assert refused.returncode == 1 and "the cookie is not the same" in refused.stderr, refused.stderr
+    second.terminate()
+    shutil.copy(cookie, second.data)
+    second.start(60)
+    join(second, first)
+    wait_for_nodes([first, second], 2)
+    assert "A cookie was made" not in second.output
+    assert cookie.read_text().strip() not in first.output + second.output
 
 
 def test_a_retained_message_that_was_deleted_stays_deleted(cluster):

@@ -244,6 +244,7 @@ def test_a_frozen_leader_is_replaced_and_comes_back(cluster, writers, chance):
         stopped = time.monotonic()
         frozen.process.send_signal(signal.SIGSTOP)
         try:
+            os.waitid(os.P_PID, frozen.pid, os.WSTOPPED)  # all of its threads stand
             pauses.append(next_change(running, stopped))
             time.sleep(chance.choice([0, 1, 4]))  # it is taken for dead, or not
         finally:
@@ -300,29 +301,35 @@ def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(clus
 
 
 @long_form
-def test_halves_and_bridges_of_five_nodes_agree_when_they_are_healed(cluster, writers, chance):
+def test_halves_and_bridges_of_five_nodes_take_changes_and_agree_when_they_are_healed(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3", "n4", "n5")
-    running, snapshots = writers(nodes), Snapshots(nodes)
+    running, snapshots, pauses = writers(nodes), Snapshots(nodes), []
     for number in range(max(2, ROUNDS // 3)):
         is_bridge, mode, mixed = number % 2 == 1, chance.choice(["cut", "silent"]), chance.sample(nodes, 5)
+        if number % 4 < 2:  # the leader is in a pair; in other rounds, anywhere
+            leads = leader(nodes)
+            mixed.sort(key=lambda node: node is not leads)
         # A bridge: two pairs that see each other only by way of the fifth.
         some, others = mixed[:2], mixed[2:4] if is_bridge else mixed[2:]
-        use(running, mixed[4:] if is_bridge else others)
+        use_only(running, mixed[4:] if is_bridge else others)
         began = time.monotonic()
         separate(some, others, mode)
         pause = next_change(running, began)
         if not is_bridge:
             assert "fewer than 3 of 5" in refusal(some[0])
         time.sleep(chance.uniform(0, 4))
+        later = next_change(running, time.monotonic())
+        pauses += [pause, later]
         doubles = Doubles(some, others)
         heal(nodes)
         use(running, nodes)
         next_change(running, time.monotonic())
         took = agree(nodes, running, AGREEMENT)
         doubles.check(nodes, AGREEMENT)
-        print(f"{'bridge' if is_bridge else 'halves'}, {mode}: {pause:.2f} s until the next change, agreement after {took:.2f} s")
+        print(f"{'bridge' if is_bridge else 'halves'}, {mode}: {pause:.2f} s until the next change, later {later:.2f} s;"
+              f" agreement after {took:.2f} s")
     snapshots.look()
-    report("five nodes", running, [], 0, snapshots)
+    report("five nodes", running, pauses, 0, snapshots)
 
 
 def test_nodes_that_start_in_one_moment_take_changes_soon(cluster, writers):

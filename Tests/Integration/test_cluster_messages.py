@@ -63,9 +63,10 @@ def arrived(node) -> int:
 
 @pytest.fixture
 def distant(cluster):
-    """Two nodes with 20 MB a second between them."""
+    """Two nodes with 20 MB a second between them. They wait for a subscriber that reads nothing until all has been published."""
+    patient = {**ENDLESS, "listeners": {"tcp": {"default": {"tcp_options": {"send_timeout": "infinity"}}}}}
     gates = [Gate(free_port(), rate=20e6) for _ in range(2)]
-    nodes = [cluster(name, config={**ENDLESS, "cluster": {"listen": f"127.0.0.1:{gate.port}", "advertise": gate.address}})
+    nodes = [cluster(name, config={**patient, "cluster": {"listen": f"127.0.0.1:{gate.port}", "advertise": gate.address}})
              for name, gate in zip(("n1", "n2"), gates)]
     nodes[0].mesh = gates[0].address
     join(nodes[1], nodes[0])

@@ -10,11 +10,11 @@ import time
 
 import pytest
 
-from support.access import suback
+from support.access import BUILT_IN, connack, suback
 from support.broker import Sluice
 from support.cluster import cores, member, starter, status
 from support.faults import TAKEN_OVER, heal, homes, separate
-from support.mqtt import Client, Closed, unique
+from support.mqtt import Client, Closed, Will, unique
 from support.waiting import holds_for, wait_for
 
 HOPS = int(os.environ.get("SESSION_HOPS", "50"))
@@ -140,6 +140,58 @@ def test_clean_start_ends_the_session_on_all_nodes(trio):
     assert back.session_present
     back.nothing_came(unique("none"))
     back.close()
+
+
+@pytest.mark.parametrize("delay, expiry, clean, is_published", [
+    (0, 3600, False, True), (2, 3600, False, False), (3600, 3600, True, True), (3600, 0, False, True),
+], ids=["no delay", "delayed", "delayed, clean start", "delayed, session ends with its connection"])
+@pytest.mark.parametrize("goal", [0, 1], ids=["same node", "another node"])
+def test_a_takeover_publishes_the_will_unless_it_can_wait_in_the_session(trio, client, topic, goal, delay, expiry, clean, is_published):
+    """[MQTT-3.1.2-8] [MQTT-3.1.3-9] [MQTT-3.1.4-3]"""
+    watcher = client(trio[2], version=5)
+    watcher.subscribe(topic, qos=1)
+    route_is_known(trio, topic, watcher)
+    old = client(trio[0], version=5, properties={0x11: expiry}, will=Will(topic, b"gone", qos=1, properties={0x18: delay}))
+    new = client(trio[goal], old.client_id, version=5, clean=clean, properties=KEPT)
+    check_ended(old)
+    if is_published:
+        watcher.until(lambda: wills(watcher), what="the will")
+    # Nor does it stay in the session, for the end of a connection that has none.
+    new.close()
+    holds_for(lambda: len(wills(watcher)) == is_published, 1 if is_published else delay + 1, "the number of wills")
+
+
+def wills(watcher: Client) -> list:
+    watcher.read(0)
+    return [message for message in watcher.messages if message.payload == b"gone"]
+
+
+def test_a_session_belongs_to_its_user_on_all_nodes(cluster, client, topic):
+    """[MQTT-3.1.3-8]"""
+    home, other = cores(cluster, "n1", "n2", config={"authentication": [BUILT_IN]})
+    ann, bob = ({"username": user, "password": "pw"} for user in ("ann", "bob"))
+    for user in (ann, bob):
+        home.ctl("users", "add", *user.values())
+        wait_for(lambda: connack(other.port, **user) == 0, 15, "the user on the other node")
+
+    def bob_is_refused():
+        for clean in (True, False):
+            assert connack(other.port, "shared", clean=clean, **bob) == 0x85
+            assert connack(other.port, "shared", clean=clean, version=4, **bob) == 2
+
+    held = client(home, "shared", **PERSISTENT, **ann)
+    held.subscribe(topic, qos=1)
+    bob_is_refused()
+    held.ping()
+    held.disconnect()
+    wait_for(lambda: homes([home, other]).get("shared") == [False], 10, "the end of the connection")
+    publisher = client(home, version=5, **ann)
+    publisher.publish(topic, b"waited", qos=1)
+    bob_is_refused()
+    again = client(other, "shared", **PERSISTENT, **ann)
+    assert again.session_present and again.message().payload == b"waited"
+    publisher.publish(topic, b"still subscribed", qos=1)
+    assert again.message().payload == b"still subscribed"
 
 
 def test_a_client_hops_from_node_to_node_under_load(trio):

@@ -1,7 +1,9 @@
-"""Links between nodes with an authority of the operator's own."""
+"""TLS of the links between nodes: its version, and an authority of the operator's own."""
 
 import os
 import signal
+import socket
+import ssl
 
 import pytest
 
@@ -24,6 +26,20 @@ def authorities(tmp_path_factory):
     other.issue("stranger", kind="P-256")
     ours.issue_expired("old")
     return folder
+
+
+def test_links_speak_nothing_older_than_tls_1_3(cluster):
+    host, port = cluster("n1").mesh.split(":")
+
+    def spoken(newest: ssl.TLSVersion) -> str:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, newest
+        with socket.create_connection((host, int(port)), timeout=10) as plain, context.wrap_socket(plain) as link:
+            return link.version()
+
+    with pytest.raises(ssl.SSLError, match="PROTOCOL_VERSION"):
+        spoken(ssl.TLSVersion.TLSv1_2)
+    assert spoken(ssl.TLSVersion.TLSv1_3) == "TLSv1.3"
 
 
 def test_nodes_of_one_authority_join(cluster, authorities):

@@ -111,9 +111,14 @@ def standing_still(writers: list[RuleWriter]):
 
 
 def next_change(writers: list[RuleWriter], since: float, deadline=30.0) -> float:
-    """Seconds from `since` until a change is acknowledged that was begun after it, or was under way."""
+    """Seconds from `since`, when a fault began, until a change is acknowledged that is begun from now on.
+
+    To be called once the fault is in force: what was begun earlier may have been committed by the leader of before.
+    """
+    in_force = time.monotonic()
+
     def first():
-        return min((at for writer in writers for _, at in writer.acknowledged[-100:] if at > since), default=None)
+        return min((at for writer in writers for began, at in writer.acknowledged[-100:] if began > in_force), default=None)
     return wait_for(first, deadline, lambda: f"a change; refused: {[writer.refusals[-1:] for writer in writers]}") - since
 
 
