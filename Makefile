@@ -141,7 +141,7 @@ bad-company: build $(VENV)/ready ## measure what hostile clients cost, at full s
 .PHONY: sanitize
 SANITIZER ?= thread
 # As on macOS: Swift's runtime is not built for the sanitizer, so that what it frees after a last release would look like a race.
-sanitize: export TSAN_OPTIONS := ignore_interceptors_accesses=1 ignore_noninstrumented_modules=1
+sanitize: export TSAN_OPTIONS := ignore_interceptors_accesses=1 ignore_noninstrumented_modules=1 suppressions=$(CURDIR)/scripts/races.supp
 # What is freed is kept for a while to catch later uses: little of it, since the tests bound the memory.
 sanitize: export ASAN_OPTIONS := quarantine_size_mb=16
 sanitize: export LSAN_OPTIONS := print_suppressions=0:suppressions=$(CURDIR)/scripts/leaks.supp
