@@ -102,7 +102,8 @@ def page() -> str:
     lines = ["# MQTT conformance", "",
              "Written by `make conformance-page` from the numbers in the sources; not to be edited. A dash says that no line bears the",
              "number: the behaviour may be there all the same, and nothing here points at it. The black-box suite (`make conformance`)",
-             "tests many of these from outside and is not counted here.", ""]
+             "tests many of these from outside and is not counted here. All of its tests must pass, also those that it calls optional:",
+             "none is deselected.", ""]
     lines += table("Version 5.0", "MQTT", "", v5, code, tests)
     lines += table("Version 3.1.1", "MQTT3", "3", v3, code, tests)
     for version, title, statements, clients in (("", "5.0", v5, V5_CLIENT), ("3", "3.1.1", v3, V3_CLIENT)):
