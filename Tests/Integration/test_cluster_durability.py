@@ -12,6 +12,7 @@ import pytest
 
 from support.cluster import KEEPING, cores, join, name, status, wait_for_nodes
 from support.faults import heal, homes, separate
+from support.gate import Gate, interrupt_join
 from support.killing import Publisher, Subscriber, receive_all
 from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, unique
 from support.waiting import wait_for
@@ -217,8 +218,8 @@ def test_a_node_that_has_to_join_again_gets_what_was_kept_for_its_sessions(clust
         assert [m.payload for m in client.messages if m.payload != b"probe"] == [b"%d" % number for number in range(10)]
 
 
-@pytest.mark.parametrize("home", [0, 1])
-def test_a_node_that_has_to_join_again_brings_what_it_has_kept_for_sessions_of_others(cluster, client, topic, home):
+@pytest.mark.parametrize("home, is_killed", [(0, False), (1, False), (1, True)])
+def test_a_node_that_has_to_join_again_brings_what_it_has_kept_for_sessions_of_others(cluster, client, topic, home, is_killed):
     """While it joins it goes through the cluster's history, in which the others were no members yet."""
     *others, alone = nodes = cores(cluster, "n1", "n2", "n3")
     subscriber, publisher = client(others[home], version=5, properties={0x11: 3600}), client(alone, version=5, timeout=30)
@@ -230,8 +231,20 @@ def test_a_node_that_has_to_join_again_brings_what_it_has_kept_for_sessions_of_o
     others[0].ctl("cluster", "force-leave", name(alone))
     heal(nodes)
     wait_for(lambda: "removed" in (status(alone)["problem"] or ""), 20, "its insight")
-    join(alone, others[0])
-    subscriber.until(lambda: any(m.payload == b"kept" for m in subscriber.messages), what="the message")
+    if is_killed:
+        gate = Gate(int(others[0].mesh.split(":")[1]), passes=1)  # for the question whether it may
+        interrupt_join(alone, gate)
+        for node in others:
+            node.ask("cluster block", "cut", name(alone))
+        gate.open()
+        alone.start(60)
+        assert client(alone, version=5).publish(topic, b"late", qos=1) == 0
+        heal(others)
+        wait_for_nodes(nodes, 3)
+    else:
+        join(alone, others[0])
+    expected = [b"kept", b"late"] if is_killed else [b"kept"]
+    subscriber.until(lambda: [m.payload for m in subscriber.messages if m.payload != b"probe"] == expected, what="the messages")
 
 
 def test_who_leaves_does_not_take_what_is_kept_for_others_along(cluster, topic):

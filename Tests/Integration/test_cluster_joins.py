@@ -7,7 +7,7 @@ import pytest
 from support.broker import free_port
 from support.cluster import cores, join, name, rule_ids, status
 from support.faults import apply, rule
-from support.gate import Gate
+from support.gate import Gate, interrupt_join
 from support.waiting import wait_for
 
 
@@ -18,11 +18,7 @@ def interrupted(cluster):
     gate = Gate(port, passes=1)  # for the question whether it may
     first = cluster("n1", config={"cluster": {"listen": f"127.0.0.1:{port}", "advertise": gate.address}})
     second = cluster("n2", rules={"own.yaml": rule("own")})
-    asking = threading.Thread(target=lambda: second.ctl("cluster", "join", gate.address, check=False))
-    asking.start()
-    second.wait_for_output("own cluster was set aside", 20)
-    second.kill()
-    asking.join()
+    interrupt_join(second, gate)
     gate.open()
     yield first, second
     gate.listener.close()

@@ -193,6 +193,7 @@ extension ClusterNode {
             identity.epoch = offer.epoch
             identity.joining = seeds
             try storage.keep(identity)
+            try storage.writeMembers(KnownMembers(former: current.withLock { $0.linked }).encoded)
             machine.reset()
             try begin(identity, bootstraps: false)
         } catch { throw .refused(reason: "the data directory: \(error)", next: "look at its permissions and its disk") }

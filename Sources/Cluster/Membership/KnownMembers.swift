@@ -11,6 +11,9 @@ struct KnownMembers: Sendable, Equatable {
         removed = state.removed.map(\.id)
     }
 
+    /// Of a node that begins to join: whom it has known so far. Anybody of the cluster knows more.
+    init(former: [ClusterMember]) { (sequence, members, removed) = (0, former, []) }
+
     var encoded: [UInt8] {
         var writer = MetaWriter()
         writer.number(sequence)
@@ -38,8 +41,7 @@ extension ClusterNode {
 
     /// Links to these from now on, also after a restart.
     func noteMembers(_ state: MetaState) {
-        let known = KnownMembers(state)
-        guard tellMesh(known), state.clusterID != 0 else { return }
+        guard let known = tellMesh(KnownMembers(state)), state.clusterID != 0 else { return }
         do throws(ClusterStorageError) { try storage.writeMembers(known.encoded) } catch {
             // The folder is being set aside for a join, which writes the list once more when it is done.
             guard !current.withLock({ $0.isBusy }) else { return }
@@ -48,21 +50,21 @@ extension ClusterNode {
         }
     }
 
-    /// - Returns: false for what is older than what the mesh knows.
+    /// - Returns: what the mesh has been told; nil for what is older than what it knows.
     @discardableResult
-    private func tellMesh(_ known: KnownMembers) -> Bool {
+    private func tellMesh(_ known: KnownMembers) -> KnownMembers? {
         current.withLock { current in
-            guard known.sequence >= current.membersAsOf else { return false }
+            guard known.sequence >= current.membersAsOf else { return nil }
             current.membersAsOf = known.sequence
-            var others = known.members.filter { $0.name != options.name }
-            // Who joins goes through the cluster's history from its beginning. What it has kept for a member ends with that one's
+            var told = known
+            // Who joins goes through the cluster's history from its beginning. What it keeps for a member ends with that one's
             // membership, so nobody is given up before it has come to the present.
             if !current.identity.joining.isEmpty {
-                others += current.linked.filter { earlier in !known.members.contains { $0.name == earlier.name } }
+                told.members += current.linked.filter { former in !known.members.contains { $0.name == former.name } }
             }
-            current.linked = others
-            mesh.setMembers(others, removed: Set(known.removed), asOf: known.sequence)
-            return true
+            current.linked = told.members.filter { $0.name != options.name }
+            mesh.setMembers(current.linked, removed: Set(known.removed), asOf: known.sequence)
+            return told
         }
     }
 }

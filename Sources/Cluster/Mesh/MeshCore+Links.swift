@@ -250,8 +250,6 @@ extension MeshCore {
     /// Another identity: what this node was to the others is over. A cluster that has just been founded, or recovered, is none.
     func introduce(nodeID: UInt64, clusterID: UInt64, epoch: UInt64, role: NodeRole) {
         let isOther = nodeID != options.nodeID || (options.clusterID != 0 && clusterID != options.clusterID)
-        // The members that it knows are those of another life, perhaps of a cluster that has counted further: anybody knows more.
-        if nodeID != options.nodeID { options.membersAsOf = 0 }
         options.nodeID = nodeID
         options.clusterID = clusterID
         options.epoch = epoch

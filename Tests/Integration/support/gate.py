@@ -39,3 +39,13 @@ class Gate:
 
     def open(self) -> None:
         self.passes = 1 << 30
+
+
+def interrupt_join(node, gate: Gate) -> None:
+    """Kills a node that joins by a gate with one pass: it has been told that it may, and is not in yet."""
+    since = len(node.output)
+    asking = threading.Thread(target=lambda: node.ctl("cluster", "join", gate.address, check=False))
+    asking.start()
+    node.wait_for_output("own cluster was set aside", 20, since)
+    node.kill()
+    asking.join()
