@@ -53,29 +53,33 @@ extension RuleManager {
     ) throws(ApplyFailure) -> Applied {
         let store = try required()
         let defined = RuleIndex.definitions(files.map(source))
-        let deadline = ContinuousClock.now + Self.longestRace
+        let change = UInt64.random(in: .min ... .max)
         var losses = 0
-        defer { if losses >= Self.lossesBeforePrecedence { store.precedence.release() } }
+        var claimedAt: ContinuousClock.Instant?
+        defer { if claimedAt != nil { store.precedence.release(change) } }
         while true {
-            if losses < Self.lossesBeforePrecedence { store.precedence.giveWay() }
+            if claimedAt == nil { store.precedence.giveWay() }
             let (cluster, began) = (store.state, ContinuousClock.now)
             do throws(ApplyFailure) {
                 return try apply(files, defining: defined, options, to: cluster, store)
             } catch {
                 // Somebody else was faster: the same files, on top of that.
                 guard case .cluster(.conflict) = error, store.state.rules.number != cluster.rules.number,
-                    ContinuousClock.now < deadline
+                    claimedAt.map({ .now < $0 + Self.longestRace }) ?? true
                 else { throw error }
             }
             losses += 1
-            if losses >= Self.lossesBeforePrecedence { store.precedence.claim(for: began.duration(to: .now) * 2) }
+            let took = began.duration(to: .now)
+            guard claimedAt != nil || losses >= Self.patience.losses || took >= Self.patience.time else { continue }
+            claimedAt = claimedAt ?? .now
+            store.precedence.claim(change, for: took * 2)
         }
     }
 
-    /// How long a change is tried again on top of others'.
+    /// Large files take longer to check than small ones to commit. After so many lost tries, or one so long, the others wait for a change.
+    private static let patience = (losses: 3, time: Duration.seconds(1))
+    /// How long it is tried again from then on.
     private static let longestRace = Duration.seconds(10)
-    /// Large files take longer to check than small ones to commit: after so many tries the others wait, for as long as two more would take.
-    private static let lossesBeforePrecedence = 3
 
     private func source(_ file: RuleFileContent) -> SourceFile { SourceFile(name: file.path, bytes: file.bytes) }
 

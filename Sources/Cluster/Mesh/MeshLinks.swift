@@ -159,6 +159,6 @@ package enum MeshMethod: UInt8, Sendable {
     case exclusiveList = 12
     /// To let others have an exclusive filter.
     case exclusiveDelete = 13
-    /// To hold changes of the rules back for some milliseconds (2 bytes): see ``RulePrecedence``.
+    /// To hold changes of the rules back for a moment: see ``RulePrecedence``.
     case rulePrecedence = 14
 }

@@ -6,48 +6,67 @@ import Synchronization
 /// A change is checked against one generation and refused on top of another, so one that takes longer to check than others take to commit
 /// would never get in. It has all nodes hold theirs back for a moment. That is a courtesy: what is committed does not depend on it, and a
 /// node that has not heard, or does not know of it, only costs another try. Thread-safe.
+///
+///     the change's number (8) · milliseconds (2)
 package final class RulePrecedence: Sendable {
     /// Milliseconds that one claim holds at most: its node may die.
     private static let longestClaim: UInt16 = 5000
+    /// Further ones are passed over.
+    private static let mostClaims = 1024
 
-    /// Monotonic milliseconds.
-    private let claimedUntil = Atomic<Int64>(0)
+    /// By the number of a change: when its claim ends, in monotonic milliseconds.
+    private let claims = Mutex<[UInt64: Int64]>([:])
     private let links = Mutex<(any MeshLinks)?>(nil)
 
     /// Tells other nodes, and listens to them, from now on. Once.
     func attach(_ links: any MeshLinks) {
         self.links.withLock { $0 = links }
         links.handle(.rulePrecedence) { [weak self] _, body, reply in
-            guard body.count >= 2 else { return reply(.failure(.refused("there is no time"))) }
-            self?.note(UInt16(body[0]) << 8 | UInt16(body[1]))
+            let claim = body.withUnsafeBytes { bytes -> (change: UInt64, milliseconds: UInt16)? in
+                var reader = WireReader(bytes)
+                let claim = (reader.integer(UInt64.self), reader.integer(UInt16.self))
+                return reader.hasFailed ? nil : claim
+            }
+            guard let claim else { return reply(.failure(.refused("that is no claim"))) }
+            self?.note(claim.change, claim.milliseconds)
             reply(.success([]))
         }
     }
 
-    /// Has other changes wait so long at most, on all nodes, in place of any earlier claim; returns at once.
-    package func claim(for time: Duration) {
+    /// Has other changes wait so long at most, on all nodes; returns at once.
+    /// - Parameter change: a random number, the same for all tries.
+    package func claim(_ change: UInt64, for time: Duration) {
         let milliseconds = UInt16(min(Double(Self.longestClaim), max(0, time / .milliseconds(1))))
-        note(milliseconds)
+        note(change, milliseconds)
         guard let links = links.withLock({ $0 }) else { return }
-        let body = [UInt8(milliseconds >> 8), UInt8(milliseconds & 0xFF)]
+        let body = OutputBuffer(capacity: 16)
+        body.append(wire: change)
+        body.append(wire: milliseconds)
         for peer in links.peers {
-            links.call(peer.name, method: .rulePrecedence, body: body, timeoutMilliseconds: 1000) { _ in }
+            links.call(peer.name, method: .rulePrecedence, body: Array(body.bytes), timeoutMilliseconds: 1000) { _ in }
         }
     }
 
-    /// Lets them go on.
-    package func release() { claim(for: .zero) }
+    /// Nobody need wait for that one any more.
+    package func release(_ change: UInt64) { claim(change, for: .zero) }
+
+    /// Whether a change has a claim that has not ended.
+    package var isClaimed: Bool {
+        let now = MonotonicClock.milliseconds
+        return claims.withLock { $0.values.contains { $0 > now } }
+    }
 
     /// Blocks while somebody has a claim, for as long as one may last.
     package func giveWay() {
         let deadline = MonotonicClock.milliseconds + Int64(Self.longestClaim)
-        while MonotonicClock.milliseconds < min(deadline, claimedUntil.load(ordering: .relaxed)) {
-            ClusterNode.pause(milliseconds: 5)
-        }
+        while isClaimed, MonotonicClock.milliseconds < deadline { ClusterNode.pause(milliseconds: 5) }
     }
 
-    private func note(_ milliseconds: UInt16) {
-        claimedUntil.store(
-            MonotonicClock.milliseconds + Int64(min(milliseconds, Self.longestClaim)), ordering: .relaxed)
+    private func note(_ change: UInt64, _ milliseconds: UInt16) {
+        let now = MonotonicClock.milliseconds
+        claims.withLock { claims in
+            claims = claims.filter { $0.value > now && $0.key != change }
+            if claims.count < Self.mostClaims { claims[change] = now + Int64(min(milliseconds, Self.longestClaim)) }
+        }
     }
 }

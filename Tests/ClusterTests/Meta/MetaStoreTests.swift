@@ -55,6 +55,19 @@ import Testing
         #expect(stores[1].state.configuration == ["a.b": "1"])
     }
 
+    @Test(.timeLimit(.minutes(1))) func `Others wait for a change that has precedence until that very one is done`() {
+        stores[1].precedence.claim(1, for: .seconds(5))
+        stores[1].precedence.claim(2, for: .seconds(5))
+        stores[1].precedence.release(2)
+        #expect(stores[0].precedence.isClaimed)
+        stores[1].precedence.release(1)
+        #expect(!stores[0].precedence.isClaimed)
+        // Of a node that dies.
+        stores[1].precedence.claim(3, for: .milliseconds(20))
+        stores[0].precedence.giveWay()
+        #expect(!stores[0].precedence.isClaimed)
+    }
+
     @Test func `Without a leader a change is refused with the next step`() {
         log.lead(nil)
         #expect {
