@@ -94,6 +94,8 @@ private final class TextHandler: ChannelInboundHandler {
 
     private let answer: @Sendable (String) -> TextAnswer
     private let logger: Logger
+    /// The parser goes on through what has come, also behind the close.
+    private var hasAnswered = false
 
     init(answer: @escaping @Sendable (String) -> TextAnswer, logger: Logger) {
         self.answer = answer
@@ -101,7 +103,8 @@ private final class TextHandler: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard case .head(let request) = Self.unwrapInboundIn(data) else { return }
+        guard !hasAnswered, case .head(let request) = Self.unwrapInboundIn(data) else { return }
+        hasAnswered = true
         let isHead = request.method == .HEAD
         let path = request.uri.prefix { $0 != "?" }
         let answer =
