@@ -231,7 +231,7 @@ def test_keys_of_a_url_are_replaced_and_those_before_stay_while_it_fails(sluice,
     answer = [(200, {"keys": [jwk(first_public, "one")]})]
     keys = service(lambda request: answer[0])
     broker = sluice({"authentication": [{
-        "mechanism": "jwt", "use_jwks": True, "endpoint": keys.url + "/keys?key=canary-4711", "refresh_interval": "1s"}]})
+        "mechanism": "jwt", "use_jwks": True, "endpoint": keys.url + "/keys?key=${env:KEY}", "refresh_interval": "1s"}]}, env={"KEY": "canary-4711"})
     claims = {"exp": int(time.time()) + 300}
 
     def code(key, name):
