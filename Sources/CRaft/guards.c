@@ -266,6 +266,43 @@ static int guard_get(struct raft_io *io, struct raft_io_snapshot_get *theirs, ra
     return rv;
 }
 
+struct vote_request {
+    struct raft_io_send mine, *theirs;
+    raft_io_send_cb done;
+    craft_node *node;
+    struct raft_message message;  // holds no pointer but to `address`
+    bool is_repeated;
+    char address[];
+};
+
+static void guard_vote_sent(struct raft_io_send *mine, int status) {
+    struct vote_request *request = (struct vote_request *)mine;
+    craft_node *node = request->node;
+    if (status == RAFT_IOERR && !request->is_repeated && !node->closing && !node->halted) {
+        request->is_repeated = true;
+        if (node->original.send(&node->io, mine, &request->message, guard_vote_sent) == 0) return;
+    }
+    request->done(request->theirs, status);
+    free(request);
+}
+
+// The library notices that a stream has ended only when it writes to it, drops that message, and connects again. Between followers
+// the first one after a restart is of an election, which would cost a timeout more. So it is sent once more; Raft bears duplicates.
+static int send_vote(
+    craft_node *node, struct raft_io_send *theirs, const struct raft_message *message, raft_io_send_cb done) {
+    size_t size = strlen(message->server_address) + 1;
+    struct vote_request *request = calloc(1, sizeof *request + size);
+    if (!request) return RAFT_NOMEM;
+    request->theirs = theirs;
+    request->done = done;
+    request->node = node;
+    request->message = *message;
+    request->message.server_address = memcpy(request->address, message->server_address, size);
+    int rv = node->original.send(&node->io, &request->mine, &request->message, guard_vote_sent);
+    if (rv != 0) free(request);
+    return rv;
+}
+
 // Never fails: an error here would travel up into recvCb, which then releases the received entries a second time. A message
 // that could not be sent is a lost one, which Raft bears.
 static int guard_send(
@@ -283,7 +320,8 @@ static int guard_send(
         if (message->install_snapshot.last_term != node->sent_term) node->counters.relabelled_snapshots++;
         fixed.install_snapshot.last_term = node->sent_term;
     }
-    int rv = node->original.send(io, request, &fixed, done);
+    bool is_vote = message->type == RAFT_REQUEST_VOTE || message->type == RAFT_REQUEST_VOTE_RESULT;
+    int rv = is_vote ? send_vote(node, request, message, done) : node->original.send(io, request, &fixed, done);
     if (rv != 0) done(request, rv);
     return 0;
 }

@@ -111,6 +111,26 @@ import Testing
         print("\(max(3, Self.rounds)) common starts: a leader after \(longest) at the latest")
     }
 
+    /// Followers say nothing to each other, so they do not notice that a stream between them has ended.
+    @Test func `An election needs no second try because members were restarted since the last one`() async throws {
+        let cluster = try await TestCluster.make(4)
+        func hand(to id: UInt64) async throws {
+            if cluster[id]?.node.status.state != .leader { try await cluster.change(.transfer(to: id)).get() }
+            #expect(await eventually { cluster[id]?.node.status.state == .leader })
+        }
+        try await hand(to: 2)
+        try await hand(to: 1)
+        for id in [3, 4] as [UInt64] {
+            cluster.stop(id)
+            try cluster.start(id)
+            #expect(await eventually { cluster[id]?.node.status.isCurrent == true })
+        }
+        let term = try #require(cluster.leader?.status.term)
+        // It needs the vote of one of the two.
+        try await hand(to: 2)
+        #expect(cluster.leader?.status.term == term + 1)
+    }
+
     @Test func `A member that was removed while it was away comes back and disturbs nobody`() async throws {
         let cluster = try await TestCluster.make(3)
         try await cluster.change(.transfer(to: 1)).get()
