@@ -172,7 +172,7 @@ def test_thousands_of_half_open_connections_hurt_nobody(sluice, client, half_ope
     allocated = allocated_mb(broker) - allocated
     assert connections(broker) == HALF_OPEN + 2
     assert memory.most < 48 and allocated < 100, (memory.most, allocated)
-    assert entry < SLACK and bystander.percentile(90) < 0.5, (entry, bystander.slowest)
+    assert entry < 1 and bystander.percentile(90) < 0.5, (entry, bystander.slowest)
     row(f"{HALF_OPEN:,} connections that never finish their CONNECT", "a new client gets in",
         f"in {entry * 1000:.0f} ms; +{memory.most:.0f} MB; bystander p99 {bystander.percentile(99) * 1000:.0f} ms")
 
