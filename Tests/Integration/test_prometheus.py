@@ -1,5 +1,7 @@
 """What Prometheus reads, by its own parser."""
 
+import signal
+import time
 import urllib.error
 import urllib.request
 
@@ -7,6 +9,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from support.broker import free_port
+from support.cluster import join, wait_for_nodes
 from support.waiting import wait_for
 
 RULES = """
@@ -19,6 +22,7 @@ rules:
     sql: SELECT payload.n AS n FROM "in/#" WHERE n > 1
     actions: ["file:out"]
 """
+WRONG = RULES.replace("SELECT", "SELCT")
 
 
 def page(port: int, path="/metrics") -> str:
@@ -34,6 +38,12 @@ def read(port: int) -> dict:
     assert len(names) == len(set(names)) and "unknown" not in {family.type for family in families}
     return {(sample.name, sample.labels["id"]) if "id" in sample.labels else sample.name: sample.value
             for family in families for sample in family.samples}
+
+
+def loads(port: int) -> tuple:
+    """Whether the last load of the rule files went well, when one last did, and the generation."""
+    found = read(port)
+    return tuple(found[f"sluice_rules_config_{name}"] for name in ("last_reload_successful", "last_success_timestamp_seconds", "generation"))
 
 
 @pytest.fixture
@@ -74,3 +84,48 @@ def test_one_address_serves_what_it_was_given_for(sluice):
     for port, path in [(health, "/metrics"), (metrics, "/readyz")]:
         with pytest.raises(urllib.error.HTTPError, match="404"):
             urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5)
+
+
+@pytest.mark.parametrize("trigger", ["watcher", "SIGHUP", "ctl"])
+@pytest.mark.parametrize("clustered", [False, True], ids=["alone", "cluster"])
+def test_rule_files_that_are_refused_show_until_they_are_right(sluice, cluster, clustered, trigger):
+    port, began = free_port(), int(time.time())
+    settings = {"config": {"prometheus": {"listen": f"127.0.0.1:{port}"}}, "rules": {"a.yaml": RULES}, "run": False}
+    node = cluster("n1", **settings) if clustered else sluice(**settings)
+    # The watcher of a folder sees nothing of what is written to a file by a name in another one.
+    unwatched = node.folder / "a.yaml"
+    unwatched.hardlink_to(node.rules_folder / "a.yaml")
+    node.start()
+
+    def load(text):
+        if trigger == "watcher":
+            return node.write_rules("a.yaml", text)
+        unwatched.write_text(text)
+        if trigger == "SIGHUP":
+            node.process.send_signal(signal.SIGHUP)
+        else:
+            node.ctl("rules", "reload", check=False)
+
+    wait_for(lambda: loads(port)[::2] == (1, 1), 20, lambda: f"the first generation: {loads(port)}")
+    first = loads(port)[1]
+    assert began <= first <= time.time()
+    wait_for(lambda: time.time() > first + 1.1, what="a time that can be told from the first")
+    load(WRONG)
+    wait_for(lambda: loads(port) == (0, first, 1), 20, lambda: f"the refusal: {loads(port)}")
+    load(RULES.replace("n > 1", "n > 2"))
+    wait_for(lambda: loads(port)[::2] == (1, 2), 20, lambda: f"the second generation: {loads(port)}")
+    assert first < loads(port)[1] <= time.time()
+
+
+def test_nodes_tell_of_their_own_files_and_of_the_generation_of_all(cluster):
+    ports = free_port(), free_port()
+    first, second = (cluster(name, config={"prometheus": {"listen": f"127.0.0.1:{port}"}}) for name, port in zip(("n1", "n2"), ports))
+    join(second, first)
+    wait_for_nodes([first, second], 2)
+    second.write_rules("b.yaml", WRONG)
+    first.write_rules("a.yaml", RULES)
+    wait_for(lambda: [loads(port)[::2] for port in ports] == [(1, 1), (0, 1)], 20, lambda: f"{[loads(port) for port in ports]}")
+    assert 'sluice_rules_config_generation{node="n2@127.0.0.1"} 1' in page(ports[1]).splitlines()
+    second.terminate()
+    second.start(60)
+    assert loads(ports[1]) == (0, 0, 1)

@@ -63,7 +63,7 @@ extension RuleManager {
         report.generation = state.withLock { $0.generation }
         guard options.readsFiles else {
             report.isInForce = true
-            state.withLock { $0.lastFailure = nil }
+            state.withLock { $0.noteSuccess() }
             return report
         }
         let (sources, _, examined) = examineFiles()
@@ -102,7 +102,7 @@ extension RuleManager {
             }
         }
         state.withLock { state in
-            state.lastFailure = nil
+            state.noteSuccess()
             state.isOfferPending = false
             state.isInConflict = false
         }

@@ -97,6 +97,14 @@ package final class RuleManager: Sendable {
         var rules: [InstalledRule] = []
         var files: [String] = []
         var lastFailure: String?
+        /// When a load last went well, in seconds since 1970; 0 before the first.
+        var lastSuccess = 0
+
+        /// A load went well, whether or not it changed anything.
+        mutating func noteSuccess() {
+            lastFailure = nil
+            lastSuccess = Int(time(nil))
+        }
     }
 
     let node: BrokerNode
@@ -134,8 +142,9 @@ package final class RuleManager: Sendable {
         loads.sync {
             if let store { return load(through: store, again: again, isReload: true) }
             var (_, loaded, report) = examineFiles()
-            let failure = state.withLock { state in
+            let failure = state.withLock { state -> String? in
                 state.lastFailure = report.isRefused ? report.errors.first ?? "" : install(loaded, &state, &report)
+                if state.lastFailure == nil { state.noteSuccess() }
                 return state.lastFailure
             }
             raiseAlarm(report, failure)
@@ -250,8 +259,9 @@ package final class RuleManager: Sendable {
 
     // MARK: Figures
 
-    package var summary: (generation: Int, files: [String], lastFailure: String?) {
-        state.withLock { ($0.generation, $0.files, $0.lastFailure) }
+    /// What is in force, why the last load failed if it did, and when one last went well: in seconds since 1970, or 0.
+    package var summary: (generation: Int, files: [String], lastFailure: String?, lastSuccess: Int) {
+        state.withLock { ($0.generation, $0.files, $0.lastFailure, $0.lastSuccess) }
     }
 
     /// Records that sinks have and have not delivered yet.

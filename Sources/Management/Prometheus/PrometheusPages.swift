@@ -66,6 +66,12 @@ package struct PrometheusPages: TextPages {
             add("cluster.snapshots_taken", .counter, Int(clamping: snapshots.taken))
             add("cluster.snapshots_installed", .counter, Int(clamping: snapshots.installed))
         }
+        if names == .own {
+            let summary = rules.summary
+            add("rules.config.last_reload_successful", .gauge, summary.lastFailure == nil ? 1 : 0)
+            add("rules.config.last_success_timestamp_seconds", .gauge, summary.lastSuccess)
+            add("rules.config.generation", .gauge, summary.generation, [("node", node.name)])
+        }
         let statuses = rules.ruleStatuses
         add("rules.count", .gauge, statuses.count)
         for rule in statuses {
