@@ -552,6 +552,52 @@ def test_files_that_were_in_conflict_are_taken_when_the_conflict_is_gone(cluster
     assert "rules_drift" not in nodes[1].ctl("alarms", "activated").stdout
 
 
+RIGHT_RULE = republish_rule("r", "in/#", "out")
+WRONG_RULE = RIGHT_RULE.replace("SELECT", "SELCT")
+
+
+def restarted_with_wrong_files(cluster, require_valid: bool):
+    """A cluster of one that has committed a rule, and the port of its health pages."""
+    health = free_port()
+    node = cluster("n1", config={"health": {"listen": f"127.0.0.1:{health}"}, "rules": {"require_valid": require_valid}},
+                   rules={"a.yaml": RIGHT_RULE})
+    wait_for(lambda: rule_ids(node) == ["r"], 15, "its rule")
+    node.terminate()
+    node.write_rules("a.yaml", WRONG_RULE)
+    node.start(60)
+    assert rule_ids(node) == ["r"] and "rules_not_loaded" in node.ask("status")["alarms"]
+    return node, health
+
+
+def test_a_node_that_starts_with_wrong_files_is_ready_with_the_rules_of_its_cluster(cluster):
+    _, health = restarted_with_wrong_files(cluster, require_valid=False)
+    assert http(health, "/readyz") == (200, "ready\n")
+
+
+def test_a_node_that_requires_valid_files_is_not_ready_until_it_has_had_them(cluster, client):
+    node, health = restarted_with_wrong_files(cluster, require_valid=True)
+    reason = "its rule files have been wrong since its start, and rules.require_valid is set"
+    assert http(health, "/readyz") == (503, f"not ready: {reason}\n")
+    assert http(health, "/healthz")[0] == 200
+    asked = node.ctl("status", "--ready", check=False)
+    assert asked.returncode == 1 and reason in asked.stderr, asked.stderr
+    client(node).publish("in/a", b"x", qos=1)
+    assert node.rule("r")["matched"] == 1
+    node.write_rules("a.yaml", RIGHT_RULE)
+    wait_for(lambda: (found := node.ask("status"))["ready"] and "rules_not_loaded" not in found["alarms"], 20, lambda: f"readiness:\n{node.output}")
+    node.write_rules("a.yaml", WRONG_RULE)
+    wait_for(lambda: "rules_not_loaded" in node.ask("status")["alarms"], 20, "the alarm")
+    assert http(health, "/readyz") == (200, "ready\n")
+
+
+@pytest.mark.parametrize("require_valid", [False, True])
+def test_a_node_with_wrong_files_and_no_rules_of_a_cluster_does_not_start(cluster, require_valid):
+    node = cluster("n1", config={"rules": {"require_valid": require_valid}}, rules={"a.yaml": WRONG_RULE}, run=False)
+    node.launch()
+    assert node.exit_code(60) == 1
+    assert "the rules are not right; nothing was started" in node.output, node.output
+
+
 def test_a_command_about_a_client_elsewhere_names_its_node(cluster):
     nodes = cores(cluster, "n1", "n2")
 

@@ -24,7 +24,7 @@ package final class RuleManager: Sendable {
         package var removalDrain = Duration.seconds(30)
         /// Whether this node's files count, or only what the cluster has.
         package var readsFiles = true
-        /// Whether a node whose files are wrong may run what the cluster has.
+        /// Whether a node that starts with wrong files is not ready until they are right.
         package var requiresValid = false
 
         package init(
@@ -179,7 +179,7 @@ package final class RuleManager: Sendable {
         }
     }
 
-    /// Files that were refused are an alarm until files are accepted. At the start they are the end of the start.
+    /// Files that were refused are an alarm until files are accepted. A start without other rules ends with them.
     func raiseAlarm(_ report: Report, _ failure: String?) {
         guard let failure else {
             node.alarms.deactivate(Self.rulesAlarm)
@@ -262,6 +262,13 @@ package final class RuleManager: Sendable {
     /// What is in force, why the last load failed if it did, and when one last went well: in seconds since 1970, or 0.
     package var summary: (generation: Int, files: [String], lastFailure: String?, lastSuccess: Int) {
         state.withLock { ($0.generation, $0.files, $0.lastFailure, $0.lastSuccess) }
+    }
+
+    /// Whether the node has to have right files to be ready, and has had none since its start. Files that go wrong
+    /// later do not count, nor do those that wait for the cluster. Without a cluster no node starts so. [ADR-0019]
+    package var awaitsValidFiles: Bool {
+        guard options.requiresValid, store != nil else { return false }
+        return state.withLock { !$0.hasAcceptedFiles && $0.lastFailure != nil }
     }
 
     /// Records that sinks have and have not delivered yet.

@@ -272,7 +272,7 @@ package struct RuleFileSettings: Sendable {
     package var pathsAreDefault: Bool
     package var source: Source
     package var testsOnLoad: TestsOnLoad
-    /// Whether files that are wrong are the end of the start even where the cluster has rules.
+    /// Whether a node that starts with wrong files, on the cluster's rules, is not ready until they are right.
     package var requiresValid: Bool
     package var ignoresSysMessages: Bool
 }

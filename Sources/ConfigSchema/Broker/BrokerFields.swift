@@ -140,8 +140,8 @@ package enum BrokerFields {
         static let requireValid = Field(
             "require_valid", .bool, default: false,
             doc:
-                "Whether a node whose rule files are wrong refuses to start although the cluster has rules that it could run."
-        )
+                "Whether a node that starts with wrong rule files, and runs the cluster's rules, is not ready "
+                + "(`/readyz`) until they are right. One that has no rules of a cluster does not start, either way.")
         static let all = FieldSet("rules", [paths, source, testsOnLoad, requireValid])
     }
 

@@ -139,7 +139,7 @@ package struct AdminCommands: Sendable {
     private func status(_ arguments: [String]) throws(AdminError) -> Result {
         let options = try CommandOptions(arguments, allowed: ["ready"], usage: "status [--ready]")
         try options.noWords()
-        let readiness = Readiness(node, evacuation)
+        let readiness = Readiness(node, self.rules, evacuation)
         if options.has("ready"), !readiness.isReady {
             throw .failed("\(node.name) is not ready: \(readiness.problems.joined(separator: "; "))")
         }

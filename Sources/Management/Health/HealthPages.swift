@@ -10,10 +10,12 @@ package import Broker
 /// | `/status` | as EMQX says it |
 package struct HealthPages: TextPages {
     private let node: BrokerNode
+    private let rules: RuleManager
     private let evacuation: Evacuation
 
-    package init(_ node: BrokerNode, _ evacuation: Evacuation) {
+    package init(_ node: BrokerNode, _ rules: RuleManager, _ evacuation: Evacuation) {
         self.node = node
+        self.rules = rules
         self.evacuation = evacuation
     }
 
@@ -23,7 +25,7 @@ package struct HealthPages: TextPages {
         switch path {
         case "/healthz", "/livez": return TextAnswer(text: "ok\n")
         case "/readyz", "/availability", "/api/v5/load_rebalance/availability_check":
-            let readiness = Readiness(node, evacuation)
+            let readiness = Readiness(node, rules, evacuation)
             return readiness.isReady
                 ? TextAnswer(text: "ready\n")
                 : TextAnswer(

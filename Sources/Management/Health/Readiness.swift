@@ -15,12 +15,16 @@ struct Readiness {
 
     var isReady: Bool { problems.isEmpty }
 
-    init(_ node: BrokerNode, _ evacuation: Evacuation) {
+    init(_ node: BrokerNode, _ rules: RuleManager, _ evacuation: Evacuation) {
         var problems: [String] = []
         if let reason = evacuation.status.unavailability { problems.append(reason) }
         if !node.letsClientsIn { problems.append("it is starting, and waits for other nodes") }
         if node.hasStorageFailed {
             problems.append("its disk has failed: it answers nothing that has to be stored until it starts again")
+        }
+        // Not what is wrong with them: anybody may ask.
+        if rules.awaitsValidFiles {
+            problems.append("its rule files have been wrong since its start, and rules.require_valid is set")
         }
         if let cluster = evacuation.cluster, cluster.hasOthers, !node.hasMetOthers {
             if let refusal = cluster.refusal {

@@ -103,7 +103,7 @@ struct RunningNode {
             access: accessManager, cluster: cluster?.node, discovery: cluster?.discovery, evacuation: evacuation,
             settings: settings, logger: logger)
         textServers = Self.textServers(
-            configuration, HealthPages(node, evacuation), PrometheusPages(node, rules, cluster?.node), logger)
+            configuration, HealthPages(node, rules, evacuation), PrometheusPages(node, rules, cluster?.node), logger)
         watcher =
             configuration.rules.source == .files
             ? RuleWatcher(paths: configuration.rules.paths, logger: logger) {
@@ -167,7 +167,7 @@ struct RunningNode {
         let report = rules.load()
         Problems.print(report.problems + report.failedTests)
         if let failure = report.sinkFailure { Problems.print(line: failure) }
-        guard Self.mayStart(report, configuration) else {
+        guard Self.mayStart(report) else {
             throw Failure("the rules are not right; nothing was started")
         }
         if let refusal = report.refusal { Problems.print(line: "the rule files wait for the cluster: \(refusal)") }
@@ -218,9 +218,9 @@ struct RunningNode {
     }
 
     /// Files that are wrong are the end of the start, unless a cluster has rules that can run. Files that the cluster has not
-    /// taken yet are offered again.
-    private static func mayStart(_ report: RuleManager.Report, _ configuration: BrokerConfiguration) -> Bool {
-        report.isInForce || report.refusal != nil || report.generation > 0 && !configuration.rules.requiresValid
+    /// taken yet are offered again. [ADR-0019]
+    private static func mayStart(_ report: RuleManager.Report) -> Bool {
+        report.isInForce || report.refusal != nil || report.generation > 0
     }
 
     /// Ends what runs already of a start that fails.
