@@ -227,8 +227,14 @@ static size_t sluice_text_size(const sluice_value *value, size_t limit, unsigned
         return sluice_text_size_of_members((const sluice_member *)(uintptr_t)value->bits, size, limit, depth + 1);
     }
     const sluice_value *element = (const sluice_value *)(uintptr_t)value->bits;
+    // Brackets, and a byte for whatever has no count: the less is left out, the sooner the limit ends a list of lists of nothing.
+    size += 1;
     for (const sluice_value *end = element + value->count; element < end && size <= limit; element++) {
-        size += sluice_text_size(element, limit - size, depth + 1);
+        if (element->count == 0) {
+            size += 1;
+        } else {
+            size += element->kind < sluice_kind_array ? element->count : sluice_text_size(element, limit - size, depth + 1);
+        }
     }
     return size;
 }

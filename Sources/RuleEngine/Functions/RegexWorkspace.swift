@@ -5,8 +5,9 @@ internal import Glibc
 /// What matching needs beside the pattern: one for each ``EvaluationContext``, confined to its thread. After the first
 /// use of a pattern a match allocates nothing.
 final class RegexWorkspace {
-    /// Backtracking steps of one match; beyond them it raises. Of a pattern whose steps are known to grow with the text alone, and of any other.
-    private static let matchLimits: (known: UInt32, other: UInt32) = (10_000_000, 250_000)
+    /// Backtracking steps of one match; beyond them it raises. Of a pattern whose steps are known to grow with the text alone, and of any other:
+    /// these count from one place of the text, and take up to 40 ns each on a slow processor, where `(a+)+$` has to end in 10 ms, too.
+    private static let matchLimits: (known: UInt32, other: UInt32) = (10_000_000, 100_000)
     private static let heapLimit: UInt32 = 16 * 1024  // KiB
     /// Processor time that all matches of one call may take together.
     static let callNanoseconds = EvaluationLimits.nanoseconds
