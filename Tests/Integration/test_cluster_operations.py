@@ -598,6 +598,17 @@ def test_a_node_with_wrong_files_and_no_rules_of_a_cluster_does_not_start(cluste
     assert "the rules are not right; nothing was started" in node.output, node.output
 
 
+def test_a_rule_file_that_is_written_while_a_node_starts_is_not_missed(cluster):
+    """It has read its files, and waits three seconds for a member that is away."""
+    node, _, away = cores(cluster, "n1", "n2", "n3")
+    away.kill()
+    node.kill()
+    node.launch()
+    wait_for(lambda: "it is starting" in node.ctl("status", "--ready", check=False).stderr, 30, lambda: node.output)
+    node.write_rules("a.yaml", RIGHT_RULE)
+    wait_for(lambda: rule_ids(node) == ["r"], 30, lambda: node.output)
+
+
 def test_a_command_about_a_client_elsewhere_names_its_node(cluster):
     nodes = cores(cluster, "n1", "n2")
 

@@ -51,6 +51,9 @@ package final class RuleWatcher: @unchecked Sendable {
         close(stopEvent)
     }
 
+    /// Notes changes from now on; they are told after ``start()``. For the time before the files are read first.
+    package func prepare() { watch() }
+
     package func start() throws {
         watch()
         thread = try NamedThread("rule-watcher", orThrow: TransportError.noThread) { [self] in run() }

@@ -141,6 +141,7 @@ struct RunningNode {
         settings.followCluster()
         var running: [() -> Void] = [giveUp]
         do {
+            watcher?.prepare()
             let report = try loadRules()
             do { try node.start(options, accepts: false) } catch { throw Failure("\(error)") }
             rules.reportUnclaimedRows()
