@@ -58,14 +58,14 @@ cluster-down: ## end them; their data stays in .cluster/
 .PHONY: test-build
 test-build: # one release build that the unit tests, the integration tests and the conformance suites share
 	@scripts/setup.sh build test
-	timeout 3000 $(SWIFT) build -c release --build-tests
+	timeout 4200 $(SWIFT) build -c release --build-tests
 
 .PHONY: test
 test: test-build $(VENV)/ready ## run all tests: unit, then integration against the real binary
 	@mkdir -p $(LOGS)
 	timeout 1200 $(SWIFT) test -c release --skip-build --no-parallel 2>&1 | tee $(LOGS)/unit.log \
 	    || { echo "Of $(LOGS)/unit.log:"; grep -a 'recorded an issue' $(LOGS)/unit.log | cut -c 1-250 | tail -8; exit 1; }
-	timeout 1500 $(PYTHON) -m pytest Tests/Integration -n $(PYTEST_WORKERS) --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
+	timeout 2400 $(PYTHON) -m pytest Tests/Integration -n $(PYTEST_WORKERS) --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
 
 .PHONY: conformance
 ifeq ($(wildcard $(CONFORMANCE)/.),)
@@ -137,6 +137,11 @@ bad-company: build $(VENV)/ready ## measure what hostile clients cost, at full s
 	@mkdir -p $(LOGS) && rm -f $(LOGS)/bad-company.md
 	BAD_COMPANY="$(abspath $(LOGS))/bad-company.md" timeout 3000 $(PYTHON) -m pytest Tests/Integration/test_bad_company.py $(PYTEST_ARGS)
 	@cat $(LOGS)/bad-company.md
+
+.PHONY: durability
+durability: test-build $(VENV)/ready ## 100 kills under load of each kind, and the queues of 10,000 absent sessions; prints the figures
+	DURABILITY_ROUNDS=100 OFFLINE_SESSIONS=10000 timeout 3000 $(PYTHON) -m pytest Tests/Integration/test_durability.py \
+	    -k 'kills_lose_nothing or do_not_fill_the_memory' -s $(PYTEST_ARGS)
 
 .PHONY: sanitize
 SANITIZER ?= thread

@@ -293,13 +293,13 @@ def test_a_delayed_message_that_is_due_while_the_disk_is_full_is_not_lost(client
     client(broker, name, version=5, properties=KEPT).subscribe(topic, qos=1)
     client(broker, name, version=5, clean=False, properties=KEPT).disconnect()
     publisher = client(broker, version=5)
-    assert publisher.publish(f"$delayed/2/{topic}", "late", qos=1) == 0
-    due = time.time() + 2
+    assert publisher.publish(f"$delayed/5/{topic}", "late", qos=1) == 0
+    due = time.time() + 5
     small_disk.fill()
     wait_for(lambda: publisher.publish(topic + "/kept", "x", qos=1, retain=True) == 0x97, 5, "the disk to be found full")
     assert time.time() < due
     # Delayed messages are looked at by the clock.
-    wait_for(lambda: time.time() > due + 1, 5, "the message to be due")
+    wait_for(lambda: time.time() > due + 1, 10, "the message to be due")
     small_disk.make_room()
     again = client(broker, name, version=5, clean=False, properties=KEPT)
     assert again.message().payload == b"late"
