@@ -10,9 +10,12 @@ import argparse
 import json
 import os
 import random
+import socket
 import statistics
 import struct
+import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -216,6 +219,31 @@ def idle() -> str:
     return f"{', '.join(f'{share:.2f}' for share in shares)} % of a core; {', '.join(f'{size:.0f}' for size in memory)} MB resident"
 
 
+def link_floor() -> str:
+    """What 256 bytes cost both ends of any encrypted stream, without a line of Sluice: the cipher in the processor's cache, and TCP in large pieces."""
+    def cipher(*direction) -> float:
+        answer = subprocess.run(["openssl", "speed", "-mr", "-evp", "aes-128-gcm", "-bytes", "16384", "-seconds", "2", *direction],
+                                check=True, capture_output=True, text=True).stdout
+        return 256e6 / float(next(line for line in answer.splitlines() if line.startswith("+F:")).split(":")[-1])
+
+    def write(connection):
+        with connection:
+            for _ in range(pieces):
+                connection.sendall(piece)
+
+    piece, room, pieces = bytes(256 << 10), bytearray(256 << 10), 16_000
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        writer = threading.Thread(target=write, args=(socket.create_connection(listener.getsockname()),))
+        before = os.times().system
+        writer.start()
+        with listener.accept()[0] as connection:
+            while connection.recv_into(room):
+                pass
+        writer.join()
+    kernel = (os.times().system - before) * 256e6 / (pieces * len(piece))
+    return f"AES-128-GCM {cipher() + cipher('-decrypt'):.2f} µs, kernel {kernel:.2f} µs"
+
+
 ROWS = {
     "rules": ("a rule change by `sluice rules apply` runs on all nodes", "p99 < 200 ms", lambda: rule_changes(False)),
     "rule-files": ("a changed rule file runs on all nodes", "< 1 s", lambda: rule_changes(True)),
@@ -225,6 +253,7 @@ ROWS = {
     "routing": ("a SUBACK to routing in force on another node", "p99 < 200 ms", remote_routing),
     "takeover": ("a client with ten subscriptions connects to another node", "p99 < 200 ms", takeovers),
     "idle": ("a node with nothing to do", "< 1 % of a core", idle),
+    "link-floor": ("256 bytes over an encrypted stream, without Sluice", "", link_floor),
 }
 
 
@@ -243,7 +272,7 @@ def main() -> int:
         what, target, run = ROWS[name]
         try:
             measured[name] = run()
-        except (AssertionError, RuntimeError, Refused, OSError) as error:
+        except (AssertionError, RuntimeError, Refused, OSError, subprocess.SubprocessError) as error:
             measured[name], failed = f"failed: {str(error).splitlines()[0]}", True
         print(f"| {what} | {target} | {measured[name]} |", flush=True)
     if options.json:
