@@ -146,6 +146,32 @@ import Testing
         old.end()
     }
 
+    @Test func `what a sink leaves goes to the one of its name that has begun before`() async throws {
+        let old = try StoredSink(TemporaryDirectory())
+        try old.send(0..<500)
+        let gate = StoredSink.Gate()
+        gate.isOpen.store(true, ordering: .relaxed)
+        let new = try old.rig.runtime.start(StoredSink.definition(gate) { _ in })
+        // It has looked for leftovers by then, and sleeps: nothing is handed over that would wake it.
+        await eventually(60, "its first round") { new.status().state == .connected }
+        #expect(SinkRuntime.drain([old.rig.worker], until: .now + .seconds(30), keepsStored: true).first?.lost == 0)
+        await eventually(60, "all records") { gate.seen.withLock { $0.count } >= 500 }
+        #expect(gate.seen.withLock { $0 } == Array(0..<500))
+        await eventually(60, "an empty log") { old.storedRecords == 0 }
+        _ = SinkRuntime.drain([new], until: .now + .seconds(5))
+        old.end()
+    }
+
+    @Test func `what a sink leaves that has given its name up is not for the one that has it now`() throws {
+        let old = try StoredSink(TemporaryDirectory())
+        try old.send(0..<500)
+        old.rig.worker.giveUpName()
+        #expect(SinkRuntime.drain([old.rig.worker], until: .now + .seconds(30), keepsStored: true).first?.lost == 0)
+        let waiting = old.records.unclaimed(except: []).map { "\($0.sink): \($0.records)" }
+        #expect(waiting == ["scripted:s (removed): 500"])
+        old.end()
+    }
+
     @Test func `what is left at the end is there in the next life, and not lost`() async throws {
         let folder = TemporaryDirectory()
         let first = try StoredSink(folder)

@@ -133,8 +133,6 @@ package final class BrokerNode: @unchecked Sendable {
             router.keepsForAbsent = links != nil
             try restore(from: store)
             try records.open(store)
-        } else {
-            records.stayClosed()
         }
         try listen(options.listeners)
         for (index, loop) in epollLoops.enumerated() {

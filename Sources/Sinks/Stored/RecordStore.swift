@@ -38,13 +38,12 @@ package final class RecordStore: @unchecked Sendable {
     private var users = 0
     /// By number, from 1 on.
     private var sources: [RecordSource] = []
-    /// What an earlier life of the node has left, by sink.
+    /// What an earlier life of the node has left, or a sink that has ended, by sink.
     private var leftovers: [String: [Int]] = [:]
     private let seed = Atomic(UInt64.random(in: .min ... .max))
-    private let opened = Atomic(false)
-    /// Told when it is open.
-    private var waiting: [@Sendable () -> Void] = []
-    private var isAwaited = true
+    private let offered = Atomic(0)
+    /// By worker; told when there may be leftovers.
+    private var watchers: [ObjectIdentifier: @Sendable () -> Void] = [:]
 
     package init() {}
 
@@ -68,25 +67,24 @@ package final class RecordStore: @unchecked Sendable {
             leftovers[source.sink, default: []].append(sources.count)
         }
         try store.commit(batch)
-        let waiting = lock.withLock {
-            (self.store, self.sources, self.leftovers) = (store, sources, leftovers)
-            defer { self.waiting = [] }
-            return self.waiting
-        }
-        opened.store(true, ordering: .releasing)
-        for wakeUp in waiting { wakeUp() }
+        lock.withLock { (self.store, self.sources, self.leftovers) = (store, sources, leftovers) }
+        offer()
     }
 
-    var isOpen: Bool { opened.load(ordering: .acquiring) }
+    /// How often leftovers may have come: when the store was opened, and when a sink has left some. Takes no lock.
+    var offers: Int { offered.load(ordering: .acquiring) }
 
-    /// The node stores nothing: nobody need wait for it.
-    package func stayClosed() {
-        lock.withLock { (isAwaited, waiting) = (false, []) }
+    /// Calls a worker whenever ``offers`` has risen, on any thread.
+    func watch(for worker: ObjectIdentifier, _ wakeUp: @escaping @Sendable () -> Void) {
+        lock.withLock { watchers[worker] = wakeUp }
     }
 
-    /// Calls a worker when there is something for it, unless that is so already.
-    func whenOpen(_ wakeUp: @escaping @Sendable () -> Void) {
-        lock.withLock { if store == nil, isAwaited { waiting.append(wakeUp) } }
+    func endWatch(for worker: ObjectIdentifier) { lock.withLock { watchers[worker] = nil } }
+
+    private func offer() {
+        offered.wrappingAdd(1, ordering: .releasing)
+        let wakeUps = lock.withLock { Array(watchers.values) }
+        for wakeUp in wakeUps { wakeUp() }
     }
 
     private func adoptSeed(of store: DurableStore) throws(StorageError) {
@@ -241,9 +239,15 @@ package final class RecordStore: @unchecked Sendable {
         return numbers
     }
 
-    /// Gives them back: the next sink of that name takes them.
-    func leave(_ numbers: Set<Int>, for sink: String) {
-        lock.withLock { leftovers[sink, default: []] += numbers.sorted() }
+    /// Gives them back: the sink that would have them after a restart takes them, one that runs already or the next of its name.
+    func leave(_ numbers: Set<Int>) {
+        lock.withLock {
+            for number in numbers.sorted() {
+                let sink = sources[number - 1].sink
+                leftovers[sink, default: []].append(number)
+            }
+        }
+        offer()
     }
 
     private static func missingKey(_ sink: String) -> [UInt8] { Array("missing:\(sink)".utf8) }

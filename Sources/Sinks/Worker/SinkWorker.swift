@@ -18,8 +18,8 @@ package final class SinkWorker: @unchecked Sendable {
     private let renderer: any RecordRenderer
     private let records: RecordStore
     private let stored: StoredRecords
-    /// Whether it has looked for what an earlier life of the node has left.
-    private var hasLookedForLeftovers = false
+    /// ``RecordStore/offers`` when it last looked for leftovers.
+    private var knownOffers = 0
     /// What an earlier sink had on disk alone.
     private let inherited = Mutex<[RecordOverflow.Run]>([])
     /// Whether its records stay in the log when it ends.
@@ -66,8 +66,10 @@ package final class SinkWorker: @unchecked Sendable {
         stored = StoredRecords(
             records, inbox: inbox, needsTarget: renderer.constantTarget == nil, isJoined: settings.batch.isJoined)
         done = try EventSignal()
-        records.whenOpen(wakeUp)
+        records.watch(for: ObjectIdentifier(self), wakeUp)
     }
+
+    deinit { records.endWatch(for: ObjectIdentifier(self)) }
 
     /// Its name among all sinks.
     package var id: String { "\(type):\(name)" }
@@ -175,7 +177,7 @@ extension SinkWorker {
     func beginRound(_ now: Int64) {
         let round = inbox.beginRound(scheduler, connection)
         stored.remove(round.settled)
-        takeLeftovers()
+        takeLeftovers(isRunning: round.phase == .running)
         if round.heldUntil == 0 { admit(round.chunks) }
         if round.dropBytes > 0 { scheduler.dropOldest(bytes: round.dropBytes) }
         // What is read back may be too old.
@@ -210,10 +212,12 @@ extension SinkWorker {
         for run in runs { scheduler.inherit(run) }
     }
 
-    /// There are some from the moment on at which the store is open, which is before the first record comes.
-    private func takeLeftovers() {
-        guard !hasLookedForLeftovers, records.isOpen else { return }
-        hasLookedForLeftovers = true
+    /// There are some from the moment on at which the store is open, which is before the first record comes. More come from a sink of this
+    /// name that was ending when this one began, too far gone to be succeeded: they are not for one that ends itself, and might drop them.
+    private func takeLeftovers(isRunning: Bool) {
+        let offers = records.offers
+        guard offers != knownOffers, isRunning || knownOffers == 0 else { return }
+        knownOffers = offers
         var count = 0
         for run in stored.takeLeftovers(of: id) {
             count += run.places.count
@@ -433,7 +437,7 @@ extension SinkWorker {
         if let successor { handOver(to: successor) }
         scheduler.abandonAll()
         inbox.stop(scheduler)
-        let dropped = status().counters.droppedStopped - leaveStored(for: successor?.id ?? id)
+        let dropped = status().counters.droppedStopped - leaveStored()
         lost.store(dropped, ordering: .releasing)
         if dropped > 0 {
             logger.error(
@@ -444,7 +448,7 @@ extension SinkWorker {
     }
 
     /// - Returns: how many of the records that the worker has not delivered are there after the node's next start.
-    private func leaveStored(for sink: String) -> Int {
+    private func leaveStored() -> Int {
         var left = scheduler.takeSettled()
         left.append(inbox.takeSettled())
         guard keepsStored.load(ordering: .relaxed) else {
@@ -452,7 +456,7 @@ extension SinkWorker {
             return 0
         }
         if left.count > 0 {
-            records.leave(Set(left.ranges.map(\.source)), for: sink)
+            records.leave(Set(left.ranges.map(\.source)))
             logger.notice(
                 "Records that could not be delivered wait on disk for the node's next start.",
                 metadata: ["sink.records": "\(left.count)"])
