@@ -100,6 +100,22 @@ import Testing
         #expect(second.check().problems.isEmpty)
     }
 
+    @Test func `A node that has applied other commands is named by a check, and no other one`() throws {
+        let first = try fixture.start("n1")
+        let second = try fixture.start("n2")
+        let third = try fixture.start("n3")
+        _ = try second.join("n1:5370", discards: false)
+        _ = try third.join("n1:5370", discards: false)
+        let stray = MetaCommand.configure(key: "k", value: "stray").encoded(.random())
+        _ = third.machine.apply(index: third.machine.state.index, command: stray)
+        // It is only ahead so far: the others need a hash after as many commands.
+        try first.store.change(.configure(key: "k", value: "agreed"))
+        let (compared, problems) = first.check()
+        #expect(compared == ["n1@h", "n2@h", "n3@h"])
+        #expect(problems.keys.sorted() == ["n3@h"])
+        #expect(problems["n3@h"]?.hasPrefix("its state differs") == true)
+    }
+
     @Test func `A node that is in a cluster does not join another one`() throws {
         _ = try fixture.start("n1")
         let second = try fixture.start("n2")
