@@ -191,5 +191,7 @@ let package = Package(
                 "Buffers", log,
             ],
             swiftSettings: settings),
+        .testTarget(
+            name: "ManagementTests", dependencies: ["Management", "ConfigSchema", log], swiftSettings: settings),
     ]
 )
