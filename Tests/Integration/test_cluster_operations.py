@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import socket
 import subprocess
 import threading
 import time
@@ -274,6 +275,27 @@ def test_nodes_find_each_other_by_addresses_alone(cluster):
         nodes = [cluster(f"n{number}", config={
             "node": {"name": f"n{number}@127.0.0.{number}"},
             "cluster": {**found, "listen": f"127.0.0.{number}:{port}", "advertise": f"127.0.0.{number}:{port}"}}) for number in (7, 8)]
+        wait_for_nodes(nodes, 2)
+
+
+def has_ipv6_loopback() -> bool:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
+@pytest.mark.skipif(not has_ipv6_loopback(), reason="this system has no ::1")
+def test_nodes_find_each_other_by_ipv6_addresses_alone(cluster):
+    """Loopback has one such address: the node that the record names has it, and the other one, at the same port, joins that one."""
+    port = free_port()
+    with NameServer() as names:
+        found = {"discovery_strategy": "dns", "dns": {"name": "plant.test", "record_type": "aaaa", "server": names.address}}
+        nodes = [cluster(node, config={"cluster": {**found, "listen": f"{host}:{port}", "advertise": f"{host}:{port}"}})
+                 for node, host in [("n1", "[::1]"), ("n2", "127.0.0.1")]]
+        wait_for(lambda: "no AAAA records" in nodes[1].ctl("cluster", "discovery").stdout, 10, "the reason")
+        names.ipv6_hosts["plant.test"] = "::1"
         wait_for_nodes(nodes, 2)
 
 
