@@ -165,7 +165,12 @@ final class RunningCluster: Sendable {
         guard node.options.role == .core else { return }
         let founded = DispatchSemaphore(value: 0)
         node.store.machine.observe { state, _ in if state.clusterID != 0 { founded.signal() } }
-        if node.store.state.clusterID == 0 { _ = founded.wait(timeout: .now() + .seconds(Self.foundingSeconds)) }
+        guard node.store.state.clusterID == 0 else { return }
+        let deadline = ContinuousClock.now + .seconds(Self.foundingSeconds)
+        // Nobody brings a state to a node that the cluster goes on without, which it may hear only now.
+        while node.exclusion == nil, ContinuousClock.now < deadline {
+            if founded.wait(timeout: .now() + .milliseconds(20)) == .success { return }
+        }
     }
 
     /// Looks for a cluster to join, where the configuration says how.
@@ -174,13 +179,17 @@ final class RunningCluster: Sendable {
     /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
         let deadline = ContinuousClock.now + .milliseconds(Self.absenceMilliseconds)
-        while !node.isCurrent, ContinuousClock.now < deadline { usleep(2000) }
+        while !node.isCurrent, !staysAlone, ContinuousClock.now < deadline { usleep(2000) }
+        guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: deadline)
         guard !missing.isEmpty else { return }
         logger.warning(
             "Members can't be reached. What is published here waits for their persistent sessions, as this node last knew these.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
     }
+
+    /// The cluster goes on without this node, and only an operator brings it back.
+    private var staysAlone: Bool { node.exclusion != nil && discovery == nil }
 
     /// Between the end of the broker's clients and its own.
     func stop() {

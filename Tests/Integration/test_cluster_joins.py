@@ -77,3 +77,17 @@ def test_a_removed_node_does_not_give_its_rules_up_for_another_cluster_unless_it
     assert rule_ids(removed) == ["applied"]
     join(removed, stranger, "--discard")
     wait_for(lambda: rule_ids(removed) == [], 10, "the other cluster's rules")
+
+
+def test_a_removed_node_does_not_wait_for_a_state_that_nobody_brings(cluster):
+    """At the first start it hears of its removal, at the second it remembers. A core without a state waits 10 s for one otherwise."""
+    first, _, removed = cores(cluster, "n1", "n2", "n3")
+    removed.terminate()
+    wait_for(lambda: status(first)["stopped_nodes"] == [name(removed)] and status(first)["quorum"], 20, "its end")
+    first.ctl("cluster", "force-leave", name(removed))
+    # As if it had been killed before it first wrote that.
+    (removed.data / "cluster/meta/state").unlink()
+    for _ in range(2):
+        removed.start(deadline=10)
+        assert "removed" in status(removed)["problem"]
+        removed.terminate()
