@@ -5,9 +5,8 @@ internal import Glibc
 /// What matching needs beside the pattern: one for each ``EvaluationContext``, confined to its thread. After the first
 /// use of a pattern a match allocates nothing.
 final class RegexWorkspace {
-    /// Backtracking steps of one match; beyond them it raises. Of a pattern whose steps are known to grow with the text alone, and of any other:
-    /// these count from one place of the text, and take up to 40 ns each on a slow processor, where `(a+)+$` has to end in 10 ms, too.
-    private static let matchLimits: (known: UInt32, other: UInt32) = (10_000_000, 100_000)
+    /// Backtracking steps of one match; beyond them it raises. Of a pattern whose steps are known to grow with the text alone, and of any other.
+    private static let matchLimits = (known: 10_000_000, other: 250_000)
     private static let heapLimit: UInt32 = 16 * 1024  // KiB
     /// Processor time that all matches of one call may take together.
     static let callNanoseconds = EvaluationLimits.nanoseconds
@@ -81,7 +80,7 @@ final class RegexWorkspace {
         if start == 0 { work.pointee = Work(left: Self.callNanoseconds) }
         work.pointee.position = start
         let code = try pattern.code(forLength: subject.count)
-        pcre2_set_match_limit_8(context, pattern.isLinear ? Self.matchLimits.known : Self.matchLimits.other)
+        pcre2_set_match_limit_8(context, UInt32(Self.matchLimit(pattern, code, length: subject.count)))
         let result = pcre2_match_8(
             code, base.assumingMemoryBound(to: UInt8.self), subject.count, start, options, matchData, context)
         if result > 0 { return Int(result) }
@@ -92,6 +91,13 @@ final class RegexWorkspace {
             throw .regexLimit
         default: throw .badArgument(function: function, reason: "the subject cannot be matched (PCRE2 error \(result))")
         }
+    }
+
+    /// A step with callouts takes up to 40 ns on a slow processor, where `(a+)+$` on 100 KB has to end in 10 ms, too. So there are fewer of these,
+    /// but one for each byte and some more: `.*?` needs as many.
+    private static func matchLimit(_ pattern: CompiledPattern, _ code: OpaquePointer, length: Int) -> Int {
+        if pattern.isLinear { return matchLimits.known }
+        return code == pattern.code ? matchLimits.other : min(matchLimits.other, max(100_000, length + 20_000))
     }
 
     /// The bytes that a group of the last match covers; nil when it took no part.

@@ -172,6 +172,14 @@ import Testing
         #expect(try outcome(sql, payload: String(repeating: "1", count: 200_000), within: 20) == "passed")
     }
 
+    /// A step for each byte, though nothing is known of these patterns.
+    @Test(arguments: ["(?s)<data>(.*?)</data>", ".*data.*", "(?i)^.*DATA"])
+    func `a regular expression that may backtrack gets through a long text once`(pattern: String) throws {
+        let payload = "<data>" + String(repeating: "1", count: 200_000) + (pattern.hasPrefix("(?s)") ? "</data>" : "")
+        let sql = "SELECT 1 AS a FROM t WHERE regex_match(payload, '\(pattern)')"
+        #expect(try outcome(sql, payload: payload, within: 50) == "passed")
+    }
+
     /// A pattern may be so long that its steps cannot be told.
     @Test func `a long list of names is looked for in a long text`() throws {
         let names = (0..<1500).map { "dev\(10_000 + $0)" }.joined(separator: "|")
