@@ -345,7 +345,9 @@ def test_a_message_is_released_without_a_node_that_is_still_starting(cluster, to
                 publisher.reply(PUBCOMP, identifier)
                 assert not nodes[1].is_running()
             finally:
-                late.write_text("version: 1\nrules: {}\n")
+                with late.open("w") as pipe:
+                    late.unlink()  # or the node, which has seen it change, would wait for it once more
+                    pipe.write("version: 1\nrules: {}\n")
             nodes[1].wait_for_output("is running now", 20)
 
 

@@ -52,7 +52,7 @@ package final class RuleWatcher: @unchecked Sendable {
     }
 
     /// Notes changes from now on; they are told after ``start()``. For the time before the files are read first.
-    package func prepare() { watch() }
+    package func prepare() { watch(warns: false) }
 
     package func start() throws {
         watch()
@@ -67,7 +67,7 @@ package final class RuleWatcher: @unchecked Sendable {
         thread = nil
     }
 
-    private func watch() {
+    private func watch(warns: Bool = true) {
         let names = IN_CREATE | IN_DELETE | IN_MOVED_TO | IN_MOVED_FROM | IN_DELETE_SELF | IN_MOVE_SELF
         let mask = UInt32(IN_CLOSE_WRITE | names | IN_MASK_ADD)
         let changes = UInt32(IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF | IN_MASK_ADD)
@@ -79,7 +79,7 @@ package final class RuleWatcher: @unchecked Sendable {
             var watch = inotify_add_watch(notify, directory, isFile ? mask : mask | UInt32(IN_MODIFY | IN_ATTRIB))
             if isFile { _ = inotify_add_watch(notify, path, changes) }
             if watch < 0 { watch = inotify_add_watch(notify, parent(directory), mask) }
-            if watch < 0 {
+            if watch < 0, warns {
                 logger.warning("A rule directory cannot be watched.", metadata: ["path": "\(directory)"])
             }
             directories.insert(watch)
@@ -89,7 +89,7 @@ package final class RuleWatcher: @unchecked Sendable {
             let target = RuleFileFinder.target(ofLink: link)
             let watch = target.map { inotify_add_watch(notify, parent($0), mask) } ?? -1
             directories.insert(watch)
-            guard watch < 0 else { continue }
+            guard watch < 0, warns else { continue }
             logger.warning("What a rule file links to cannot be watched.", metadata: ["path": "\(link)"])
         }
         watchLinks(UInt32(names | IN_MASK_ADD), except: directories)
