@@ -128,6 +128,8 @@ ROWS += [
     Row("access-paced", "20,000/s over 200 pairs, QoS 0, users and an access list ÷ without", "access", 1.05,
         load("p2p", 0, "--rate", "20000")),
     Row("churn", "connect, subscribe, disconnect, µs a client", "churn", 1.2, load("churn", 0, "--src-ips", "8"), seconds=8),
+    Row("churn-password", "the same with a password and an access list on both brokers", "churn", 1.2, load("churn", 0, "--src-ips", "8"),
+        seconds=8, variant="both secured"),
     Row("idle-tls", "idle connection over TLS, RSS in KB", "idle_secured", 40.0, variant="ssl"),
     Row("idle-ws", "idle connection over WebSocket, RSS in KB", "idle_secured", 8.0, variant="ws"),
     Row("shards-q0", "200 pairs, QoS 0, saturated, two shards ÷ one", "shards", 1.3, load("p2p", 0)),
@@ -161,6 +163,15 @@ class Mosquitto:
             "max_inflight_messages 0\nuser root\nlog_dest stderr\nlog_type error\n" + listener)
         self.environment = {**os.environ, **(wrapper_environment or {})}
         self.process = None
+
+    def secure(self):
+        """For the user of ``CREDENTIALS``, as ``ACCESS`` has it: its PBKDF2 has 101 rounds."""
+        users, rules = self.folder / "users", self.folder / "acl"
+        subprocess.run(["mosquitto_passwd", "-c", "-b", str(users), "bench", "bench"], check=True, timeout=10)
+        rules.write_text("user dashboard\ntopic read $SYS/#\nuser bench\ntopic bench/#\n")
+        with open(self.folder / "mosquitto.conf", "a") as config:
+            config.write(f"password_file {users}\nacl_file {rules}\n")
+        return self
 
     def start(self):
         program = shutil.which("mosquitto", path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin")
@@ -254,10 +265,12 @@ class Bench:
         broker.ctl("users", "add", "bench", "bench")
         return broker
 
-    def compete(self, which: str, env: dict | None = None):
+    def compete(self, which: str, env: dict | None = None, both_secured=False):
         """A broker for a row beside Mosquitto, and the arguments of the load with which it may come in."""
-        if which == SLUICE and self.options.secured:
+        if which == SLUICE and (both_secured or self.options.secured):
             return self.secured(env), CREDENTIALS
+        if both_secured:
+            return self.begin(Mosquitto(env).secure()), CREDENTIALS
         return self.broker(which, env=env), ()
 
     def begin(self, made):
@@ -297,7 +310,7 @@ class Bench:
         runs = {SLUICE: [], MOSQUITTO: []}
         for _ in range(self.options.runs):
             for which in (MOSQUITTO, SLUICE):
-                broker, credentials = self.compete(which)
+                broker, credentials = self.compete(which, both_secured=row.variant == "both secured")
                 runs[which].append(self.run_load(broker, [*row.load, *self.times(row), *credentials]))
                 self.stop(broker)
         cpu = {which: median(f.get("measured", f)[key] for f in got) for which, got in runs.items()}
