@@ -228,6 +228,8 @@ extension AccessRequest {
 
     @inline(__always)
     static func flags(_ action: AccessAction, qos: UInt8, isRetained: Bool) -> UInt8 {
-        (action == .subscribe ? 1 : 0) | qos << 1 | (isRetained ? 8 : 0)
+        // No `==`: on another module's enumeration that is a generic call, for each message.
+        let kind: UInt8 = if case .subscribe = action { 1 } else { 0 }
+        return kind | qos << 1 | (isRetained ? 8 : 0)
     }
 }
