@@ -32,10 +32,14 @@ struct BytePattern {
         guard borders.isEmpty else { return search(text, from: start, stopsAtFirst: true) }
         var position = start
         while text.count - position >= pattern.count {
-            let room = text.count - position - pattern.count + 1
-            guard let hit = memchr(base + position, Int32(pattern[0]), room) else { return nil }
-            position = UnsafeRawPointer(hit) - base
-            if memcmp(hit, needle, pattern.count) == 0, endsWhole(at: position, in: text) { return position }
+            // Where hits are dense, the calls would take most of the time.
+            if text[position] != pattern[0] {
+                let room = text.count - position - pattern.count + 1
+                guard let hit = memchr(base + position, Int32(pattern[0]), room) else { return nil }
+                position = UnsafeRawPointer(hit) - base
+            }
+            let isSame = pattern.count == 1 || memcmp(base + position, needle, pattern.count) == 0
+            if isSame, endsWhole(at: position, in: text) { return position }
             position += 1
         }
         return nil

@@ -131,9 +131,9 @@ extension RegexReplacement {
     }
 }
 
-/// Bounds the processor time of a call that matches many times: each match has its limit of steps, their number has
-/// none.
-private struct CallClock {
+/// Bounds the processor time of a call that matches many times, or for long: steps have a limit, but a slow processor takes
+/// longer for them, and the number of matches has none.
+struct CallClock {
     private var calls = 0
     private var deadline = 0
 

@@ -6,17 +6,43 @@ internal import Glibc
 /// use of a pattern a match allocates nothing.
 final class RegexWorkspace {
     /// Backtracking steps of one match; beyond them it raises. Of a pattern whose steps are known to grow with the text alone, and of any other.
-    private static let matchLimits = (known: 10_000_000, other: 250_000)
+    private static let matchLimits: (known: UInt32, other: UInt32) = (10_000_000, 250_000)
     private static let heapLimit: UInt32 = 16 * 1024  // KiB
     /// Processor time that all matches of one call may take together.
     static let callNanoseconds = EvaluationLimits.nanoseconds
 
     /// What the matches of one call have left, in characters that are gone through or back.
     private struct Work {
-        var left = 0
-        var position = 0
+        private var left = RegexWorkspace.callNanoseconds
+        private var position = 0
+        private var nextTick = RegexWorkspace.callNanoseconds
+        private var clock = CallClock()
+        /// The place of the text around which the match has been for so many callouts, and for how many it may.
+        private var place = 0
+        private var stay = 0
+        private var longestStay = 0
         /// A callout takes as long as so many characters.
-        static let callout = 12
+        private static let callout = 12
+        /// Bytes before and behind a place that belong to it.
+        private static let near = 32
+
+        mutating func beginMatch(at start: Int, patternLength: Int) {
+            (position, place, stay) = (start, start, 0)
+            // Each part of the pattern may be tried at each byte. Far beyond that it is backtracking without end, as by `(a+)+$`.
+            longestStay = 100_000 + 2 * Self.near * patternLength
+        }
+
+        /// - Returns: whether the match may go on.
+        mutating func step(to next: Int) -> Bool {
+            left -= abs(next - position) + Self.callout
+            position = next
+            if abs(next - place) > Self.near { (place, stay) = (next, 0) } else { stay += 1 }
+            if left < nextTick {
+                nextTick = left - 65_536
+                do { try clock.tick() } catch { return false }
+            }
+            return left >= 0 && stay <= longestStay
+        }
     }
 
     private let work = UnsafeMutablePointer<Work>.allocate(capacity: 1)
@@ -35,9 +61,7 @@ final class RegexWorkspace {
             guard let position = $0?.pointee.current_position, let work = $1?.assumingMemoryBound(to: Work.self) else {
                 return 0
             }
-            work.pointee.left -= abs(position - work.pointee.position) + Work.callout
-            work.pointee.position = position
-            return work.pointee.left < 0 ? PCRE2_ERROR_CALLOUT : 0
+            return work.pointee.step(to: position) ? 0 : PCRE2_ERROR_CALLOUT
         }
         pcre2_set_callout_8(context, count, work)
         if let stack { pcre2_jit_stack_assign_8(context, nil, UnsafeMutableRawPointer(stack)) }
@@ -77,10 +101,10 @@ final class RegexWorkspace {
         guard let matchData else { throw .memoryLimit }
         // Empty text may have no address.
         let base = subject.baseAddress ?? UnsafeRawPointer(emptySubject)
-        if start == 0 { work.pointee = Work(left: Self.callNanoseconds) }
-        work.pointee.position = start
+        if start == 0 { work.pointee = Work() }
+        work.pointee.beginMatch(at: start, patternLength: pattern.source.count)
         let code = try pattern.code(forLength: subject.count)
-        pcre2_set_match_limit_8(context, UInt32(Self.matchLimit(pattern, code, length: subject.count)))
+        pcre2_set_match_limit_8(context, pattern.isLinear ? Self.matchLimits.known : Self.matchLimits.other)
         let result = pcre2_match_8(
             code, base.assumingMemoryBound(to: UInt8.self), subject.count, start, options, matchData, context)
         if result > 0 { return Int(result) }
@@ -91,13 +115,6 @@ final class RegexWorkspace {
             throw .regexLimit
         default: throw .badArgument(function: function, reason: "the subject cannot be matched (PCRE2 error \(result))")
         }
-    }
-
-    /// A step with callouts takes up to 40 ns on a slow processor, where `(a+)+$` on 100 KB has to end in 10 ms, too. So there are fewer of these,
-    /// but one for each byte and some more: `.*?` needs as many.
-    private static func matchLimit(_ pattern: CompiledPattern, _ code: OpaquePointer, length: Int) -> Int {
-        if pattern.isLinear { return matchLimits.known }
-        return code == pattern.code ? matchLimits.other : min(matchLimits.other, max(100_000, length + 20_000))
     }
 
     /// The bytes that a group of the last match covers; nil when it took no part.

@@ -25,13 +25,14 @@ enum TextChange {
         let search = BytePattern(pattern)
         var count = 0
         var position = 0
+        var added = 0
         while let hit = search.first(in: text, from: position) {
             count += 1
+            added += replacement.count
+            guard added <= arena.limit else { throw .memoryLimit }
             position = hit + pattern.count
         }
         guard count > 0 else { return .string(text) }
-        let (added, overflow) = count.multipliedReportingOverflow(by: replacement.count)
-        guard !overflow, added <= arena.limit else { throw .memoryLimit }
         let result = try arena.bytes(count: text.count - count * pattern.count + added)
         var writer = Writer(result)
         position = 0
