@@ -25,11 +25,7 @@ import Testing
         #endif
     }
 
-    /// A virtual processor is at times half as fast, and its clock does not tell. That only ever adds time: so an evaluation that is late is
-    /// made anew, and one of three has to be in time.
-    private func outcome(
-        _ sql: String, payload: String? = nil, within milliseconds: Double, tries: Int = 3
-    ) throws -> String {
+    private func outcome(_ sql: String, payload: String? = nil, within milliseconds: Double) throws -> String {
         let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "r")
         guard let rule else { return "rejected: \(diagnostics.map(\.code))" }
         let context = EvaluationContext(node: "n")
@@ -37,9 +33,6 @@ import Testing
         let event = RuleBench.event(payload: payload)
         var result = Outcome.noResult
         let spent = Self.time { result = rule.evaluate(event, in: context, rows: rows) }
-        if spent >= Self.limit(milliseconds), tries > 1 {
-            return try outcome(sql, payload: payload, within: milliseconds, tries: tries - 1)
-        }
         #expect(spent < Self.limit(milliseconds), "\(spent) ms")
         // The next message is evaluated as ever.
         context.arena.reset()
