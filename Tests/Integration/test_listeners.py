@@ -317,6 +317,22 @@ def test_what_a_client_sent_before_it_went_counts_though_it_was_not_read_yet(slu
     watcher.nothing_came(topic)
 
 
+@pytest.mark.parametrize("transport", ["epoll", "nio"])
+def test_what_was_not_read_yet_counts_also_when_a_write_is_the_first_to_show_that_its_client_went(sluice, client, tmp_path, transport, topic):
+    """Over TCP that takes a reset between the wait for events and the write. A unix socket that stops reading brings no event at all."""
+    broker = with_socket(sluice, tmp_path / "s", transport, messages_rate="50/s")
+    watcher, leaver = client(broker), UnixClient(tmp_path / "s", broker.port)
+    for subscriber in (watcher, leaver):
+        subscriber.subscribe(topic)
+    payloads = [b"%d" % number for number in range(150)]
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads[:130]))
+    leaver.message()
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads[130:]))
+    leaver.sock.shutdown(socket.SHUT_RD)
+    assert [message.payload for message in watcher.receive(len(payloads))] == payloads
+    wait_for(lambda: len(broker.ask("clients list")) == 1, 5, "the end of its session")
+
+
 @pytest.mark.parametrize("kind", ["nio", "ws"])
 def test_a_reader_that_stays_behind_is_not_taken_for_one_that_reads_nothing(sluice, client, kind, topic):
     broker, connect = start(sluice, kind, {"tcp_options": {"send_timeout": "2s", "sndbuf": "16KB"}})

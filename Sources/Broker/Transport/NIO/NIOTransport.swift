@@ -10,6 +10,7 @@ final class NIOTransport: Transport {
     /// What the close frame of a WebSocket says.
     var closeCode = WebSocketErrorCode.normalClosure
     private var isClosed = false
+    private var isPaused = false
     /// Bytes that the channel had at the last look.
     private var unsent = 0
 
@@ -42,8 +43,19 @@ final class NIOTransport: Transport {
         return unsent < before
     }
 
-    override func pauseReading() { setAutoRead(false) }
-    override func resumeReading() { setAutoRead(true) }
+    override func pauseReading() {
+        guard !isPaused, !isClosed else { return }
+        isPaused = true
+        // When a write fails, the channel reads what the socket still has only if a read is asked for. One that is asked for
+        // before the pause stays so, and is not done until then.
+        context.read()
+        setAutoRead(false)
+    }
+
+    override func resumeReading() {
+        isPaused = false
+        setAutoRead(true)
+    }
 
     private func setAutoRead(_ value: Bool) {
         guard !isClosed, let options = context.channel.syncOptions else { return }
