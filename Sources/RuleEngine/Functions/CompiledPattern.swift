@@ -17,6 +17,8 @@ final class CompiledPattern: Sendable {
     /// Steps for each character of a text, at most; nil where they may be more with each character.
     private let steps: Int?
     var isLinear: Bool { steps != nil }
+    /// One of its parts may go through much of the text and fail, of which no callout tells: a large count, or a back reference.
+    let hasLongParts: Bool
     /// The same pattern, which tells of each step; nil before it is wanted, 0 where it is too long for that. Owned like ``code``.
     private let observed = Mutex<UInt?>(nil)
 
@@ -42,6 +44,9 @@ final class CompiledPattern: Sendable {
         var count: UInt32 = 0
         _ = pcre2_pattern_info_8(code, UInt32(PCRE2_INFO_CAPTURECOUNT), &count)
         groupCount = Int(count)
+        var lastReference: UInt32 = 0
+        _ = pcre2_pattern_info_8(code, UInt32(PCRE2_INFO_BACKREFMAX), &lastReference)
+        hasLongParts = lastReference > 0 || PatternEffort.hasLargeCount(source)
     }
 
     deinit {
@@ -49,11 +54,17 @@ final class CompiledPattern: Sendable {
         pcre2_code_free_8(OpaquePointer(bitPattern: observed.withLock { $0 ?? 0 }))
     }
 
+    /// Steps from each place of a short text on that ``code`` may take without being observed; nil where that is not worth a try. Each
+    /// step may go through the rest of the text, and PCRE2 counts anew at each place.
+    func unobservedSteps(forLength length: Int) -> UInt32? {
+        guard length <= Self.shortLength, !isLinear else { return nil }
+        return UInt32(Self.mostShortSteps / max(length * length, 100))
+    }
+
     /// What a text of so many bytes is matched with: where that may take long, the pattern with a callout before each of its parts, so that
     /// the work in between can be bounded. No limit of PCRE2 counts characters that are repeated, which on a long text may take minutes.
     /// - Throws: ``EvaluationError/regexLimit`` where it is too long for that, and the text as well.
     func code(forLength length: Int) throws(EvaluationError) -> OpaquePointer {
-        if length <= Self.uncountedLength { return code }
         if let steps, steps * length <= Self.mostSteps { return code }
         let address = observed.withLock { observed in
             if observed == nil {
@@ -71,8 +82,8 @@ final class CompiledPattern: Sendable {
         return code
     }
 
-    /// Shorter texts are matched without counting: they can't take long.
-    private static let uncountedLength = 1024
+    private static let shortLength = 1024
+    private static let mostShortSteps = 25_000_000
     /// Where the steps can't be counted. What grows with the square of the length takes some milliseconds for it.
     private static let unboundedLength = 8192
     /// About half a nanosecond each.

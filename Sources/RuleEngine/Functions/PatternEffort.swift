@@ -44,6 +44,19 @@ struct PatternEffort {
         return max(1, effort.steps)
     }
 
+    /// Whether something is counted in hundreds, as by `{500}` or `{1,500}`, or looks so.
+    static func hasLargeCount(_ pattern: [UInt8]) -> Bool {
+        var isInCount = false
+        var digits = 0
+        for byte in pattern {
+            let isDigit = UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
+            isInCount = byte == UInt8(ascii: "{") || isInCount && (isDigit || ", \t".utf8.contains(byte))
+            digits = isInCount && isDigit ? digits + 1 : 0
+            if digits == 3 { return true }
+        }
+        return false
+    }
+
     private init(isAnchored: Bool) { self.isAnchored = isAnchored }
 
     /// - Returns: false for what may take longer, or is not known here.

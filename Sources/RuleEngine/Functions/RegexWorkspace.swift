@@ -16,6 +16,7 @@ final class RegexWorkspace {
         private var left = RegexWorkspace.callNanoseconds
         private var position = 0
         private var nextTick = RegexWorkspace.callNanoseconds
+        private var tickDistance = 0
         private var clock = CallClock()
         /// The place of the text around which the match has been for so many callouts, and for how many it may.
         private var place = 0
@@ -26,10 +27,12 @@ final class RegexWorkspace {
         /// Bytes before and behind a place that belong to it.
         private static let near = 32
 
-        mutating func beginMatch(at start: Int, patternLength: Int) {
+        mutating func beginMatch(at start: Int, of pattern: CompiledPattern) {
             (position, place, stay) = (start, start, 0)
             // Each part of the pattern may be tried at each byte. Far beyond that it is backtracking without end, as by `(a+)+$`.
-            longestStay = 100_000 + 2 * Self.near * patternLength
+            longestStay = 100_000 + 2 * Self.near * pattern.source.count
+            // The clock alone sees what long parts take.
+            tickDistance = pattern.hasLongParts ? 48 : 65_536
         }
 
         /// - Returns: whether the match may go on.
@@ -38,7 +41,7 @@ final class RegexWorkspace {
             position = next
             if abs(next - place) > Self.near { (place, stay) = (next, 0) } else { stay += 1 }
             if left < nextTick {
-                nextTick = left - 65_536
+                nextTick = left - tickDistance
                 do { try clock.tick() } catch { return false }
             }
             return left >= 0 && stay <= longestStay
@@ -102,11 +105,19 @@ final class RegexWorkspace {
         // Empty text may have no address.
         let base = subject.baseAddress ?? UnsafeRawPointer(emptySubject)
         if start == 0 { work.pointee = Work() }
-        work.pointee.beginMatch(at: start, patternLength: pattern.source.count)
-        let code = try pattern.code(forLength: subject.count)
-        pcre2_set_match_limit_8(context, pattern.isLinear ? Self.matchLimits.known : Self.matchLimits.other)
-        let result = pcre2_match_8(
-            code, base.assumingMemoryBound(to: UInt8.self), subject.count, start, options, matchData, context)
+        func run(_ code: OpaquePointer, limit: UInt32) -> CInt {
+            work.pointee.beginMatch(at: start, of: pattern)
+            pcre2_set_match_limit_8(context, limit)
+            return pcre2_match_8(
+                code, base.assumingMemoryBound(to: UInt8.self), subject.count, start, options, matchData, context)
+        }
+        var result = PCRE2_ERROR_MATCHLIMIT
+        // Most short texts are done with in a few steps, sooner than callouts would allow.
+        if let limit = pattern.unobservedSteps(forLength: subject.count) { result = run(pattern.code, limit: limit) }
+        if result == PCRE2_ERROR_MATCHLIMIT {
+            let limit = pattern.isLinear ? Self.matchLimits.known : Self.matchLimits.other
+            result = run(try pattern.code(forLength: subject.count), limit: limit)
+        }
         if result > 0 { return Int(result) }
         switch result {
         case PCRE2_ERROR_NOMATCH: return nil

@@ -172,6 +172,28 @@ import Testing
         #expect(try outcome(sql, payload: String(repeating: "1", count: 200_000), within: 20) == "passed")
     }
 
+    /// What a count has gone through before it fails moves no position.
+    @Test func `a regular expression that counts far from each place ends soon`() throws {
+        let payload = String(repeating: String(repeating: "1", count: 59_999) + "x", count: 16)
+        let sql = "SELECT regex_match(payload, '[0-9]{60000}x') AS a FROM t"
+        #expect(try outcome(sql, payload: payload, within: 100) == "regex_limit")
+    }
+
+    /// The library's limit holds for each place on its own.
+    @Test func `a regular expression that backtracks a little from each place of a short text ends soon`() throws {
+        let sql = "SELECT regex_match(payload, '(?:a|a){15}[xy]') AS a FROM t"
+        #expect(try outcome(sql, payload: String(repeating: "a", count: 1024), within: 100) == "regex_limit")
+    }
+
+    @Test(arguments: ["(?s)<data>(.*?)</data>", "(?i)^.*DATA.*>$", "<(\\w+)>.*?</\\1>"], [1, 100, 1000, 100_000])
+    func `a regular expression that takes many steps finds the same in a text of any length`(
+        pattern: String, length: Int
+    ) throws {
+        let payload = "<data>" + String(repeating: "1", count: length) + "</data>"
+        let sql = "SELECT 1 AS a FROM t WHERE regex_match(payload, '\(pattern)')"
+        #expect(try outcome(sql, payload: payload, within: 50) == "passed")
+    }
+
     /// A step for each byte, though nothing is known of these patterns.
     @Test(arguments: ["(?s)<data>(.*?)</data>", ".*data.*", "(?i)^.*DATA"])
     func `a regular expression that may backtrack gets through a long text once`(pattern: String) throws {
