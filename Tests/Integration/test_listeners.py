@@ -4,6 +4,7 @@ import os
 import socket
 import ssl
 import stat
+import threading
 import time
 
 import pytest
@@ -13,7 +14,7 @@ from support.mqtt import DISCONNECT, Client, Closed, Will, packet, unique
 from support.proxy import Behind, v2
 from support.tls import TLSClient, trusting
 from support.waiting import holds_for, wait_for
-from support.websocket import WebSocketClient, request
+from support.websocket import BINARY, PING, WebSocketClient, frame, request
 
 
 def start(sluice, kind: str, options: dict, certificates=None, **more):
@@ -200,7 +201,7 @@ def test_a_connect_that_dribbles_is_given_as_long_as_one_that_never_comes(sluice
         for byte in loris.connect_packet():
             loris.send(bytes([byte]))
             loris.read(0.02)
-    assert connections(broker, "epoll") == 0
+    wait_for(lambda: connections(broker, "epoll") == 0, 5, "its place to be free")
 
 
 # ---------------------------------------------------------------- unix sockets
@@ -331,6 +332,50 @@ def test_what_was_not_read_yet_counts_also_when_a_write_is_the_first_to_show_tha
     leaver.sock.shutdown(socket.SHUT_RD)
     assert [message.payload for message in watcher.receive(len(payloads))] == payloads
     wait_for(lambda: len(broker.ask("clients list")) == 1, 5, "the end of its session")
+
+
+def test_what_stands_behind_pings_counts_though_their_pongs_find_nobody(sluice, client, topic):
+    """The first pong brings a reset, the second can't be written."""
+    broker, connect = start(sluice, "ws", {"messages_rate": "50/s"})
+    watcher, leaver = client(broker), connect()
+    watcher.subscribe(topic)
+    payloads = [b"%d" % number for number in range(150)]
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads[:130]))
+    first = watcher.message()
+    leaver.send_raw(b"".join(frame(PING) + frame(BINARY, leaver.publish_packet(topic, payload)) for payload in payloads[130:]))
+    leaver.close()
+    assert [message.payload for message in [first, *watcher.receive(len(payloads) - 1)]] == payloads
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("password", ["right", "wrong"])
+def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice, client, service, kind, password, topic):
+    """It does not wait for its CONNACK, and has gone before anybody knows who it is. [MQTT-3.1.4-6]"""
+    has_gone = threading.Event()
+
+    def answer(request):
+        if request["body"]["username"] == "device":
+            has_gone.wait(10)
+        return 200, {"result": "allow" if request["body"]["password"] == "right" else "deny"}
+
+    asked = service(answer)
+    broker, connect = start(sluice, kind, {}, authentication=[{
+        "mechanism": "password_based", "backend": "http", "url": asked.url + "/", "request_timeout": "15s",
+        "body": {"username": "${username}", "password": "${password}"}}])
+    watcher, device = client(broker, username="watcher", password="right"), connect(connect=False)
+    watcher.subscribe(topic)
+    device.send(device.connect_packet(username="device", password=password, will=Will(topic, b"will")) + device.publish_packet(topic, b"1"))
+    wait_for(lambda: len(asked.seen) == 2, 10, "the question about the device")
+    device.send(device.publish_packet(topic, b"2") + packet(DISCONNECT, 0, b""))
+    device.close()
+    watcher.ping()
+    has_gone.set()
+    if password == "right":
+        assert [message.payload for message in watcher.receive(2)] == [b"1", b"2"]
+    else:
+        broker.wait_for_output("A client was refused")
+    wait_for(lambda: len(broker.ask("clients list")) == 1, 5, "the end of its session")
+    watcher.nothing_came(topic)
 
 
 @pytest.mark.parametrize("kind", ["nio", "ws"])

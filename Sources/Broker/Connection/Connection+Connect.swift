@@ -126,7 +126,7 @@ extension Connection {
         if session.owner == nil { session.owner = access?.owner }
         if shard.durable != nil, !enterStore(session) { return }
         if isPresent { shard.reviewSubscriptions(of: session) }
-        session.setOnline(true)
+        session.setOnline(lastBytes == nil)
         shard.router.advertise(session)
         lastReceived = shard.now
         if nextDeadline != .max {

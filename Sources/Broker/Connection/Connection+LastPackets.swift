@@ -8,12 +8,12 @@ final class LastBytes {
     init(reason: String) { self.reason = reason }
 }
 
-/// Connections whose clients have gone while packets of theirs still wait: for a rate, a decision, or room. Confined to its shard.
+/// Connections whose clients have gone while packets of theirs still wait: for a rate, a decision, their session, or room. Confined to its shard.
 struct UnfinishedConnections {
     /// Milliseconds that they have. The will of who sent no DISCONNECT is so much later at most.
     private static let patience: Int64 = 30_000
     /// Of all of them, since they count for no listener any more. Beyond it what waits is lost; none of it was acknowledged.
-    private static let mostBytes = 64 << 20
+    static let mostBytes = 64 << 20
     private static let connectionBytes = 4096
 
     private var entries: [(connection: Connection, bytes: Int, until: Int64)] = []
@@ -42,7 +42,9 @@ struct UnfinishedConnections {
 extension Connection {
     /// The other end has closed the connection, or it broke.
     func peerEnded(_ reason: String) {
-        guard phase == .connected, let session, !isPausedByBacklog else { return transportClosed(reason) }
+        // A client need not wait for its CONNACK. [MQTT5 §3.1.4]
+        let isEntering = phase == .authenticating || phase == .awaitingSession
+        guard phase == .connected || isEntering, !isPausedByBacklog else { return transportClosed(reason) }
         guard lastBytes == nil else { return }
         let last = LastBytes(reason: reason)
         transport.readRest(into: last.unread)
@@ -53,8 +55,10 @@ extension Connection {
         lastBytes = last
         // Messages wait in its session from now on, and those of groups go to other members.
         highWaterMark = 0
-        session.setOnline(false)
-        shard.router.advertise(session)
+        if let session {
+            session.setOnline(false)
+            shard.router.advertise(session)
+        }
         transport.close()
         shard.resumeReading(self)
     }

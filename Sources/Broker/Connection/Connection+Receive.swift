@@ -12,6 +12,10 @@ extension Connection {
             countReceived()
         }
         if let pending {
+            // NIO reads a socket empty when a write has failed, and the other end of a unix socket may go on filling it.
+            guard pending.count < shard.settings.maxPacketSize + UnfinishedConnections.mostBytes else {
+                return transportClosed("tcp_closed")
+            }
             pending.append(bytes)
             if isReading, !isPausedByRate { consumePending() }
         } else if isReading, !isPausedByRate {

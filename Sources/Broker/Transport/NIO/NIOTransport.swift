@@ -10,7 +10,6 @@ final class NIOTransport: Transport {
     /// What the close frame of a WebSocket says.
     var closeCode = WebSocketErrorCode.normalClosure
     private var isClosed = false
-    private var isPaused = false
     /// Bytes that the channel had at the last look.
     private var unsent = 0
 
@@ -44,18 +43,15 @@ final class NIOTransport: Transport {
     }
 
     override func pauseReading() {
-        guard !isPaused, !isClosed else { return }
-        isPaused = true
+        guard !isClosed else { return }
         // When a write fails, the channel reads what the socket still has only if a read is asked for. One that is asked for
-        // before the pause stays so, and is not done until then.
+        // before the option goes off stays so, and is not done until then.
+        setAutoRead(true)
         context.read()
         setAutoRead(false)
     }
 
-    override func resumeReading() {
-        isPaused = false
-        setAutoRead(true)
-    }
+    override func resumeReading() { setAutoRead(true) }
 
     private func setAutoRead(_ value: Bool) {
         guard !isClosed, let options = context.channel.syncOptions else { return }

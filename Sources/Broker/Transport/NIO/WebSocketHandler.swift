@@ -14,6 +14,7 @@ final class WebSocketHandler: ChannelInboundHandler {
     private var connection: Connection?
     private var transport: NIOTransport?
     private var frames = WebSocketFrames()
+    private var isFlushDue = false
     private let idleTimeout: Int64
     private var idle: IdleDeadline?
     private let limit: ReceivingLimitHandler
@@ -63,10 +64,21 @@ final class WebSocketHandler: ChannelInboundHandler {
             // Not for a client that takes nothing: pongs would gather.
             guard context.channel.isWritable else { return }
             let pong = WebSocketFrame(fin: true, opcode: .pong, data: frame.unmaskedData)
-            context.writeAndFlush(Self.wrapOutboundOut(pong), promise: nil)
+            context.write(Self.wrapOutboundOut(pong), promise: nil)
+            flushBehindFrames(context)
         case .nothing: break
         case .end: end("normal_closure", context)
         case .violation(let code): refuse(context, code)
+        }
+    }
+
+    /// A write that fails ends the connection: the frames that have come are read before.
+    private func flushBehindFrames(_ context: ChannelHandlerContext) {
+        guard !isFlushDue else { return }
+        isFlushDue = true
+        context.eventLoop.assumeIsolated().execute {
+            self.isFlushDue = false
+            if context.channel.isActive { context.flush() }
         }
     }
 
