@@ -179,13 +179,19 @@ final class RunningCluster: Sendable {
     /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
         let deadline = ContinuousClock.now + .milliseconds(Self.absenceMilliseconds)
-        while !node.isCurrent, !staysAlone, ContinuousClock.now < deadline { usleep(2000) }
+        while !(node.isCurrent && hasEnteredItself), !staysAlone, ContinuousClock.now < deadline { usleep(2000) }
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: deadline)
         guard !missing.isEmpty else { return }
         logger.warning(
             "Members can't be reached. What is published here waits for their persistent sessions, as this node last knew these.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
+    }
+
+    /// A core on its own puts itself, and its cluster's name, into the state in the background.
+    private var hasEnteredItself: Bool {
+        let (state, own) = (node.store.state, node.options)
+        return own.role != .core || node.hasOthers || state.isMember(own.name) && state.clusterName == own.clusterName
     }
 
     /// The cluster goes on without this node, and only an operator brings it back.

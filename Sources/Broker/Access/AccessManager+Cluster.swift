@@ -37,6 +37,15 @@ extension AccessManager {
     /// Writes what is not yet in the files.
     package func stop() { queue.sync { save() } }
 
+    /// Returns when what the node has of a cluster that it has left has been proposed to its own one: only there is it known to be a copy
+    /// after a restart. Blocks.
+    package func awaitHandIn() {
+        guard let store else { return }
+        queue.sync { take(store.state) }
+        // Behind the hand-in that this has begun.
+        queue.sync {}
+    }
+
     /// What a join would lose; nil for nothing. Users of `bootstrap_file` are brought along, and a cluster that this node has left has still what
     /// it had.
     /// - Parameter cluster: the one to be joined; nil for one that is not known yet.

@@ -162,6 +162,7 @@ extension AdminCommands {
             if !wasDrained { try evacuation.end(hasLeft: hasLeft) }
             throw error
         }
+        accessManager?.awaitHandIn()
         // It serves on its own from here on. Load balancers that brought clients back would cut these off from the others.
         try evacuation.end(hasLeft: true)
         let waiting = rules.undelivered

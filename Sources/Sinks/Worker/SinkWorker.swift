@@ -175,6 +175,8 @@ package final class SinkWorker: @unchecked Sendable {
 extension SinkWorker {
     /// Takes what was handed over and drops what must go.
     func beginRound(_ now: Int64) {
+        // Before onlookers see it counted.
+        removeSettled()
         let round = inbox.beginRound(scheduler, connection)
         stored.remove(round.settled)
         takeLeftovers(isRunning: round.phase == .running)

@@ -300,6 +300,8 @@ struct RunningNode {
 
     /// Serves until a signal says stop, then drains: clients first, sinks after them.
     func run() async throws {
+        // Before the node says that it runs: who has read that may have it reload.
+        let hangUps = await UnixSignalsSequence(trapping: .sighup)
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [
@@ -307,6 +309,7 @@ struct RunningNode {
                         service: NodeService(announce: { announce() }, stop: { stop() }, hurry: { evacuation.stop() })),
                     .init(
                         service: HangUpService(
+                            signals: hangUps,
                             reload: {
                                 Self.reload(rules, logger, because: "SIGHUP")
                                 Self.reloadAccess(node, logger)
@@ -373,10 +376,11 @@ private struct NodeService: Service {
 }
 
 private struct HangUpService: Service {
+    let signals: UnixSignalsSequence
     let reload: @Sendable () -> Void
 
     func run() async throws {
-        for await _ in await UnixSignalsSequence(trapping: .sighup).cancelOnGracefulShutdown() {
+        for await _ in signals.cancelOnGracefulShutdown() {
             await withCheckedContinuation { continuation in
                 Thread.detachNewThread {
                     reload()
