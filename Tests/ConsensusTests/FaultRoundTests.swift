@@ -113,7 +113,8 @@ import Testing
 
     /// Followers say nothing to each other, so they do not notice that a stream between them has ended.
     @Test func `An election needs no second try because members were restarted since the last one`() async throws {
-        let cluster = try await TestCluster.make(4)
+        // Terms are counted: a slow disk is not to begin one.
+        let cluster = try await TestCluster.make(4, electionMilliseconds: 3000)
         func hand(to id: UInt64) async throws {
             if cluster[id]?.node.status.state != .leader { try await cluster.change(.transfer(to: id)).get() }
             #expect(await eventually { cluster[id]?.node.status.state == .leader })

@@ -57,8 +57,10 @@ final class TestCluster: Sendable {
     }
     private let state = Mutex(State())
     let folder: String
+    private let electionMilliseconds: UInt32
 
-    init() {
+    init(electionMilliseconds: UInt32 = 300) {
+        self.electionMilliseconds = electionMilliseconds
         var template = Array("/tmp/sluice-raft-XXXXXX".utf8CString)
         folder = mkdtemp(&template).map { String(cString: $0) } ?? "/tmp/sluice-raft"
     }
@@ -73,7 +75,7 @@ final class TestCluster: Sendable {
     func configuration(_ id: UInt64, bootstraps: Bool = false) -> RaftConfiguration {
         var configuration = RaftConfiguration(id: id, name: "node\(id)", directory: directory(id))
         configuration.bootstraps = bootstraps
-        configuration.electionMilliseconds = 300
+        configuration.electionMilliseconds = electionMilliseconds
         configuration.heartbeatMilliseconds = 30
         configuration.snapshotEntries = 30
         configuration.snapshotBytes = 0
@@ -160,8 +162,8 @@ final class TestCluster: Sendable {
         return await withCheckedContinuation { done in leader.change(change) { done.resume(returning: $0) } }
     }
 
-    static func make(_ count: UInt64) async throws -> TestCluster {
-        let cluster = TestCluster()
+    static func make(_ count: UInt64, electionMilliseconds: UInt32 = 300) async throws -> TestCluster {
+        let cluster = TestCluster(electionMilliseconds: electionMilliseconds)
         try await cluster.grow(to: count)
         return cluster
     }

@@ -526,8 +526,8 @@ def test_a_will_is_authorised_like_a_publish(sluice, client, topic):
     for name in ("no", "yes"):
         client(broker, version=5, will=Will(topic + "/" + name, b"w")).close()
     assert watcher.message().topic == topic + "/yes"
+    wait_for(lambda: broker.ask("broker metrics")["messages.will.denied"] == 1, 5, "the denial")
     watcher.nothing_came(topic + "/mark")
-    assert broker.ctl_json("broker", "metrics")["messages.will.denied"] == 1
 
 
 def test_the_will_of_a_refused_client_is_not_published(sluice, client, topic):

@@ -100,6 +100,7 @@ STORM = 10_000
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_a_storm_of_connections_is_served_and_again_after_a_crash(sluice, client, topic, row):
     if reason := missing_descriptors(STORM):
         pytest.skip(reason)
@@ -188,6 +189,7 @@ def test_thousands_of_half_open_connections_have_their_places_for_a_set_time(slu
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_a_client_identifier_that_everybody_fights_for_harms_nobody_else(sluice, client, topic, row):
     """CVE-2026-22040, CVE-2026-32134: takeovers by the thousand, while others publish to the one that is taken over."""
     broker = sluice({"node": {"shards": 2}})
@@ -349,6 +351,7 @@ def outcome(flood, sender, topic: str, count: int) -> str:
     (user_properties, 100_000, 5_000, STAYS, None, "messages with 100 user properties of 220 bytes"),
     (aliases, 65_535, 5_000, CLOSED, None, "topic aliases for topics of 4 KB"),
 ], ids=lambda value: value.__name__ if callable(value) else "")
+@pytest.mark.alone
 def test_a_flood_of_what_is_dear_ends_at_a_bound(sluice, client, topic, row, flood, full, short, expected, bound, title):
     broker = sluice({"retainer": {"max_retained_bytes": "32MB"}})
     bystander, memory = Bystander(client(broker), topic + "/bystander"), Memory(broker)
@@ -368,6 +371,7 @@ def test_a_flood_of_what_is_dear_ends_at_a_bound(sluice, client, topic, row, flo
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_at_twice_the_load_that_it_can_take_the_broker_lives_and_serves_everybody(sluice, client, topic, row):
     """What it can take is measured first, by the same clients on the same machine."""
     broker = sluice()

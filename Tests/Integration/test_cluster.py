@@ -90,8 +90,8 @@ def test_messages_cross_from_node_to_node_in_order(cluster, qos):
     join(second, first)
     with Client(second.port, "sub", version=5) as subscriber, Client(first.port, "pub", version=5) as publisher:
         subscriber.subscribe("t/+", qos=qos)
-        # The route is there when a message gets through.
-        wait_for(lambda: first_arrives(publisher, subscriber), 10, "a route to the other node")
+        wait_for(lambda: publisher.publish("t/probe", b"probe", qos=1) == 0, 10, "a route to the other node")
+        assert subscriber.message().payload == b"probe"
         for number in range(200):
             publisher.publish("t/x", str(number), qos=qos)
         got = [message.payload for message in subscriber.receive(200)]

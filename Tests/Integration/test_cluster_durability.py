@@ -187,6 +187,7 @@ def test_what_was_acknowledged_right_before_a_node_stops_reaches_clients_of_othe
         wait_for(lambda: publisher.publish(topic, b"probe", qos=1) == 0, 10, "a route")
         os.kill(far.pid, signal.SIGSTOP)
         try:
+            os.waitid(os.P_PID, far.pid, os.WSTOPPED)  # all of its threads stand
             publisher.publish_all(topic, expected, qos=1, window=len(expected))
             os.kill(near.pid, signal.SIGTERM)
         finally:
@@ -311,6 +312,7 @@ def test_a_session_that_nobody_was_promised_is_not_present(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     os.kill(nodes[2].pid, signal.SIGSTOP)
     try:
+        os.waitid(os.P_PID, nodes[2].pid, os.WSTOPPED)  # all of its threads stand
         client_id = unique("impatient")
         first = Client(nodes[0].port, client_id, connect=False)
         first.send(first.connect_packet(clean=False))

@@ -108,6 +108,7 @@ def test_a_large_change_gets_in_between_many_small_ones(cluster, writers):
 
 
 @pytest.mark.parametrize("kind", ["leader", "random", "all"])
+@pytest.mark.alone
 def test_kills_lose_no_acknowledged_change(cluster, writers, chance, kind):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -232,6 +233,7 @@ def test_the_last_change_before_the_leader_dies_runs_on_the_others(cluster):
             wait_for(lambda: rule_ids(node) == ["last"], 5, lambda: f"the last change\n{node.output}")
 
 
+@pytest.mark.alone
 def test_a_frozen_leader_is_replaced_and_comes_back(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -272,6 +274,7 @@ def goes_on_with_messages(node) -> bool:
 
 
 @pytest.mark.parametrize("mode", ["cut", "silent"])
+@pytest.mark.alone
 def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(cluster, writers, chance, mode):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -332,6 +335,7 @@ def test_halves_and_bridges_of_five_nodes_take_changes_and_agree_when_they_are_h
     report("five nodes", running, pauses, 0, snapshots)
 
 
+@pytest.mark.alone
 def test_nodes_that_start_in_one_moment_take_changes_soon(cluster, writers):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -365,7 +369,7 @@ def test_versions_are_mixed_while_nodes_are_upgraded_one_after_another(cluster, 
         for number, node in enumerate(nodes):
             value = str(limit + number)
             node.ask("conf set", "mqtt.max_inflight", value)
-            wait_for(lambda: all(other.ask("conf shared")["mqtt.max_inflight"] == int(value) for other in nodes), 5, "the setting")
+            wait_for(lambda: all(other.ask("conf shared").get("mqtt.max_inflight") == int(value) for other in nodes), 5, "the setting")
         snapshots.look()
         agree(nodes, running, AGREEMENT)
         return sum(Traffic(*pair).finish() for pair in ((first, last), (last, first)))

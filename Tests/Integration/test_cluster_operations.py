@@ -520,7 +520,8 @@ def test_a_node_of_its_own_takes_another_name_with_all_that_it_has(cluster):
     node.wait_for_output("Rules are in force", since=before)
     join(other, node)
     wait_for_nodes([node, other], 2)
-    assert rule_ids(other) == ["own"] and "rules_drift" not in node.ctl("alarms", "activated").stdout
+    wait_for(lambda: rule_ids(other) == ["own"], 15, lambda: f"the rule: {rule_ids(other)}")
+    assert "rules_drift" not in node.ctl("alarms", "activated").stdout
 
 
 def test_a_node_of_its_own_takes_another_name_of_its_cluster(cluster):
@@ -752,6 +753,7 @@ def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
     health = free_port()
     second = cluster("n2", config={"cluster": seeds, "health": {"listen": f"127.0.0.1:{health}"}})
     wait_for_nodes([first, second], 2)
+    second.wait_for_output("The node has found its cluster", 20)  # Until then it is busy with joining.
     answer = second.ctl("cluster", "leave")
     assert "discovery is off" in answer.stdout, answer.stdout
     second.terminate()
@@ -847,7 +849,10 @@ def test_a_rule_that_was_taken_over_and_pruned_runs_as_its_file_has_it(cluster, 
 def test_the_cluster_to_play_with_starts(tmp_path):
     """`make cluster-up`, on other ports."""
     script = str(ROOT / "scripts" / "cluster.sh")
-    environment = clean_environment(BIN=binary(), FOLDER=str(tmp_path / "cluster"), PORT="21883")
+    ports = [free_port()]
+    while ports[-4:] != list(range(ports[-1] - 3, ports[-1] + 1)):  # four in a row
+        ports.append(free_port())
+    environment = clean_environment(BIN=binary(), FOLDER=str(tmp_path / "cluster"), PORT=str(ports[-4]))
     try:
         up = subprocess.run([script, "up"], env=environment, capture_output=True, text=True, timeout=120)
         assert up.returncode == 0, up.stdout + up.stderr
@@ -948,6 +953,7 @@ def test_who_has_refused_a_node_that_is_in_no_cluster_with_it_is_no_problem(clus
 def test_a_node_that_is_killed_while_it_leaves_has_the_rules_all_the_same(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     apply(nodes[0], "shared.yaml", rule("shared"))
+    wait_for(lambda: rule_ids(nodes[2]) == ["shared"], 15, "the rule")
     leaving = threading.Thread(target=lambda: nodes[2].ctl("cluster", "leave", check=False))
     leaving.start()
     wait_for(lambda: "The node left its cluster." in nodes[2].output, 20, "its way out")

@@ -194,6 +194,7 @@ def test_a_session_belongs_to_its_user_on_all_nodes(cluster, client, topic):
     assert again.message().payload == b"still subscribed"
 
 
+@pytest.mark.alone
 def test_a_client_hops_from_node_to_node_under_load(trio):
     """R13: nothing lost, QoS 2 once and in order, the session there each time, the old connection ended."""
     name, topic = unique("hop"), unique("t")
@@ -334,7 +335,8 @@ def test_what_a_client_got_elsewhere_does_not_come_again_from_its_node_that_was_
     with connect(nodes[0], name) as first:
         first.subscribe(topic, qos=2)
     wait_for(lambda: homes(nodes).get(name) == [False], 5, "the end of the connection")
-    publish(nodes[1], topic, [b"before"], qos=2)
+    with Client(nodes[1].port, unique("pub"), version=5) as publisher:
+        wait_for(lambda: publisher.publish(topic, b"before", qos=2) == 0, 10, "a route")
     nodes[0].kill()
     client = connect(nodes[1], name)
     assert not client.session_present, "its session is on the node that is down"

@@ -8,7 +8,7 @@ import threading
 from support.access import acl
 from support.broker import free_port
 from support.cluster import cores, name
-from support.mqtt import Client, unique
+from support.mqtt import Client, Closed, unique
 from support.rule_texts import file_rule, republish_rule
 from support.waiting import wait_for
 
@@ -121,12 +121,15 @@ def test_retained_messages_are_listed_and_deleted(sluice, client, topic):
     assert broker.ctl_json("retainer", "topics") == [f"{topic}/a"]
 
 
-def takes_clients(port: int) -> bool:
+def takes_clients(port: int) -> bool | None:
+    """None while it is being closed."""
     try:
         Client(port).close()
         return True
     except ConnectionRefusedError:
         return False
+    except (Closed, ConnectionError):
+        return None
 
 
 def test_a_listener_is_stopped_and_started(sluice, client):
@@ -135,7 +138,7 @@ def test_a_listener_is_stopped_and_started(sluice, client):
     stays, goes = client(broker), Client(port)
     broker.ctl("listeners", "stop", "tcp:second")
     goes.wait_closed()
-    wait_for(lambda: not takes_clients(port), 5, "the closed port")
+    wait_for(lambda: takes_clients(port) is False, 5, "the closed port")
     assert {one["id"]: one["running"] for one in broker.ctl_json("listeners")}["tcp:second"] is False
     broker.ctl("listeners", "start", "tcp:second")
     wait_for(lambda: takes_clients(port), 5, "the open port")

@@ -158,7 +158,7 @@ def test_a_log_file_that_is_gone_or_empty_is_missed(sluice, client, topic):
         damage(log)
         broker.start()
         assert not client(broker, name, version=5, clean=False, properties=KEPT).session_present
-        assert re.search(rf"error.*{re.escape(str(log))}.*The store is damaged", broker.output), broker.output
+        broker.wait_for_output(rf"error.*{re.escape(str(log))}.*The store is damaged")
         broker.kill()
         broker.start()
         assert "damaged" not in broker.output

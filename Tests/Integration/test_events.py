@@ -83,9 +83,8 @@ def story():
                  lambda: f"events {expected - {line['event'] for line in sink_lines(broker.folder, 'all')}}")
         wait_for(lambda: any(line["clientid"] == "other" for line in of(sink_lines(broker.folder, "all"), "client.disconnected")),
                  10, "the end of the other client")
-        files = {name: sink_lines(broker.folder, name) for name in ("all", "name0", "name1", "name2", "published")}
-        broker.terminate()
-        yield files
+        broker.terminate()  # Each file has a batch of its own.
+        yield {name: sink_lines(broker.folder, name) for name in ("all", "name0", "name1", "name2", "published")}
     finally:
         broker.close()
 

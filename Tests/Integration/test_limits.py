@@ -166,7 +166,7 @@ def test_what_is_no_mqtt_is_closed_and_harms_nobody(shared_broker, client, garba
 
 def test_a_limit_of_open_files_below_max_connections_is_said_at_the_start(sluice):
     settings = {"listeners": {"tcp": {"default": {"max_connections": 5000}}}}
-    assert "too low for max_connections" in sluice(settings, wrapper=FEW_FILES).output
+    sluice(settings, wrapper=FEW_FILES).wait_for_output("too low for max_connections")
     settings["listeners"]["tcp"]["default"]["max_connections"] = 500
     assert "too low for max_connections" not in sluice(settings, wrapper=FEW_FILES).output
 

@@ -275,7 +275,7 @@ def test_what_waits_for_a_webhook_moves_along_with_its_rule(sluice, client, faul
     wait_for(lambda: len(receiver.accepted) >= 150, 10, lambda: f"all at the new address: {len(receiver.accepted)}\n{broker.output[-3000:]}")
     assert [request.json["n"] for request in receiver.accepted] == list(range(150))
     assert "lost" not in broker.output
-    assert broker.sink("http:renamed~2")["success"] == 150
+    wait_for(lambda: broker.sink("http:renamed~2")["success"] == 150, 5, "the last answer")
 
 
 def test_a_variable_that_changes_changes_the_rules_that_name_it(sluice, client):
@@ -350,6 +350,7 @@ def test_a_row_is_as_old_as_it_is_however_often_its_action_changes(sluice, clien
 
     client(broker).publish("h", b"{}", qos=1)
     for pause in (51, 52):
+        wait_for(lambda: figures() == (1, 0), 1, "the row in the action that runs now")
         holds_for(lambda: figures() == (1, 0), 1, "the row's waiting")
         change_retry(broker, rule, pause)
     # Less than the whole age: it does not begin anew.

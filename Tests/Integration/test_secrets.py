@@ -241,7 +241,7 @@ def test_rules_are_shown_and_refused_without_what_a_variable_holds(sluice):
     shown = {"description": "about ${env:CANARY}", "sql": "SELECT '${env:CANARY}' AS a FROM \"t\"",
              "actions": [{"webhook": {"url": "http://127.0.0.1:1/", "body": '{"a": ${env:CANARY}'}}]}
     broker = sluice({"log": {"level": "debug"}}, {"a.yaml": rules(shown=shown)}, env={"CANARY": canary})
-    assert "look at commas" in broker.output
+    broker.wait_for_output("look at commas")
     for rule in (broker.ctl_json("rules", "list")[0], broker.ctl_json("rules", "show", "shown")):
         assert (rule["description"], rule["sql"]) == (shown["description"], shown["sql"])
     seen = [broker.ctl(*words).stdout for words in (["rules", "list"], ["rules", "show", "shown"], ["rules", "reload"])]

@@ -133,14 +133,16 @@ def test_who_guesses_passwords_by_the_hundred_waits_behind_himself_at_an_http_se
         time.sleep(0.02)  # What a database takes.
         return 200, {"result": "allow" if request["body"]["password"] == "pw" else "deny"}
 
+    asked = service(answer)
     broker = sluice({"authentication": [{
-        "mechanism": "password_based", "backend": "http", "url": service(answer).url + "/", "request_timeout": "2s", "pool_size": 1,
+        "mechanism": "password_based", "backend": "http", "url": asked.url + "/", "request_timeout": "2s", "pool_size": 1,
         "body": {"password": "${password}"}}]})
     guesses = []
     for number in range(300):
         sock = socket.create_connection(("127.0.0.1", broker.port), timeout=60, source_address=("127.0.0.2", 0))
         guesses.append(Client(broker.port, unique(), version=5, connect=False, sock=sock, timeout=60))
         guesses[-1].send(guesses[-1].connect_packet(username="ann", password=f"guess {number}"))
+        wait_for(lambda: asked.seen, 10, "the first guess to be the first that is asked about")
     assert guesses[0].expect_other(CONNACK)[1][1] == 0x86
     assert connack(broker.port, username="ann", password="pw") == 0, "300 guesses stood before it"
     for guess in guesses:

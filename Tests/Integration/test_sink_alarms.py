@@ -1,5 +1,7 @@
 """What a person hears of a sink that loses rows or holds up publishers."""
 
+import re
+
 import pytest
 
 from support.rule_texts import webhook_rule
@@ -23,7 +25,7 @@ def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buf
     client(broker).publish_all("h/a", [b'{"n":1}'] * 3000, 1)
     found = wait_for(lambda: alarm(broker, "rows_lost:http:hook"), 20, "the alarm")
     assert reason in found["message"]
-    assert line in broker.output
+    broker.wait_for_output(re.escape(line))
     assert reason in broker.ctl("sinks", "show", "http:hook").stdout
     assert "losing rows" in broker.ctl("sinks", "list").stdout
 
@@ -46,7 +48,7 @@ def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_rec
     publisher.send(b"".join(publisher.publish_packet("h/a", b'{"n":1}', 0) for _ in range(5000)))
     found = wait_for(lambda: alarm(broker, "publishers_held:http:hook"), 30, "the alarm")
     assert "publishers are not read from" in found["message"]
-    assert "are not read from until there is room" in broker.output
+    broker.wait_for_output("are not read from until there is room")
     assert "holding publishers" in broker.ctl("sinks", "list").stdout
     faulty_receiver(port=receiver.port)
     wait_for(lambda: not alarm(broker, "publishers_held:http:hook"), 30, "the end of the alarm")

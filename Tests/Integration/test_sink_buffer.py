@@ -17,6 +17,13 @@ def publish(client, topic, count, first=0, pad=b""):
     client.publish_all(topic, [b'{"n":%d,"pad":"%s"}' % (n, pad) for n in range(first, first + count)], 1)
 
 
+def kill_behind_the_log(broker):
+    """What the node has counted by now is on disk when it dies: the log keeps its order, and an acknowledgement waits for it."""
+    with Client(broker.port) as marker:
+        marker.publish("mark", b"x", qos=1, retain=True)
+    broker.kill()
+
+
 def rows(receiver) -> list:
     """Of all accepted requests, batched or not."""
     found = []
@@ -45,7 +52,7 @@ def test_what_waits_for_a_receiver_survives_kill_9(sluice, client, faulty_receiv
     publish(client(broker, "p"), "h/a", 100, first=1000)
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= 2100, 30, lambda: f"2100 rows, have {len(rows(receiver))}")
-    wait_for(lambda: broker.sink("http:hook")["queuing"] == 0, 5, "nothing waits")
+    wait_for(lambda: broker.sink("http:hook")["success"] == 2100, 5, "the last answer")
     assert numbers(receiver, "p") == list(range(1100))
     assert numbers(receiver, "q") == list(range(1000))
     assert all(1 <= int(request.headers["X-Attempt"]) < 100 for request in receiver.accepted)
@@ -57,8 +64,8 @@ def test_rows_that_were_delivered_do_not_come_again(sluice, client, faulty_recei
     receiver = faulty_receiver()
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     publish(client(broker, "p"), "h/a", 200)
-    wait_for(lambda: len(rows(receiver)) == 200 and broker.sink("http:hook")["queuing"] == 0, 10, "200 rows")
-    broker.kill()
+    wait_for(lambda: len(rows(receiver)) == 200 and broker.sink("http:hook")["success"] == 200, 10, "200 rows")
+    kill_behind_the_log(broker)
     broker.start()
     holds_for(lambda: len(rows(receiver)) == 200, 1, "exactly 200 rows")
 
@@ -108,7 +115,7 @@ def test_what_does_not_fit_in_memory_is_read_back_from_disk(sluice, client, faul
     for first in range(0, total, 2000):
         publish(publisher, "h/a", 2000, first=first, pad=b"x" * 5000)
     waiting = broker.sink("http:hook")
-    assert waiting["queuing"] == total and waiting["queuing_bytes"] > 300_000_000, waiting
+    assert waiting["queuing"] + waiting["inflight"] == total and waiting["queuing_bytes"] > 300_000_000, waiting
     assert broker.rss_kb() < 250_000
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= total, 60, lambda: f"{total} rows, have {len(rows(receiver))}")
@@ -124,7 +131,8 @@ def test_a_changed_sink_gets_what_is_on_disk(sluice, client, faulty_receiver):
     broker.start()
     broker.write_rules("hook.yaml", webhook_rule("hook", "h/#", receiver.url))
     wait_for(lambda: len(rows(receiver)) >= 300, 20, lambda: f"300 rows, have {len(rows(receiver))}")
-    broker.kill()
+    wait_for(lambda: broker.sink("http:hook")["success"] == 300, 10, "the last answer")
+    kill_behind_the_log(broker)
     broker.start()
     holds_for(lambda: numbers(receiver) == list(range(300)), 1, "each row once")
 
@@ -176,7 +184,7 @@ def test_rows_of_an_action_that_has_another_place_in_its_rule_stay_its_own(sluic
     broker.write_rules("r.yaml", rule(second, first))
     wait_for(lambda: broker.ctl("sinks", "show", "http:r~2", check=False).returncode == 0, 5, "the new rule")
     wait_for(lambda: broker.sink("http:r~2")["queuing"] == 20, 15, "the rows at their action's new place")
-    broker.kill()
+    kill_behind_the_log(broker)
     broker.start()
     first.start()
     wait_for(lambda: len(rows(first)) >= 20, 20, lambda: f"20 rows, have {len(rows(first))}")

@@ -325,7 +325,7 @@ def test_files_rotate_by_size_without_losing_a_line(sluice, client, missing):
     rule = file_rule("out", "f/#", select="payload.n as n, payload.pad as pad", extra="      rotate: {size: 64KB}")
     broker = sluice(rules={"f.yaml": rule}, wrapper=without(missing) if missing else None)
     client(broker).publish_all("f/a", [json.dumps({"n": n, "pad": "x" * 900}).encode() for n in range(500)], qos=1)
-    wait_for(lambda: len(sink_lines(broker.folder, "out")) >= 500, 10, "500 lines")
+    wait_for(lambda: broker.sink("file:out")["success"] == 500, 10, "500 lines")
     assert sorted(line["n"] for line in sink_lines(broker.folder, "out")) == list(range(500))
     files = [p for p in broker.folder.rglob("out*") if p.is_file()]
     assert len(files) >= 5 and all(p.stat().st_size <= 80 * 1024 for p in files), [(p.name, p.stat().st_size) for p in files]

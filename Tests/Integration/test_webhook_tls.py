@@ -93,7 +93,7 @@ def test_http_1_is_spoken_where_it_is_asked_for(sluice, client, certificates, re
 def test_verify_none_takes_any_certificate_and_is_warned_of(sluice, client, receiver, certificate):
     untrusted = receiver(certificate)
     broker = sluice(rules={"hook.yaml": rule(untrusted, "verify: verify_none")})
-    assert "certificate is not verified" in broker.output
+    broker.wait_for_output("certificate is not verified")
     publish(client(broker), 10)
     wait_for(lambda: len(untrusted.accepted) == 10, 20, "10 accepted")
 

@@ -35,6 +35,7 @@ import Testing
         let late = Mutex<(@Sendable (Result<[UInt8], MeshError>) -> Void)?>(nil)
         n2.mesh.handle(.ping) { _, _, reply in late.withLock { $0 = reply } }
         #expect(await call(n1, n2.options.name, milliseconds: 50) == .failure(.timedOut))
+        try await eventually("the call has come") { late.withLock { $0 != nil } }
         let reply = try #require(late.withLock { $0 })
         reply(.success([]))
         reply(.success([]))
