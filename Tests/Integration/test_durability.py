@@ -10,6 +10,7 @@ import subprocess
 import tarfile
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -355,7 +356,8 @@ def test_a_restart_keeps_the_order_of_a_long_queue(sluice, client, topic):
 OFFLINE_SESSIONS = int(os.environ.get("OFFLINE_SESSIONS", "400"))
 
 
-def test_queues_of_absent_clients_do_not_fill_the_memory(sluice, topic):
+@pytest.mark.parametrize("at_once", [1, 8])
+def test_queues_of_absent_clients_do_not_fill_the_memory(sluice, topic, at_once):
     """Each session gets messages of its own: 500 of 256 bytes. `OFFLINE_SESSIONS=10000` for the figure that is promised."""
     each, size = 500, 256
     broker = sluice({**ENDLESS, "mqtt": {"max_mqueue_len": "infinity", "max_inflight": each}})
@@ -373,18 +375,22 @@ def test_queues_of_absent_clients_do_not_fill_the_memory(sluice, topic):
                 some = names[first:first + 1000]
                 packets.publish(some, [body] * len(some))
     queued = broker.rss_kb()
-    began = time.monotonic()
-    for name in names:
+
+    def come_back(name):
         with Client(broker.port, name, clean=False, connect=False) as taker:
             taker.send(taker.connect_packet(clean=False))
             packets = PacketStream(taker)
             assert packets.read(4) == b"\x20\x02\x01\x00"
             assert packets.take(name, each, size) == list(range(each)), name
             taker.disconnect()
+
+    began = time.monotonic()
+    with ThreadPoolExecutor(at_once) as clients:
+        list(clients.map(come_back, names))
     rate = OFFLINE_SESSIONS * each / (time.monotonic() - began)
     after = broker.rss_kb()
     print(f"{OFFLINE_SESSIONS} sessions with {each} messages: RSS {before / 1024:.0f} MB before, {queued / 1024:.0f} MB queued,"
-          f" {after / 1024:.0f} MB replayed; {rate:,.0f} messages/s to one client after the other, connecting included")
+          f" {after / 1024:.0f} MB replayed; {rate:,.0f} messages/s to {at_once} at a time, connecting included")
     # In memory they would take 256 bytes each and more; the index takes 16, a session some thousand.
     allowed = before + OFFLINE_SESSIONS * (each * 24) / 1024 + 24 * 1024
     assert max(queued, after) <= allowed, f"{queued} and {after} KB, {allowed:.0f} are allowed"
