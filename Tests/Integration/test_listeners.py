@@ -347,6 +347,11 @@ def test_what_stands_behind_pings_counts_though_their_pongs_find_nobody(sluice, 
     assert [message.payload for message in [first, *watcher.receive(len(payloads) - 1)]] == payloads
 
 
+def asking(service) -> list:
+    return [{"mechanism": "password_based", "backend": "http", "url": service.url + "/", "request_timeout": "25s",
+             "body": {"username": "${username}", "password": "${password}"}}]
+
+
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
 @pytest.mark.parametrize("password", ["right", "wrong"])
 def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice, client, service, kind, password, topic):
@@ -359,9 +364,7 @@ def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice
         return 200, {"result": "allow" if request["body"]["password"] == "right" else "deny"}
 
     asked = service(answer)
-    broker, connect = start(sluice, kind, {}, authentication=[{
-        "mechanism": "password_based", "backend": "http", "url": asked.url + "/", "request_timeout": "15s",
-        "body": {"username": "${username}", "password": "${password}"}}])
+    broker, connect = start(sluice, kind, {}, authentication=asking(asked))
     watcher, device = client(broker, username="watcher", password="right"), connect(connect=False)
     watcher.subscribe(topic)
     device.send(device.connect_packet(username="device", password=password, will=Will(topic, b"will")) + device.publish_packet(topic, b"1"))
@@ -376,6 +379,44 @@ def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice
         broker.wait_for_output("A client was refused")
     wait_for(lambda: len(broker.ask("clients list")) == 1, 5, "the end of its session")
     watcher.nothing_came(topic)
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, service, shards, topic):
+    is_back = threading.Event()
+
+    def answer(request):
+        if request is asked.seen[0]:
+            is_back.wait(20)
+        return 200, {"result": "allow"}
+
+    asked = service(answer)
+    broker, connect = start(sluice, "nio", {}, authentication=asking(asked), node={"shards": shards})
+    first = connect(connect=False)
+    first.send(first.connect_packet(username="device", password="pw") + first.publish_packet(topic, b"late"))
+    wait_for(lambda: asked.seen, 10, "the question about the device")
+    first.close()
+    wait_for(lambda: connections(broker, "nio") == 0, 5, "its end")
+    with Client(broker.port, first.client_id, username="device", password="pw") as second:
+        is_back.set()
+        wait_for(lambda: broker.ask("broker metrics")["authentication.success"] == 2, 10, "the late answer")
+        holds_for(lambda: second.ping() or True, 0.5, "the second connection")
+
+
+def test_strangers_that_have_gone_leave_room_for_what_known_clients_sent_last(sluice, client, service, topic):
+    asked = service(lambda request: (200, {"result": "allow"}) if request["body"]["password"] == "right" else None)
+    broker, connect = start(sluice, "nio", {"messages_rate": "50/s"}, authentication=asking(asked), node={"shards": 1})
+    watcher, leaver = (client(broker, username="known", password="right") for _ in range(2))
+    watcher.subscribe(topic)
+    # More than the 64 MB of a shard, then small ones for what is left of them.
+    for size in [60_000] * 1100 + [0] * 30:
+        with connect(connect=False) as stranger:
+            stranger.send(stranger.connect_packet(username="stranger", password="wrong") + stranger.publish_packet(topic, b"x" * size))
+    wait_for(lambda: connections(broker, "nio") == 2, 10, "their end")
+    payloads = [b"%d" % number for number in range(100)]
+    leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads))
+    leaver.close()
+    assert [message.payload for message in watcher.receive(len(payloads))] == payloads
 
 
 @pytest.mark.parametrize("kind", ["nio", "ws"])

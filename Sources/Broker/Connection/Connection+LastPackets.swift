@@ -22,7 +22,9 @@ struct UnfinishedConnections {
     /// - Returns: false when there is no room.
     mutating func add(_ connection: Connection, holding held: Int, now: Int64) -> Bool {
         let size = held + Self.connectionBytes
-        guard bytes + size <= Self.mostBytes else { return false }
+        // Strangers leave room for clients that are known.
+        let most = connection.phase == .authenticating ? Self.mostBytes / 4 : Self.mostBytes
+        guard bytes + size <= most else { return false }
         bytes += size
         entries.append((connection, size, now + Self.patience))
         return true
@@ -62,6 +64,13 @@ extension Connection {
         transport.close()
         shard.resumeReading(self)
     }
+
+    /// Monotonic milliseconds at which a client came that has gone since; nil while it is there.
+    var abandonedSince: Int64? { lastBytes == nil ? nil : acceptedAt }
+
+    /// Whether this connection keeps its session from another one, which its client has given up for this one.
+    /// - Parameter abandonedSince: the other one's ``abandonedSince``.
+    func succeeds(abandonedSince: Int64?) -> Bool { abandonedSince.map { acceptedAt >= $0 } ?? false }
 
     /// As much in a turn as a socket gives, so that rates and back-pressure hold.
     func readOn(_ last: LastBytes) {

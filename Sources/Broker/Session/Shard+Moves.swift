@@ -37,7 +37,8 @@ extension Shard {
     /// The session's routes change first; then every other shard says that its mail by older routes has been posted
     /// (a fence); then the session goes. So each message reaches it exactly once and in order.
     func handOver(
-        _ session: Session, to target: Int, connection: Connection, user: String?, packet: ConnectPacket
+        _ session: Session, to target: Int, connection: Connection, user: String?, abandonedSince: Int64?,
+        packet: ConnectPacket
     ) {
         nonisolated(unsafe) let connection = connection  // belongs to `target`; only passed back there
         endAbsences()
@@ -52,6 +53,10 @@ extension Shard {
             send(to: target) { _ in connection.refuseSession(packet) }
             return
         }
+        if session.connection?.succeeds(abandonedSince: abandonedSince) ?? false {
+            send(to: target) { _ in connection.endIfPeerHas() }
+            return
+        }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)
         if session.isTerminated || packet.cleanStart {
             if !session.isTerminated { terminate(session, reason: "discarded") }
@@ -62,7 +67,11 @@ extension Shard {
         }
         if let stored = session.durable, stored.pendingExchanges > 0 {
             // What other shards are asked for comes back to this one.
-            postpone { $0.handOver(session, to: target, connection: connection, user: user, packet: packet) }
+            postpone {
+                $0.handOver(
+                    session, to: target, connection: connection, user: user, abandonedSince: abandonedSince,
+                    packet: packet)
+            }
             return
         }
         depart(session, to: target) { shard in

@@ -21,10 +21,12 @@ extension Shard {
             takeOver(session, for: connection, packet: packet)
         case .elsewhere(let session, let owner):
             let shard = index
-            let user = connection.access?.owner
+            let (user, abandonedSince) = (connection.access?.owner, connection.abandonedSince)
             nonisolated(unsafe) let connection = connection  // touched on this shard only, where the mail comes back to
             send(to: owner) {
-                $0.handOver(session, to: shard, connection: connection, user: user, packet: packet)
+                $0.handOver(
+                    session, to: shard, connection: connection, user: user, abandonedSince: abandonedSince,
+                    packet: packet)
             }
         }
     }
@@ -80,6 +82,10 @@ extension Shard {
         settleAbsence(of: session)
         guard session.isTerminated || session.belongs(to: connection.access?.owner) else {
             connection.refuseSession(packet)
+            return
+        }
+        if session.connection?.succeeds(abandonedSince: connection.abandonedSince) ?? false {
+            connection.endIfPeerHas()
             return
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)

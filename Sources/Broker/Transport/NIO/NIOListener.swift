@@ -30,6 +30,7 @@ final class NIOListener: Sendable {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 256, initial: 256, maximum: 65_536)
             )
             .channelOption(.tcpOption(.tcp_nodelay), value: options.noDelay ? 1 : 0)
+            // A second read would take back the one that ``NIOTransport/pauseReading()`` has asked for.
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(
                 .writeBufferWaterMark,
