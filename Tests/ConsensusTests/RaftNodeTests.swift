@@ -104,8 +104,11 @@ import Testing
         for number in 0..<100 { _ = try await cluster.propose([5, UInt8(number)]).get() }
         try cluster.start(away)
         #expect(await eventually { cluster.agree })
-        let member = try #require(cluster[away]).node
-        #expect(await eventually { member.snapshots.installed == 1 }, "\(member.snapshots)")
+        let member = try #require(cluster[away])
+        // One that was on its way when the leader took the next is followed by that.
+        var restores: UInt64 { member.machine.restores.load(ordering: .relaxed) }
+        #expect(restores > 0)
+        #expect(await eventually { member.node.snapshots.installed == restores }, "\(member.node.snapshots)")
         let leader = try #require(cluster.leader)
         #expect(leader.snapshots.taken >= 3, "\(leader.snapshots)")
         let newest = try #require(leader.snapshots.newest)

@@ -13,6 +13,8 @@ final class HashMachine: StateMachine {
     }
     private let locked = Mutex(State())
     var state: State { locked.withLock { $0 } }
+    /// Snapshots that it has been given.
+    let restores = Atomic<UInt64>(0)
 
     func apply(index: UInt64, command: [UInt8]) -> AppliedCommand {
         if command == [0xff] { return .unknown("operation 255") }
@@ -39,6 +41,7 @@ final class HashMachine: StateMachine {
             (0..<snapshot.count / 8).map { bytes.loadUnaligned(fromByteOffset: $0 * 8, as: UInt64.self) }
         }
         locked.withLock { $0 = State(hash: words[0], count: words[1], numbers: Set(words[2...])) }
+        restores.add(1, ordering: .relaxed)
     }
 }
 
