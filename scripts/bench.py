@@ -121,6 +121,7 @@ ROWS += [
     Row("kept-fanin", "fan-in 100 → 1, QoS 0, durability process ÷ none", "durability", 1.05, load("fanin", 0), variant="process"),
     Row("kept-pairs", "200 pairs, QoS 0, saturated, durability process ÷ none", "durability", 1.05, load("p2p", 0), variant="process"),
     Row("kept-offline", "QoS 1 to an absent session, kept ÷ Mosquitto in memory", "offline", 1.5, load("offline", 1, "--count", "90000")),
+    Row("kept-trickle", "the same at 10,000/s from 10 publishers", "offline", 1.5, load("offline", 1, "--count", "50000", "--rate", "10000")),
 ]
 ROWS += [
     Row("access-fanin", "fan-in 100 → 1, QoS 0, users and an access list ÷ without", "access", 1.05, load("fanin", 0)),

@@ -21,9 +21,19 @@ extension Shard {
         }
         // All mail first: a shard that lets a client in upon it has word of that for the others, which is to come behind this.
         while asleep != 0 {
-            node.shards[asleep.trailingZeroBitCount].wake()
+            let other = node.shards[asleep.trailingZeroBitCount]
             asleep &= asleep &- 1
+            // For the last one alone: the others work meanwhile.
+            if asleep != 0 || !mayStandIn(for: other) || !other.standIn() { other.wake() }
         }
+    }
+
+    /// Connections to write to, and bytes of mail, from which on two threads are done sooner than one.
+    private static let standInLimits = (connections: 8, bytes: 16 * 1024)
+
+    private func mayStandIn(for other: Shard) -> Bool {
+        hasSpareTime && dirty.count < Self.standInLimits.connections
+            && other.mailbox.backlog.load(ordering: .relaxed) < Self.standInLimits.bytes
     }
 
     /// Runs an errand on another shard, or at once on this one; in order with the messages sent there.

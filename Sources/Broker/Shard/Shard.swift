@@ -7,8 +7,8 @@ import RuleEngine
 
 /// One thread, one event loop, and everything that its connections need.
 ///
-/// `@unchecked Sendable`: all properties belong to the thread that runs the loop; other threads reach a shard only
-/// through its ``Mailbox`` and `wake`.
+/// `@unchecked Sendable`: all properties belong to the thread that runs the tick, which is what "the shard's thread" means everywhere: the loop's,
+/// or one that stands in for it while it sleeps. Other threads reach a shard only through its ``Mailbox``, `wake` and `standIn`.
 final class Shard: @unchecked Sendable {
     let index: Int
     /// The owner: it joins the shard's thread before it goes.
@@ -41,7 +41,7 @@ final class Shard: @unchecked Sendable {
     var incoming: [OutputBuffer] = []
     var postponed: [(Shard) -> Void] = []
 
-    private var dirty: [Connection] = []
+    private(set) var dirty: [Connection] = []
     private var pool: [OutputBuffer] = []
     /// Publishers that are not read from until a congested shard, link or log has caught up.
     var paused: [Connection] = []
@@ -59,6 +59,10 @@ final class Shard: @unchecked Sendable {
     private(set) var accessGeneration: UInt64 = 0
     /// Makes the loop's thread take the mailbox; callable from any thread.
     var wake: @Sendable () -> Void = {}
+    /// Takes the mailbox and ends the tick on the calling thread, another shard's; false when the loop's thread has to be woken for that.
+    var standIn: @Sendable () -> Bool = { false }
+    /// The thread of this tick is the loop's own, and sleeps more than it works.
+    var hasSpareTime = false
 
     var sessions: [ObjectIdentifier: Session] = [:]
     /// Connections whose client has not taken what is theirs: looked at until it has.

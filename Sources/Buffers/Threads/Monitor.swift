@@ -28,6 +28,13 @@ package final class Monitor: @unchecked Sendable {  // the two variables are mad
         return try body()
     }
 
+    /// - Returns: nil, without waiting, when a thread holds the lock.
+    package func withLockIfAvailable<R>(_ body: () -> R) -> R? {
+        guard pthread_mutex_trylock(mutex) == 0 else { return nil }
+        defer { pthread_mutex_unlock(mutex) }
+        return body()
+    }
+
     /// With the lock held: releases it until somebody calls ``wakeAll()``.
     package func wait() { pthread_cond_wait(condition, mutex) }
 

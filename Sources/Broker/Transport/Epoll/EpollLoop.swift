@@ -9,13 +9,19 @@ import Synchronization
 /// One `recv` per readable connection and round, into a buffer that all connections of the shard share; level-triggered,
 /// so a connection with more to say comes up again behind the others. No timer object, no closure, no lock per message.
 ///
-/// `@unchecked Sendable`: everything but `stopping` and the event descriptor belongs to the thread that runs ``run()``.
+/// While the thread sleeps, another shard's may run a tick in its place: see ``standIn()``.
+///
+/// `@unchecked Sendable`: the shard and the connections belong to the thread that holds `tickLock`; `events` and `spareTime` to the one that
+/// runs ``run()``.
 final class EpollLoop: @unchecked Sendable {
     private static let batch = 512
     private static let readSize = 64 * 1024
     private static let timerInterval: Int64 = 500
     /// Milliseconds for which messages for rules, and rows for sinks, may gather under load.
     private static let linger: Int64 = 4
+    /// A tick in place of the loop's thread that takes so many nanoseconds has kept the other shard's clients waiting: there is none for a
+    /// hundred times as long as it took.
+    private static let longStandIn: Int64 = 1_000_000
     /// What the event descriptor's events carry in place of a slot.
     private static let wakeMark = UInt64.max
 
@@ -31,6 +37,16 @@ final class EpollLoop: @unchecked Sendable {
     private var awaitingHeader: [EpollTransport] = []
     private let stopping = Atomic<Bool>(false)
     private let wakePending = Atomic<Bool>(false)
+    /// The thread will look at `wakePending` before it sleeps: to wake it takes no system call.
+    private let isAwake = Atomic<Bool>(true)
+    /// Held for a whole tick. Only the loop's own thread waits for it, and holds no other lock then.
+    private let tickLock = Monitor()
+    /// Monotonic milliseconds at which the thread wakes by itself; nil before its first tick and after its last.
+    private var sleepsUntil: Int64?
+    /// Monotonic nanoseconds before which nobody stands in.
+    private var nextStandIn: Int64 = 0
+    private var nextTimer: Int64 = 0
+    private var spareTime = SpareTime(now: MonotonicClock.nanoseconds)
 
     init(shard: Shard) throws(TransportError) {
         self.shard = shard
@@ -44,9 +60,12 @@ final class EpollLoop: @unchecked Sendable {
         }
         events = .allocate(capacity: Self.batch)
         readBuffer = .allocate(byteCount: Self.readSize + 64, alignment: 64)
-        var registration = epoll_event(events: EPOLLIN.rawValue, data: epoll_data_t(u64: Self.wakeMark))
+        // Edge-triggered: each write is an event, so that the descriptor need never be read.
+        var registration = epoll_event(
+            events: EPOLLIN.rawValue | EPOLLET.rawValue, data: epoll_data_t(u64: Self.wakeMark))
         epoll_ctl(epoll, EPOLL_CTL_ADD, event, &registration)
         shard.wake = { [unowned self] in self.wake() }
+        shard.standIn = { [unowned self] in self.standIn() }
         shard.rules.linger = Self.linger
     }
 
@@ -59,7 +78,9 @@ final class EpollLoop: @unchecked Sendable {
 
     /// From any thread.
     func wake() {
-        guard !wakePending.exchange(true, ordering: .acquiringAndReleasing) else { return }
+        guard !wakePending.exchange(true, ordering: .sequentiallyConsistent),
+            !isAwake.load(ordering: .sequentiallyConsistent)
+        else { return }
         var one: UInt64 = 1
         _ = Glibc.write(event, &one, 8)
     }
@@ -71,25 +92,61 @@ final class EpollLoop: @unchecked Sendable {
 
     /// Runs until ``stop()``; on a thread of its own.
     func run() {
-        var nextTimer = shard.now + Self.timerInterval
-        while !stopping.load(ordering: .acquiring) {
-            let wait = max(0, min(nextTimer, shard.rules.due) - shard.now)
-            let count = epoll_wait(epoll, events, Int32(Self.batch), Int32(wait))
-            shard.readClock()
-            if count > 0 { handle(Int(count)) }
-            if shard.now >= nextTimer {
-                shard.timerTick()
-                endLateHeaders()
-                nextTimer = shard.now + Self.timerInterval
-            }
-            shard.endTick()
+        nextTimer = shard.now + Self.timerInterval
+        var count: Int32 = 0
+        while let wait = tickLock.withLock({ tick(events: Int(max(0, count))) }) {
+            isAwake.store(false, ordering: .sequentiallyConsistent)
+            let isCalled = wakePending.load(ordering: .sequentiallyConsistent)
+            count = epoll_wait(epoll, events, Int32(Self.batch), isCalled ? 0 : wait)
+            isAwake.store(true, ordering: .relaxed)
         }
-        for transport in slots { transport?.close() }
+    }
+
+    /// - Returns: milliseconds for which the thread may sleep; nil when it is to end.
+    private func tick(events count: Int) -> Int32? {
+        shard.readClock()
+        spareTime.endSleep(now: shard.rules.context.uptimeNanoseconds)
+        shard.hasSpareTime = spareTime.isLeft
+        // The mail first: what it brings was sent before anything that its sender's clients then said.
+        if wakePending.exchange(false, ordering: .sequentiallyConsistent) { shard.drainMailbox() }
+        handle(count)
+        if shard.now >= nextTimer {
+            shard.timerTick()
+            endLateHeaders()
+            nextTimer = shard.now + Self.timerInterval
+        }
+        shard.endTick()
+        shard.hasSpareTime = false
+        spareTime.endWork(now: MonotonicClock.nanoseconds)
+        guard !stopping.load(ordering: .acquiring) else {
+            sleepsUntil = nil
+            for transport in slots { transport?.close() }
+            return nil
+        }
+        let due = min(nextTimer, shard.rules.due)
+        sleepsUntil = due
+        return Int32(max(0, due - shard.now))
+    }
+
+    /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0025]
+    /// - Returns: false, having done nothing, unless the loop's own thread sleeps.
+    private func standIn() -> Bool {
+        guard !isAwake.load(ordering: .relaxed) else { return false }
+        let hasRun = tickLock.withLockIfAvailable { () -> Bool in
+            let began = MonotonicClock.nanoseconds
+            guard let sleepsUntil, began >= nextStandIn else { return false }
+            shard.readClock()
+            shard.drainMailbox()
+            shard.endTick()
+            if shard.rules.due < sleepsUntil { wake() }
+            let took = MonotonicClock.nanoseconds - began
+            if took >= Self.longStandIn { nextStandIn = began + 100 * took }
+            return true
+        }
+        return hasRun ?? false
     }
 
     private func handle(_ count: Int) {
-        // The mail first: what it brings was sent before anything that its sender's clients then said.
-        for position in 0..<count where events[position].data.u64 == Self.wakeMark { takeMail() }
         for position in 0..<count {
             let event = events[position]
             guard event.data.u64 != Self.wakeMark else { continue }
@@ -97,13 +154,6 @@ final class EpollLoop: @unchecked Sendable {
             guard generations[slot] == UInt32(event.data.u64 >> 32), let transport = slots[slot] else { continue }
             handle(event.events, of: transport)
         }
-    }
-
-    private func takeMail() {
-        var count: UInt64 = 0
-        _ = Glibc.read(event, &count, 8)
-        wakePending.store(false, ordering: .releasing)
-        shard.drainMailbox()
     }
 
     @inline(__always)
@@ -193,7 +243,7 @@ final class EpollLoop: @unchecked Sendable {
 
     // MARK: Connections
 
-    /// Takes over an accepted, non-blocking socket. On the loop's thread.
+    /// Takes over an accepted, non-blocking socket. In a tick of the shard.
     func adopt(_ accepted: Accepted, listener: ListenerContext) {
         let descriptor = accepted.descriptor
         let slot = freeSlots.popLast() ?? slots.count
@@ -235,116 +285,5 @@ final class EpollLoop: @unchecked Sendable {
         slots[transport.slot] = nil
         generations[transport.slot] &+= 1
         freeSlots.append(transport.slot)
-    }
-}
-
-/// A connection's socket in an ``EpollLoop``.
-final class EpollTransport: Transport {
-    enum Stage { case first, open }
-
-    /// What is known while a PROXY header is on its way.
-    final class HeaderWait {
-        var parser: ProxyHeaderParser
-        var endpoints: Endpoints
-        /// Monotonic milliseconds.
-        let deadline: Int64
-
-        init(endpoints: Endpoints, isRequired: Bool, deadline: Int64) {
-            parser = ProxyHeaderParser(isRequired: isRequired)
-            self.endpoints = endpoints
-            self.deadline = deadline
-        }
-    }
-
-    private(set) var descriptor: Int32
-    let slot: Int
-    fileprivate(set) var mark: UInt64 = 0
-    /// The owner; closes all of its transports before it goes.
-    private unowned(unsafe) let loop: EpollLoop
-    fileprivate let listener: ListenerContext
-    /// Held until the transport closes; nil while a PROXY header is awaited.
-    fileprivate(set) var connection: Connection?
-    fileprivate var place: AddressPlace?
-    fileprivate var stage = Stage.first
-    fileprivate var header: HeaderWait?
-    private var isReading = true
-    private var awaitsRoom = false
-
-    init(descriptor: Int32, slot: Int, loop: EpollLoop, listener: ListenerContext) {
-        self.listener = listener
-        self.descriptor = descriptor
-        self.slot = slot
-        self.loop = loop
-    }
-
-    override func write(_ out: OutputBuffer) -> Bool {
-        guard descriptor >= 0 else { return false }
-        if awaitsRoom { return true }
-        while !out.isEmpty {
-            let bytes = out.bytes
-            let count = send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))
-            if count > 0 {
-                out.consume(count)
-            } else if errno == EAGAIN {
-                awaitsRoom = true
-                updateInterest()
-                return true
-            } else if errno != EINTR {
-                return false
-            }
-        }
-        return true
-    }
-
-    fileprivate func becameWritable() {
-        guard awaitsRoom else { return }
-        awaitsRoom = false
-        updateInterest()
-        connection?.transportWritable()
-    }
-
-    override func readRest(into buffer: OutputBuffer) {
-        var waiting: Int32 = 0
-        guard descriptor >= 0, ioctl(descriptor, UInt(FIONREAD), &waiting) == 0, waiting > 0 else { return }
-        buffer.reserve(Int(waiting))
-        buffer.advance(max(0, recv(descriptor, buffer.writePointer, Int(waiting), 0)))
-    }
-
-    override func pauseReading() {
-        guard isReading else { return }
-        isReading = false
-        updateInterest()
-    }
-
-    override func resumeReading() {
-        guard !isReading else { return }
-        isReading = true
-        updateInterest()
-    }
-
-    override func endWriting() -> Bool {
-        guard descriptor >= 0, shutdown(descriptor, Int32(SHUT_WR)) == 0 else { return false }
-        resumeReading()
-        return true
-    }
-
-    private func updateInterest() {
-        guard descriptor >= 0 else { return }
-        loop.setInterest(self, (isReading ? EPOLLIN.rawValue : 0) | (awaitsRoom ? EPOLLOUT.rawValue : 0))
-    }
-
-    fileprivate func peerGone() {
-        if let connection { connection.peerEnded("tcp_closed") } else { close() }
-    }
-
-    override func close() {
-        guard descriptor >= 0 else { return }
-        Glibc.close(descriptor)
-        descriptor = -1
-        header = nil
-        place = nil
-        listener.release()
-        loop.release(self)
-        connection = nil
     }
 }
