@@ -28,6 +28,8 @@ final class DurableSession {
 
     static let pageMessages = 64
     static let pageBytes = 64 * 1024
+    /// So many bytes for the client are written to it before another page is read.
+    static let flushBytes = 16 * 1024
 
     let queue: StoredQueue
     /// Where the session was lately, and is.

@@ -160,6 +160,11 @@ extension Shard {
             if sendUnstored(session, durable, stage, connection, hasWindow: hasWindow) { continue }
             guard hasWindow, durable.waiting > 0 else { break }
             if durable.page.isEmpty {
+                // The client works on these while the next ones are read: its flush comes back here. Not where that would wait for a sync
+                // or for the client.
+                if stage.writesNow, !connection.isStalled, connection.out?.count ?? 0 >= DurableSession.flushBytes {
+                    return
+                }
                 switch loadPage(session, durable, stage) {
                 case .loaded: break
                 case .nothing: continue

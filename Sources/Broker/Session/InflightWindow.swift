@@ -132,15 +132,18 @@ struct InflightWindow {
 
     var releasedIdentifiers: [UInt16] { used.filter { $0.phase == .released }.map(\.packetIdentifier) }
 
-    private var used: [InflightEntry] { entries.filter { $0.phase != .free } + strays.values }
+    private var used: [InflightEntry] { count == 0 ? [] : entries.filter { $0.phase != .free } + strays.values }
 
     private mutating func advanceIdentifier() { nextIdentifier = nextIdentifier == .max ? 1 : nextIdentifier + 1 }
 
     /// Doubles the ring; two entries never fall on one slot, since a larger mask only tells more of them apart.
     private mutating func grow() {
-        let old = entries
-        entries = Array(repeating: InflightEntry(), count: max(16, old.count * 2))
-        for entry in old where entry.phase != .free { entries[slot(entry.packetIdentifier)] = entry }
+        let before = entries.count
+        entries.append(contentsOf: repeatElement(InflightEntry(), count: max(16, before)))
+        // Each stays, or goes to the new half.
+        for place in 0..<before where entries[place].phase != .free {
+            entries.swapAt(place, slot(entries[place].packetIdentifier))
+        }
     }
 
     func entry(_ identifier: UInt16) -> InflightEntry? {
