@@ -381,8 +381,11 @@ def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice
     watcher.nothing_came(topic)
 
 
+@pytest.mark.parametrize("kind", ["epoll", "nio"])
 @pytest.mark.parametrize("shards", [1, 2])
-def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, service, shards, topic):
+@pytest.mark.parametrize("stays", [True, False])
+def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, service, kind, shards, stays, topic):
+    """Nor does its Clean Start end the session when the next one has gone, too."""
     is_back = threading.Event()
 
     def answer(request):
@@ -391,16 +394,23 @@ def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_fro
         return 200, {"result": "allow"}
 
     asked = service(answer)
-    broker, connect = start(sluice, "nio", {}, authentication=asking(asked), node={"shards": shards})
+    broker, connect = start(sluice, kind, {}, authentication=asking(asked), node={"shards": shards})
     first = connect(connect=False)
     first.send(first.connect_packet(username="device", password="pw") + first.publish_packet(topic, b"late"))
     wait_for(lambda: asked.seen, 10, "the question about the device")
     first.close()
-    wait_for(lambda: connections(broker, "nio") == 0, 5, "its end")
-    with Client(broker.port, first.client_id, username="device", password="pw") as second:
+    # epoll does not look at a socket that it does not read from.
+    wait_for(lambda: connections(broker, kind) == int(kind == "epoll"), 5, "its end")
+    with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as second:
+        if not stays:
+            second.disconnect()
+            wait_for(lambda: not broker.ctl_json("clients", "show", first.client_id)["connected"], 5, "the second one's end")
         is_back.set()
         wait_for(lambda: broker.ask("broker metrics")["authentication.success"] == 2, 10, "the late answer")
-        holds_for(lambda: second.ping() or True, 0.5, "the second connection")
+        holds_for(lambda: not stays or second.ping() or True, 0.5, "the second connection")
+        wait_for(lambda: connections(broker, kind) == int(stays), 5, "the first one's end")
+    with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as third:
+        assert third.session_present
 
 
 def test_strangers_that_have_gone_leave_room_for_what_known_clients_sent_last(sluice, client, service, topic):

@@ -65,12 +65,11 @@ extension Connection {
         shard.resumeReading(self)
     }
 
-    /// Monotonic milliseconds at which a client came that has gone since; nil while it is there.
-    var abandonedSince: Int64? { lastBytes == nil ? nil : acceptedAt }
+    /// Monotonic milliseconds at which a client came that has gone since; nil while it is there. May ask the system.
+    var abandonedSince: Int64? { lastBytes != nil || transport.hasPeerEnded() ? acceptedAt : nil }
 
-    /// Whether this connection keeps its session from another one, which its client has given up for this one.
-    /// - Parameter abandonedSince: the other one's ``abandonedSince``.
-    func succeeds(abandonedSince: Int64?) -> Bool { abandonedSince.map { acceptedAt >= $0 } ?? false }
+    /// Ends a connection that its client has given up for another one.
+    func endAbandoned() { transportClosed(lastBytes?.reason ?? "tcp_closed") }
 
     /// As much in a turn as a socket gives, so that rates and back-pressure hold.
     func readOn(_ last: LastBytes) {

@@ -53,8 +53,8 @@ extension Shard {
             send(to: target) { _ in connection.refuseSession(packet) }
             return
         }
-        if session.connection?.succeeds(abandonedSince: abandonedSince) ?? false {
-            send(to: target) { _ in connection.endIfPeerHas() }
+        if session.isKept(from: packet, abandonedSince: abandonedSince) {
+            send(to: target) { _ in connection.endAbandoned() }
             return
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)

@@ -84,8 +84,8 @@ extension Shard {
             connection.refuseSession(packet)
             return
         }
-        if session.connection?.succeeds(abandonedSince: connection.abandonedSince) ?? false {
-            connection.endIfPeerHas()
+        if session.isKept(from: packet, abandonedSince: connection.abandonedSince) {
+            connection.endAbandoned()
             return
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)

@@ -12,6 +12,8 @@ class Transport {
     func write(_ out: OutputBuffer) -> Bool { preconditionFailure("each kind of transport writes in its own way") }
     /// Whether something of what `write` has taken has left since the last call, where that is not at once.
     func hasSentMore() -> Bool { false }
+    /// Whether the other end has closed the connection, where ``Connection/peerEnded(_:)`` waits until it is read from.
+    func hasPeerEnded() -> Bool { false }
     /// Appends what has come and was not read, of a connection that has ended.
     func readRest(into buffer: OutputBuffer) {}
     func pauseReading() {}

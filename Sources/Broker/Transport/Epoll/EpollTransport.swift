@@ -67,6 +67,12 @@ final class EpollTransport: Transport {
         connection?.transportWritable()
     }
 
+    override func hasPeerEnded() -> Bool {
+        // `poll` has the same bits as epoll, and Swift no name for this one.
+        var watched = pollfd(fd: descriptor, events: Int16(EPOLLRDHUP.rawValue), revents: 0)
+        return poll(&watched, 1, 0) > 0
+    }
+
     override func readRest(into buffer: OutputBuffer) {
         var waiting: Int32 = 0
         guard descriptor >= 0, ioctl(descriptor, UInt(FIONREAD), &waiting) == 0, waiting > 0 else { return }
