@@ -38,7 +38,8 @@ struct Endpoints: Sendable {
     var peerName: String { Self.name(peerHost, peerPort) }
 
     static func name(_ host: String, _ port: Int) -> String {
-        host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        // By bytes: the string's own search goes through Foundation, for each connection.
+        host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 }
 
