@@ -10,12 +10,14 @@ struct StoredReader {
 
     mutating func byte() -> UInt8 { integer(UInt8.self) }
 
+    @inline(__always)
     mutating func integer<T: FixedWidthInteger & BitwiseCopyable>(_ type: T.Type) -> T {
         let part = take(MemoryLayout<T>.size)
         guard part.count == MemoryLayout<T>.size else { return 0 }
         return T(littleEndian: part.loadUnaligned(as: type))
     }
 
+    @inline(__always)
     mutating func take(_ count: Int) -> Bytes {
         guard count >= 0, count <= bytes.count - position else {
             hasFailed = true

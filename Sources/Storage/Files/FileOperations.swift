@@ -40,7 +40,10 @@ package struct SystemFiles: FileOperations {
     private func result<T: SignedInteger>(_ value: T) -> Int { value < 0 ? -Int(errno) : Int(value) }
 
     package func open(_ path: String, flags: Int32) -> Int32 {
-        Int32(result(Glibc.open(path, flags | O_CLOEXEC, 0o600)))
+        // Without times of access a small read is cheaper. Only a file's owner may ask for that.
+        var descriptor = Glibc.open(path, flags | O_CLOEXEC | __O_NOATIME, 0o600)
+        if descriptor < 0, errno == EPERM { descriptor = Glibc.open(path, flags | O_CLOEXEC, 0o600) }
+        return Int32(result(descriptor))
     }
 
     package func close(_ descriptor: Int32) { _ = Glibc.close(descriptor) }

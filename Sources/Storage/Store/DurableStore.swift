@@ -118,6 +118,7 @@ package final class DurableStore: @unchecked Sendable {
 
     /// Under the lock, so that the log's order is the index's.
     func commitLocked(_ batch: StoreBatch) throws(StorageError) -> UInt64 {
+        batch.endRemovals()
         let placement = try log.append(batch.log)
         if let sealed = placement.sealed {
             sealed.segment.sealedSize = sealed.size

@@ -35,13 +35,22 @@ package final class StoreBatch {
     private var messageFrame = 0
     private var bodyCount = 0
     private var firstTarget = 0
-    /// The removal that the next one may be joined to.
-    private var openRemoval = false
+    /// The last removals, which have no record yet since the next one may join them.
+    private var removedFrom: StoredQueue?
+    private var removed: Range<UInt64> = 0..<0
 
     init(admission: SegmentLog) { self.admission = admission }
 
-    package var isEmpty: Bool { log.isEmpty }
+    package var isEmpty: Bool { log.isEmpty && removedFrom == nil }
+    /// Without the last run of removals.
     package var byteCount: Int { log.byteCount }
+
+    /// - Returns: where the record begins.
+    @inline(__always) @discardableResult
+    private func begin(_ type: UInt8) -> Int {
+        if removedFrom != nil { endRemovals() }
+        return log.begin(type)
+    }
 
     // MARK: Messages
 
@@ -55,7 +64,7 @@ package final class StoreBatch {
     }
 
     func forceBeginMessage(_ body: (OutputBuffer) -> Void) throws(StorageError) {
-        messageFrame = log.begin(StoreRecord.message)
+        messageFrame = begin(StoreRecord.message)
         let buffer = log.buffer
         buffer.reserve(StoreRecord.Message.prefixBytes)
         buffer.advance(StoreRecord.Message.prefixBytes)
@@ -107,7 +116,6 @@ package final class StoreBatch {
         let readSize = count > 1 ? StoreRecord.Message.sharedReadSize(body: bodyCount) : size
         operations.append(
             .message(target: Int32(count), frame: Int32(messageFrame), size: Int32(readSize)))
-        openRemoval = false
     }
 
     /// One message for one queue.
@@ -126,26 +134,24 @@ package final class StoreBatch {
 
     package func remove(_ positions: Range<UInt64>, from queue: StoredQueue) {
         guard !positions.isEmpty else { return }
-        if openRemoval, case .remove(let last, let range, let size)? = operations.last, last === queue,
-            range.upperBound == positions.lowerBound
-        {
-            // Acknowledgements come in order: one record for a run of them.
-            let frame = log.buffer.count - size
-            log.buffer.truncate(to: frame)
-            log.records -= 1
-            operations.removeLast()
-            return appendRemoval(range.lowerBound..<positions.upperBound, queue)
+        // Acknowledgements come in order: one record for a run of them.
+        if removedFrom === queue, removed.upperBound == positions.lowerBound {
+            removed = removed.lowerBound..<positions.upperBound
+        } else {
+            endRemovals()
+            (removedFrom, removed) = (queue, positions)
         }
-        appendRemoval(positions, queue)
     }
 
-    private func appendRemoval(_ positions: Range<UInt64>, _ queue: StoredQueue) {
+    /// Writes down the run of removals, if there is one: before another record, and before the commit.
+    func endRemovals() {
+        guard let queue = removedFrom else { return }
+        removedFrom = nil
         log.begin(StoreRecord.remove)
         log.buffer.append(raw: queue.id)
-        log.buffer.append(raw: positions.lowerBound)
-        log.buffer.append(raw: positions.upperBound)
-        operations.append(.remove(queue, positions, size: log.end()))
-        openRemoval = true
+        log.buffer.append(raw: removed.lowerBound)
+        log.buffer.append(raw: removed.upperBound)
+        operations.append(.remove(queue, removed, size: log.end()))
     }
 
     // MARK: Queues
@@ -170,10 +176,9 @@ package final class StoreBatch {
     /// Not refused while the disk is full, so that a session can be brought up to date; not for content.
     package func setMetadata(_ metadata: Bytes, of queue: StoredQueue) throws(StorageError) {
         guard metadata.count + queue.name.count <= LogFormat.maximumPayload / 2 else { throw .tooLarge }
-        let frame = log.begin(StoreRecord.queue)
+        let frame = begin(StoreRecord.queue)
         appendQueue(queue, metadata, next: queue.nextPosition)
         operations.append(.queue(queue, frame: frame, size: log.end()))
-        openRemoval = false
     }
 
     private func appendQueue(_ queue: StoredQueue, _ metadata: Bytes, next: UInt64) {
@@ -187,10 +192,9 @@ package final class StoreBatch {
 
     /// Ends a queue with all that is in it. The handle is not to be used again.
     package func drop(_ queue: StoredQueue) {
-        log.begin(StoreRecord.drop)
+        begin(StoreRecord.drop)
         log.buffer.append(raw: queue.id)
         operations.append(.drop(queue, size: log.end()))
-        openRemoval = false
     }
 
     // MARK: Tables
@@ -213,7 +217,7 @@ package final class StoreBatch {
     }
 
     func forcePut(_ key: Bytes, in table: UInt32, value: (OutputBuffer) -> Void) throws(StorageError) {
-        let frame = log.begin(StoreRecord.put)
+        let frame = begin(StoreRecord.put)
         appendKey(key, table)
         value(log.buffer)
         guard log.buffer.count - frame <= LogFormat.maximumPayload / 2 else {
@@ -221,15 +225,13 @@ package final class StoreBatch {
             throw .tooLarge
         }
         operations.append(.put(TableKey(table: table, bytes: Array(key)), frame: frame, size: log.end()))
-        openRemoval = false
     }
 
     /// Removes a key. Never refused.
     package func delete(_ key: Bytes, in table: UInt32) {
-        log.begin(StoreRecord.delete)
+        begin(StoreRecord.delete)
         appendKey(key, table)
         operations.append(.delete(TableKey(table: table, bytes: Array(key)), size: log.end()))
-        openRemoval = false
     }
 
     private func appendKey(_ key: Bytes, _ table: UInt32) {
@@ -242,7 +244,7 @@ package final class StoreBatch {
 
     /// A record that stands for all removals of a queue so far. Under the store's lock.
     func appendRemovedState(of queue: StoredQueue) -> Int {
-        log.begin(StoreRecord.removedState)
+        begin(StoreRecord.removedState)
         log.buffer.append(raw: queue.id)
         log.buffer.append(raw: queue.committed)
         log.buffer.append(raw: queue.entries.first ?? queue.committed)
@@ -254,13 +256,13 @@ package final class StoreBatch {
     }
 
     func appendDrop(of id: UInt64) -> Int {
-        log.begin(StoreRecord.drop)
+        begin(StoreRecord.drop)
         log.buffer.append(raw: id)
         return log.end()
     }
 
     func appendQueueCopy(_ queue: StoredQueue, metadata: Bytes) -> (frame: Int, size: Int) {
-        let frame = log.begin(StoreRecord.queue)
+        let frame = begin(StoreRecord.queue)
         appendQueue(queue, metadata, next: queue.committed)
         return (frame, log.end())
     }
@@ -275,6 +277,6 @@ package final class StoreBatch {
     func clear() {
         operations.removeAll(keepingCapacity: true)
         targets.removeAll(keepingCapacity: true)
-        openRemoval = false
+        removedFrom = nil
     }
 }

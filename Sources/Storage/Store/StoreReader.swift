@@ -35,13 +35,19 @@ package final class StoreReader {
     private struct Item {
         var position: UInt64
         var entry: QueueEntry
-        var segment: Segment
+
+        var segment: UInt32 { entry.location.segment }
+        var start: Int { entry.location.offset }
+        var end: Int { start + Int(entry.length) }
     }
 
     private let store: DurableStore
     private var buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: windowBytes, alignment: 16)
     private var items: ContiguousArray<Item> = []
-    private var window: (segment: Segment, offset: Int, count: Int)?
+    /// Where the items lie: one for each run of them that has the same.
+    private var segments: ContiguousArray<Segment> = []
+    /// What the buffer holds of the segment that is being read.
+    private var window = 0..<0
 
     package init(_ store: DurableStore) { self.store = store }
 
@@ -56,86 +62,81 @@ package final class StoreReader {
         _ queue: StoredQueue, from position: UInt64 = 0, limit: Int, _ body: (StoredMessage) -> Bool
     ) -> ReadOutcome {
         // Nothing is kept: a segment that is held here could not give its room back.
-        defer {
-            items.removeAll(keepingCapacity: true)
-            window = nil
-        }
+        defer { segments.removeAll(keepingCapacity: true) }
         var next = position
         var left = limit
         while left > 0 {
             collect(queue, from: next, limit: min(left, Self.pageMessages))
-            guard !items.isEmpty else { return .end }
-            for index in items.indices {
-                if let outcome = deliver(index, queue, body) { return outcome }
+            guard let last = items.last else { return .end }
+            var index = 0
+            for segment in segments {
+                window = 0..<0
+                while index < items.count, items[index].segment == segment.number {
+                    if let outcome = deliver(index, of: segment, queue, body) { return outcome }
+                    index += 1
+                }
             }
             left -= items.count
-            next = items[items.count - 1].position + 1
+            next = last.position + 1
         }
         return .more(from: next)
     }
 
     private func collect(_ queue: StoredQueue, from position: UInt64, limit: Int) {
         items.removeAll(keepingCapacity: true)
+        segments.removeAll(keepingCapacity: true)
         store.lock.withLock {
             queue.entries.forEach(from: position) { position, entry in
-                guard let segment = store.index.segment(entry.location.segment) else { return true }
-                items.append(Item(position: position, entry: entry, segment: segment))
+                let item = Item(position: position, entry: entry)
+                if item.segment != items.last?.segment {
+                    guard let segment = store.index.segment(item.segment) else { return true }
+                    segments.append(segment)
+                }
+                items.append(item)
                 return items.count < limit
             }
         }
     }
 
     /// - Returns: nil to go on.
-    private func deliver(_ index: Int, _ queue: StoredQueue, _ body: (StoredMessage) -> Bool) -> ReadOutcome? {
+    @inline(__always)
+    private func deliver(
+        _ index: Int, of segment: Segment, _ queue: StoredQueue, _ body: (StoredMessage) -> Bool
+    ) -> ReadOutcome? {
         let item = items[index]
-        let end = item.entry.location.offset + Int(item.entry.length)
-        guard item.segment.written.load(ordering: .acquiring) >= end else { return .pending(at: item.position) }
-        let code = load(index)
+        guard segment.written.load(ordering: .acquiring) >= item.end else { return .pending(at: item.position) }
+        let code = load(index, of: segment)
         if code < 0 { return .failed(at: item.position, errno: Int32(-code)) }
-        guard let window,
-            let message = Self.message(item.entry, bytes(of: item, in: window), queue, item.position, item.segment)
-        else {
-            store.report(
-                Finding(
-                    .damaged, file: item.segment.path, offset: item.entry.location.offset,
-                    length: Int(item.entry.length)))
+        let start = item.start - window.lowerBound
+        let bytes = Bytes(rebasing: buffer[start..<min(start + Int(item.entry.length), window.count)])
+        guard let message = Self.message(item.entry, bytes, queue, item.position, segment) else {
+            store.report(Finding(.damaged, file: segment.path, offset: item.start, length: Int(item.entry.length)))
             return .damaged(at: item.position)
         }
         let goesOn = body(StoredMessage(position: item.position, note: item.entry.note, body: message))
         return goesOn ? nil : .more(from: item.position + 1)
     }
 
-    private func bytes(of item: Item, in window: (segment: Segment, offset: Int, count: Int)) -> Bytes {
-        let start = item.entry.location.offset - window.offset
-        let end = min(start + Int(item.entry.length), window.count)
-        return Bytes(rebasing: buffer[start..<max(start, end)])
-    }
-
-    /// Makes the window hold the message, and with it those that lie close behind.
-    private func load(_ index: Int) -> Int {
-        let first = items[index]
-        let start = first.entry.location.offset
-        var end = start + Int(first.entry.length)
-        if let window, window.segment === first.segment, start >= window.offset, end <= window.offset + window.count {
-            return 0
-        }
-        let written = first.segment.written.load(ordering: .acquiring)
-        for item in items[(index + 1)...] {
-            let offset = item.entry.location.offset
-            let itemEnd = offset + Int(item.entry.length)
-            guard item.segment === first.segment, offset >= end, offset - end <= Self.gapBytes,
-                itemEnd - start <= Self.windowBytes, itemEnd <= written
+    /// Makes the window hold the message, as far as the file has it, and with it those that lie close behind.
+    /// - Returns: negative errno when the disk fails.
+    private func load(_ index: Int, of segment: Segment) -> Int {
+        let start = items[index].start
+        var end = items[index].end
+        if start >= window.lowerBound, end <= window.upperBound { return 0 }
+        let written = segment.written.load(ordering: .acquiring)
+        for next in (index + 1)..<items.count {
+            let item = items[next]
+            guard item.segment == segment.number, item.start >= end, item.start - end <= Self.gapBytes,
+                item.end - start <= Self.windowBytes, item.end <= written
             else { break }
-            end = itemEnd
+            end = item.end
         }
         if end - start > buffer.count {
             buffer.deallocate()
             buffer = .allocate(byteCount: end - start, alignment: 16)
         }
-        window = nil
-        let count = first.segment.read(
-            into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<(end - start)]), at: start)
-        if count >= 0 { window = (first.segment, start, count) }
+        let count = segment.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<(end - start)]), at: start)
+        window = start..<(start + max(0, count))
         return count
     }
 
