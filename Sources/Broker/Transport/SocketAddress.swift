@@ -54,11 +54,8 @@ struct SocketAddress {
     /// The address as a number; nil for a path.
     var network: NetworkAddress? {
         switch Int32(family) {
-        case AF_INET:
-            withUnsafeBytes(of: storage) {
-                NetworkAddress(v4: UInt32(bigEndian: $0.load(fromByteOffset: 4, as: UInt32.self)))
-            }
-        case AF_INET6: withUnsafeBytes(of: storage) { NetworkAddress(bytes: $0[8..<24]) }
+        case AF_INET: withUnsafeBytes(of: storage) { NetworkAddress(bytes: .init(rebasing: $0[4..<8])) }
+        case AF_INET6: withUnsafeBytes(of: storage) { NetworkAddress(bytes: .init(rebasing: $0[8..<24])) }
         default: nil
         }
     }

@@ -6,19 +6,19 @@ package struct NetworkAddress: Sendable, Hashable {
     package let low: UInt64
 
     /// - Parameter v4: in host order.
-    package init(v4: UInt32) {
+    private init(v4: UInt32) {
         high = 0
         low = 0xFFFF_0000_0000 | UInt64(v4)
     }
 
     /// - Parameter bytes: 4 or 16 of them, in network order; nil for any other number.
-    package init?(bytes: some Collection<UInt8>) {
+    package init?(bytes: UnsafeRawBufferPointer) {
         switch bytes.count {
-        case 4: self.init(v4: bytes.reduce(0) { $0 << 8 | UInt32($1) })
+        case 4: self.init(v4: UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self)))
         case 16:
             self.init(
-                high: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) },
-                low: bytes.reduce(0) { $0 << 8 | UInt64($1) })
+                high: UInt64(bigEndian: bytes.loadUnaligned(as: UInt64.self)),
+                low: UInt64(bigEndian: bytes.loadUnaligned(fromByteOffset: 8, as: UInt64.self)))
         default: return nil
         }
     }
@@ -33,12 +33,12 @@ package struct NetworkAddress: Sendable, Hashable {
         guard (2...45).contains(text.utf8.count), !text.utf8.contains(0) else { return nil }
         var bytes = [UInt8](repeating: 0, count: 16)
         if inet_pton(AF_INET, text, &bytes) == 1 {
-            self.init(bytes: bytes.prefix(4))
-        } else if inet_pton(AF_INET6, text, &bytes) == 1 {
-            self.init(bytes: bytes)
-        } else {
+            bytes.removeLast(12)
+        } else if inet_pton(AF_INET6, text, &bytes) != 1 {
             return nil
         }
+        guard let address = bytes.withUnsafeBytes(NetworkAddress.init(bytes:)) else { return nil }
+        self = address
     }
 
     /// The address; of IPv6 the network of 64 bits that it is in, which one customer has as a whole.

@@ -44,7 +44,7 @@ extension ProxyHeader {
     }
 
     private static func endpoint(_ bytes: [UInt8], at start: Int, port: Int, size: Int) -> Endpoint? {
-        NetworkAddress(bytes: bytes[start..<(start + size)]).map {
+        bytes[start..<(start + size)].withUnsafeBytes(NetworkAddress.init(bytes:)).map {
             Endpoint(address: $0, port: UInt16(bytes[port]) << 8 | UInt16(bytes[port + 1]))
         }
     }
