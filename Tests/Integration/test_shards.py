@@ -1,12 +1,14 @@
 """Which thread works on a message that goes from one shard to another. Clients are dealt to the shards in turn."""
 
 import re
+import statistics
 import time
 from pathlib import Path
 
 import pytest
 
 from support.mqtt import unique
+from support.rule_texts import file_rule, sink_lines
 from support.waiting import wait_for
 
 MESSAGES = 40
@@ -89,3 +91,20 @@ def test_what_takes_long_is_left_to_its_own_shard(sluice, client, topic):
         subscriber.receive(1)
 
     assert wakes_both(broker, send, pause=0.01)
+
+
+def test_rows_that_a_stand_in_has_left_do_not_wait_for_the_sleeping_shards_timer(sluice, client, topic):
+    """After a burst a shard gathers rows for some milliseconds. Its timer comes twice a second."""
+    rules = {"burst.yaml": file_rule("burst", "burst"), "delivered.yaml": file_rule("delivered", "$events/message_delivered")}
+    broker = sluice(TWO, rules=rules)
+    subscriber, publisher = client(broker), client(broker)
+    subscriber.subscribe(topic)
+    waits = []
+    for done in range(15):
+        subscriber.send(subscriber.publish_packet("burst", b"x") * 20)
+        subscriber.ping()
+        publisher.publish(topic, b"x")
+        began = time.monotonic()
+        wait_for(lambda: len(sink_lines(broker.folder, "delivered")) > done, 10, "the row")
+        waits.append(time.monotonic() - began)
+    assert statistics.median(waits) < 0.3, waits
