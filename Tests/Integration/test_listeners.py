@@ -1,15 +1,18 @@
 """What a listener allows: connections, their rate, what each client may send; unix sockets; clients that hold on to what they have."""
 
 import os
+import signal
 import socket
 import ssl
 import stat
 import threading
 import time
+from pathlib import Path
 
 import pytest
 
 from support.broker import free_port
+from support.cluster import cores
 from support.mqtt import DISCONNECT, Client, Closed, Will, packet, unique
 from support.proxy import Behind, v2
 from support.tls import TLSClient, trusting
@@ -381,22 +384,34 @@ def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice
     watcher.nothing_came(topic)
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio"])
-@pytest.mark.parametrize("shards", [1, 2])
-@pytest.mark.parametrize("stays", [True, False])
-def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, service, kind, shards, stays, topic):
-    """Nor does its Clean Start end the session when the next one has gone, too."""
-    is_back = threading.Event()
-
+@pytest.fixture
+def slow_authenticator(service):
+    """Lets everybody in; who has the password `late`, when `.is_back` is set."""
     def answer(request):
-        if request is asked.seen[0]:
-            is_back.wait(20)
+        if request["body"]["password"] == "late":
+            asked.is_back.wait(20)
         return 200, {"result": "allow"}
 
     asked = service(answer)
+    asked.is_back = threading.Event()
+    return asked
+
+
+def answer_late(asked, broker) -> None:
+    before = broker.ask("broker metrics")["authentication.success"]
+    asked.is_back.set()
+    wait_for(lambda: broker.ask("broker metrics")["authentication.success"] > before, 10, "the late answer")
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio"])
+@pytest.mark.parametrize("shards", [1, 2])
+@pytest.mark.parametrize("stays", [True, False])
+def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, slow_authenticator, kind, shards, stays, topic):
+    """Nor does its Clean Start end the session when the next one has gone, too."""
+    asked = slow_authenticator
     broker, connect = start(sluice, kind, {}, authentication=asking(asked), node={"shards": shards})
     first = connect(connect=False)
-    first.send(first.connect_packet(username="device", password="pw") + first.publish_packet(topic, b"late"))
+    first.send(first.connect_packet(username="device", password="late") + first.publish_packet(topic, b"late"))
     wait_for(lambda: asked.seen, 10, "the question about the device")
     first.close()
     # epoll does not look at a socket that it does not read from.
@@ -405,12 +420,62 @@ def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_fro
         if not stays:
             second.disconnect()
             wait_for(lambda: not broker.ctl_json("clients", "show", first.client_id)["connected"], 5, "the second one's end")
-        is_back.set()
-        wait_for(lambda: broker.ask("broker metrics")["authentication.success"] == 2, 10, "the late answer")
+        answer_late(asked, broker)
         holds_for(lambda: not stays or second.ping() or True, 0.5, "the second connection")
         wait_for(lambda: connections(broker, kind) == int(stays), 5, "the first one's end")
     with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as third:
         assert third.session_present
+
+
+@pytest.mark.parametrize("kind", ["epoll", "nio"])
+def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice, slow_authenticator, kind, topic):
+    """Both have waited in the listener's backlog."""
+    broker, connect = start(sluice, kind, {}, authentication=asking(slow_authenticator), node={"shards": 1})
+    os.kill(broker.pid, signal.SIGSTOP)
+    try:
+        wait_for(lambda: all(") T " in state.read_text() for state in Path(f"/proc/{broker.pid}/task").glob("*/stat")), 5, "its threads to stop")
+        first = connect(connect=False)
+        first.send(first.connect_packet(username="device", password="late") + first.publish_packet(topic, b"late"))
+        first.close()
+        second = Client(broker.port, first.client_id, connect=False)
+        second.send(second.connect_packet(username="device", password="pw"))
+    finally:
+        os.kill(broker.pid, signal.SIGCONT)
+    with second:
+        second.finish_connect()
+        answer_late(slow_authenticator, broker)
+        holds_for(lambda: second.ping() or True, 0.5, "the second connection")
+
+
+def give_up(broker, asked, **arguments) -> str:
+    """A client that waits for its CONNACK in vain, and goes. Returns its identifier."""
+    with Client(broker.port, unique(), connect=False) as first:
+        first.send(first.connect_packet(username="device", password="late", **arguments))
+        wait_for(lambda: any(request["body"]["password"] == "late" for request in asked.seen), 10, "the question about the device")
+    return first.client_id
+
+
+def test_a_connection_that_was_given_up_has_no_will_after_the_next_one_has_said_goodbye(sluice, client, slow_authenticator, topic):
+    broker = sluice({"authentication": asking(slow_authenticator)})
+    watcher = client(broker, username="watcher", password="pw")
+    watcher.subscribe(topic)
+    name = give_up(broker, slow_authenticator, clean=False, will=Will(topic, b"will"))
+    client(broker, name, clean=False, username="device", password="pw").disconnect()
+    wait_for(lambda: not broker.ctl_json("clients", "show", name)["connected"], 5, "the second one's end")
+    slow_authenticator.is_back.set()
+    wait_for(lambda: connections(broker, "epoll") == 1, 5, "the first one's end")
+    watcher.nothing_came(topic)
+
+
+def test_a_connection_that_was_given_up_does_not_take_the_session_from_the_next_one_at_another_node(cluster, client, slow_authenticator):
+    """A load balancer sends the second attempt there."""
+    one, other = cores(cluster, "n1", "n2", config={"authentication": asking(slow_authenticator)})
+    name = give_up(one, slow_authenticator)
+    second = client(other, name, clean=False, username="device", password="pw")
+    slow_authenticator.is_back.set()
+    wait_for(lambda: connections(one, "epoll") == 0, 10, "the first one's end")
+    second.ping()
+    assert client(one, name, clean=False, username="device", password="pw").session_present
 
 
 def test_strangers_that_have_gone_leave_room_for_what_known_clients_sent_last(sluice, client, service, topic):

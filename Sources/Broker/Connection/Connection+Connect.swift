@@ -107,7 +107,7 @@ extension Connection {
         phase = .connected
         connectedAt = shard.wall
         session.connection = self
-        session.lastAcceptedAt = max(session.lastAcceptedAt, acceptedAt)
+        session.newestConnection = max(session.newestConnection, endpoints.number)
         session.username = packet.username
         session.isCleanStart = packet.cleanStart
         session.expiryInterval = expiryInterval(of: packet)

@@ -65,21 +65,27 @@ extension Connection {
         shard.resumeReading(self)
     }
 
-    /// Monotonic milliseconds at which a client came that has gone since; nil while it is there. May ask the system.
-    var abandonedSince: Int64? { lastBytes != nil || transport.hasPeerEnded() ? acceptedAt : nil }
+    /// ``Endpoints/number`` when the client has gone; nil while it is there. May ask the system.
+    var numberIfAbandoned: UInt64? { lastBytes != nil || transport.hasPeerEnded() ? endpoints.number : nil }
 
-    /// Ends a connection that its client has given up for another one.
+    /// Whether the client has gone while it was authenticated, with nothing behind its CONNECT, and has a session on some node: to let this
+    /// connection in could only harm that. May ask the system.
+    func isGivenUp(by clientID: String) -> Bool {
+        guard lastBytes == nil, pending?.isEmpty ?? true else { return false }
+        let hasSession =
+            shard.node.registry.find(clientID) != nil || shard.links?.hub.sessions.isFree(clientID) == false
+        return hasSession && transport.isExhausted()
+    }
+
+    /// Nothing more is read of a client that has gone.
     func endAbandoned() { transportClosed(lastBytes?.reason ?? "tcp_closed") }
 
     /// As much in a turn as a socket gives, so that rates and back-pressure hold.
     func readOn(_ last: LastBytes) {
-        guard !last.unread.isEmpty else { return endIfPeerHas() }
+        guard !last.unread.isEmpty else { return endAbandoned() }
         let part = Bytes(rebasing: last.unread.bytes.prefix(64 * 1024))
         receive(part)
         last.unread.consume(part.count)
         shard.resumeReading(self)
     }
-
-    /// Nothing more is read of a client that has gone.
-    func endIfPeerHas() { if let lastBytes { transportClosed(lastBytes.reason) } }
 }

@@ -17,6 +17,12 @@ extension SessionLinks {
     /// wrong, or the session is very large.
     private static let patience: Int64 = 8000
 
+    /// Whether no other node has a session of the client, or asks for it.
+    func isFree(_ clientID: String) -> Bool {
+        let (client, hash) = (ByteString(clientID), ClientDirectory.hash(clientID))
+        return state.withLock { $0.takeovers.isFree(client, hash) }
+    }
+
     /// Whether a client may have its session at once. Otherwise other nodes are asked, and the connection waits.
     func admits(_ connection: Connection, _ packet: ConnectPacket, on shard: Shard) -> Bool {
         let client = ByteString(packet.clientID)

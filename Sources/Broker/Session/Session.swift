@@ -65,8 +65,8 @@ final class Session: @unchecked Sendable {
     /// The same for the last connection before the client may have gone on with another session, on a node that could not be asked.
     /// What it subscribed to there since counts.
     private(set) var certainAt: UInt64 = 0
-    /// Monotonic milliseconds at which this node accepted the newest of its connections.
-    var lastAcceptedAt = Int64.min
+    /// ``Endpoints/number`` of the newest of its connections to this node.
+    var newestConnection: UInt64 = 0
     /// Milliseconds since 1970 from which on no other node can have what comes for the session, if there is a copy elsewhere.
     var keptSince: Int64 = .max
     /// Nil unless it has come from another node since this one started.
@@ -179,9 +179,9 @@ final class Session: @unchecked Sendable {
     var hasBegunAnew: Bool { certainAt == claimedAt }
 
     /// Whether a CONNECT comes too late: its client has given that connection up for a newer one, which it would end, or whose session.
-    /// - Parameter abandonedSince: ``Connection/abandonedSince`` of the one that it came by.
-    func isKept(from packet: ConnectPacket, abandonedSince: Int64?) -> Bool {
-        guard let abandonedSince, !isTerminated, lastAcceptedAt > abandonedSince else { return false }
+    /// - Parameter abandoned: ``Connection/numberIfAbandoned`` of the one that it came by.
+    func isKept(from packet: ConnectPacket, abandoned: UInt64?) -> Bool {
+        guard let abandoned, !isTerminated, newestConnection > abandoned else { return false }
         return connection != nil || packet.cleanStart
     }
 

@@ -37,7 +37,7 @@ extension Shard {
     /// The session's routes change first; then every other shard says that its mail by older routes has been posted
     /// (a fence); then the session goes. So each message reaches it exactly once and in order.
     func handOver(
-        _ session: Session, to target: Int, connection: Connection, user: String?, abandonedSince: Int64?,
+        _ session: Session, to target: Int, connection: Connection, user: String?, abandoned: UInt64?,
         packet: ConnectPacket
     ) {
         nonisolated(unsafe) let connection = connection  // belongs to `target`; only passed back there
@@ -53,7 +53,7 @@ extension Shard {
             send(to: target) { _ in connection.refuseSession(packet) }
             return
         }
-        if session.isKept(from: packet, abandonedSince: abandonedSince) {
+        if session.isKept(from: packet, abandoned: abandoned) {
             send(to: target) { _ in connection.endAbandoned() }
             return
         }
@@ -69,7 +69,7 @@ extension Shard {
             // What other shards are asked for comes back to this one.
             postpone {
                 $0.handOver(
-                    session, to: target, connection: connection, user: user, abandonedSince: abandonedSince,
+                    session, to: target, connection: connection, user: user, abandoned: abandoned,
                     packet: packet)
             }
             return

@@ -21,11 +21,11 @@ extension Shard {
             takeOver(session, for: connection, packet: packet)
         case .elsewhere(let session, let owner):
             let shard = index
-            let (user, abandonedSince) = (connection.access?.owner, connection.abandonedSince)
+            let (user, abandoned) = (connection.access?.owner, connection.numberIfAbandoned)
             nonisolated(unsafe) let connection = connection  // touched on this shard only, where the mail comes back to
             send(to: owner) {
                 $0.handOver(
-                    session, to: shard, connection: connection, user: user, abandonedSince: abandonedSince,
+                    session, to: shard, connection: connection, user: user, abandoned: abandoned,
                     packet: packet)
             }
         }
@@ -84,7 +84,7 @@ extension Shard {
             connection.refuseSession(packet)
             return
         }
-        if session.isKept(from: packet, abandonedSince: connection.abandonedSince) {
+        if session.isKept(from: packet, abandoned: connection.numberIfAbandoned) {
             connection.endAbandoned()
             return
         }

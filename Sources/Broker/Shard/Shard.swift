@@ -197,7 +197,7 @@ final class Shard: @unchecked Sendable {
         }
         if settings.retryInterval != .max || settings.awaitReleaseTimeout != .max { checkExchanges() }
         checkStalled()
-        for connection in unfinished.sweep(now: now) { connection.endIfPeerHas() }
+        for connection in unfinished.sweep(now: now) { connection.endAbandoned() }
         rules.reportFailures(now: now)
         if index == 0 {
             sweepRetained()

@@ -16,7 +16,7 @@ struct Accepted: Sendable {
 ///
 /// One listening socket per listener, so that a second broker on the same port is refused by the kernel, and an even
 /// spread whatever the timing. Accepting is cold: the hand-over of a descriptor is one mail.
-final class Acceptor: @unchecked Sendable {  // `listeners` is the thread's once it runs
+final class Acceptor: @unchecked Sendable {  // `listeners` and `lastNumber` are the thread's once it runs
     /// Takes a connection over; called on the acceptor's thread.
     typealias Adopt = @Sendable (Accepted) -> Void
 
@@ -32,6 +32,7 @@ final class Acceptor: @unchecked Sendable {  // `listeners` is the thread's once
     }
 
     private var listeners: [Listening] = []
+    private var lastNumber: UInt64 = 0
     private let event: Int32
     private let stopping = Atomic<Bool>(false)
     private let isClosed = Atomic<Bool>(false)
@@ -221,7 +222,9 @@ final class Acceptor: @unchecked Sendable {  // `listeners` is the thread's once
             return
         }
         if address.isUnix { Self.configure(descriptor, context, isTCP: false) }
+        lastNumber += 1
         let endpoints = Endpoints(
+            number: lastNumber,
             // Who reaches a unix socket is on this machine.
             peerHost: address.isUnix ? "127.0.0.1" : address.host, peerPort: address.port,
             localName: SocketAddress.local(of: descriptor)?.text ?? "")

@@ -14,6 +14,8 @@ class Transport {
     func hasSentMore() -> Bool { false }
     /// Whether the other end has closed the connection, where ``Connection/peerEnded(_:)`` waits until it is read from.
     func hasPeerEnded() -> Bool { false }
+    /// The same, and nothing is left to be read.
+    func isExhausted() -> Bool { false }
     /// Appends what has come and was not read, of a connection that has ended.
     func readRest(into buffer: OutputBuffer) {}
     func pauseReading() {}
@@ -27,6 +29,8 @@ class Transport {
 
 /// The two ends of a connection as text, and who the client has proved to be.
 struct Endpoints: Sendable {
+    /// From 1, in the order in which the node has accepted its connections. Shards may see them in another one.
+    let number: UInt64
     var peerHost: String
     var peerPort: Int
     var localName: String

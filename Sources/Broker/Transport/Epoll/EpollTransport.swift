@@ -73,6 +73,12 @@ final class EpollTransport: Transport {
         return poll(&watched, 1, 0) > 0
     }
 
+    override func isExhausted() -> Bool {
+        var byte: UInt8 = 0
+        let count = recv(descriptor, &byte, 1, Int32(MSG_PEEK))
+        return count == 0 || count < 0 && errno != EAGAIN && errno != EINTR
+    }
+
     override func readRest(into buffer: OutputBuffer) {
         var waiting: Int32 = 0
         guard descriptor >= 0, ioctl(descriptor, UInt(FIONREAD), &waiting) == 0, waiting > 0 else { return }
