@@ -10,6 +10,7 @@ import pytest
 from support.mqtt import (AUTH, CONNACK, DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, Client, Closed, Will, decode_properties,
                           encode_properties, packet, unique)
 from support.scram import Scram
+from support.waiting import wait_for
 
 METHOD, DATA = 0x15, 0x16
 
@@ -70,6 +71,20 @@ def test_scram_lets_a_client_in_and_proves_the_server_MQTT_4_12_0_2_MQTT_4_12_0_
     client.subscribe(topic)
     client.publish(topic, b"x", qos=1)
     assert client.message().payload == b"x"
+
+
+def test_who_has_gone_behind_the_last_answer_has_no_will(sluice, topic):
+    """It may have connected anew meanwhile."""
+    broker, scram = start(sluice), Scram("pump", "s3cret")
+    with enter(broker, Scram("root", "toor")) as watcher:
+        watcher.subscribe(topic)
+        client = opened(broker)
+        challenge = begin(client, scram, will=Will(topic, b"will"))
+        with broker.stopped():
+            client.send(auth(0x18, scram.method, scram.final(challenge)))
+            client.close()
+        wait_for(lambda: broker.ctl_json("listeners")[0]["current_conn"] == 1, 5, "its end")
+        watcher.nothing_came(topic)
 
 
 def test_scram_sha_512_and_names_with_commas(sluice):

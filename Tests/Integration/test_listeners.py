@@ -1,13 +1,11 @@
 """What a listener allows: connections, their rate, what each client may send; unix sockets; clients that hold on to what they have."""
 
 import os
-import signal
 import socket
 import ssl
 import stat
 import threading
 import time
-from pathlib import Path
 
 import pytest
 
@@ -431,20 +429,17 @@ def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_fro
 def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice, slow_authenticator, kind, topic):
     """Both have waited in the listener's backlog."""
     broker, connect = start(sluice, kind, {}, authentication=asking(slow_authenticator), node={"shards": 1})
-    os.kill(broker.pid, signal.SIGSTOP)
-    try:
-        wait_for(lambda: all(") T " in state.read_text() for state in Path(f"/proc/{broker.pid}/task").glob("*/stat")), 5, "its threads to stop")
+    with broker.stopped():
         first = connect(connect=False)
         first.send(first.connect_packet(username="device", password="late") + first.publish_packet(topic, b"late"))
         first.close()
         second = Client(broker.port, first.client_id, connect=False)
         second.send(second.connect_packet(username="device", password="pw"))
-    finally:
-        os.kill(broker.pid, signal.SIGCONT)
     with second:
         second.finish_connect()
         answer_late(slow_authenticator, broker)
         holds_for(lambda: second.ping() or True, 0.5, "the second connection")
+    broker.wait_for_output(f"what it has sent is dropped.*{first.client_id}|{first.client_id}.*what it has sent is dropped")
 
 
 def give_up(broker, asked, **arguments) -> str:
@@ -455,16 +450,26 @@ def give_up(broker, asked, **arguments) -> str:
     return first.client_id
 
 
-def test_a_connection_that_was_given_up_has_no_will_after_the_next_one_has_said_goodbye(sluice, client, slow_authenticator, topic):
+@pytest.mark.parametrize("clean", [False, True])
+def test_a_connection_that_was_given_up_has_no_will_after_the_next_one_has_said_goodbye(sluice, client, slow_authenticator, clean, topic):
     broker = sluice({"authentication": asking(slow_authenticator)})
     watcher = client(broker, username="watcher", password="pw")
     watcher.subscribe(topic)
-    name = give_up(broker, slow_authenticator, clean=False, will=Will(topic, b"will"))
-    client(broker, name, clean=False, username="device", password="pw").disconnect()
-    wait_for(lambda: not broker.ctl_json("clients", "show", name)["connected"], 5, "the second one's end")
+    name = give_up(broker, slow_authenticator, clean=clean, will=Will(topic, b"will"))
+    client(broker, name, clean=clean, username="device", password="pw").disconnect()
+    wait_for(lambda: connections(broker, "epoll") == 2, 5, "the second one's end")
     slow_authenticator.is_back.set()
     wait_for(lambda: connections(broker, "epoll") == 1, 5, "the first one's end")
     watcher.nothing_came(topic)
+
+
+def test_a_probe_that_ends_its_side_behind_its_connect_is_answered(sluice, slow_authenticator):
+    """As `nc -N` does."""
+    with Client(sluice({"authentication": asking(slow_authenticator)}).port, unique(), connect=False) as probe:
+        probe.send(probe.connect_packet(username="probe", password="late"))
+        probe.sock.shutdown(socket.SHUT_WR)
+        slow_authenticator.is_back.set()
+        probe.finish_connect()
 
 
 def test_a_connection_that_was_given_up_does_not_take_the_session_from_the_next_one_at_another_node(cluster, client, slow_authenticator):

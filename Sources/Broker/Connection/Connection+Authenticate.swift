@@ -98,7 +98,6 @@ extension Connection {
     func authenticated(_ packet: ConnectPacket, _ outcome: AuthenticationOutcome) {
         // It may have gone meanwhile, or been given up.
         guard phase == .authenticating || authentication != nil && phase == .awaitingConnect else { return }
-        let hasWaited = phase == .authenticating
         phase = .awaitingConnect
         var packet = packet
         switch outcome {
@@ -115,7 +114,7 @@ extension Connection {
             }
             // By a certificate, a token or SCRAM it is known only now who the client is.
             if isBanned(packet) { return refuse(.banned, packet) }
-            if hasWaited, isGivenUp(by: packet.clientID) { return endAbandoned() }
+            if isGivenUp(packet) { return endAbandoned() }
             finishIdentifying(
                 packet, .init(reason: .success, isAnonymous: false, isSuperuser: client.isSuperuser), access: client)
         case .refused(let refusal):

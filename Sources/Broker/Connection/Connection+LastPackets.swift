@@ -1,4 +1,5 @@
 import Buffers
+import MQTTCodec
 
 /// What a transport still had when it ended.
 final class LastBytes {
@@ -68,13 +69,22 @@ extension Connection {
     /// ``Endpoints/number`` when the client has gone; nil while it is there. May ask the system.
     var numberIfAbandoned: UInt64? { lastBytes != nil || transport.hasPeerEnded() ? endpoints.number : nil }
 
-    /// Whether the client has gone while it was authenticated, with nothing behind its CONNECT, and has a session on some node: to let this
-    /// connection in could only harm that. May ask the system.
-    func isGivenUp(by clientID: String) -> Bool {
+    /// Whether the client has gone while it was authenticated, with nothing behind its CONNECT, and to let it in could do harm: by its will,
+    /// or to its session on some node. Others may have ended their side alone, and wait for the CONNACK. May ask the system.
+    func isGivenUp(_ packet: ConnectPacket) -> Bool {
         guard lastBytes == nil, pending?.isEmpty ?? true else { return false }
-        let hasSession =
-            shard.node.registry.find(clientID) != nil || shard.links?.hub.sessions.isFree(clientID) == false
-        return hasSession && transport.isExhausted()
+        let mayHarm =
+            packet.will != nil || shard.node.registry.find(packet.clientID) != nil
+            || shard.links?.hub.sessions.isFree(packet.clientID) == false
+        return mayHarm && transport.isExhausted()
+    }
+
+    /// Ends a connection that its client has given up for a newer one, which has the session.
+    func giveWay(_ packet: ConnectPacket) {
+        shard.lines.info(
+            "A client has given up a connection for a newer one before it was let in; what it has sent is dropped.",
+            metadata: ["client.id": "\(packet.clientID.escaped)", "client.peer": "\(endpoints.peerName)"])
+        endAbandoned()
     }
 
     /// Nothing more is read of a client that has gone.

@@ -54,7 +54,7 @@ extension Shard {
             return
         }
         if session.isKept(from: packet, abandoned: abandoned) {
-            send(to: target) { _ in connection.endAbandoned() }
+            send(to: target) { _ in connection.giveWay(packet) }
             return
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)

@@ -85,7 +85,7 @@ extension Shard {
             return
         }
         if session.isKept(from: packet, abandoned: connection.numberIfAbandoned) {
-            connection.endAbandoned()
+            connection.giveWay(packet)
             return
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)

@@ -1,5 +1,6 @@
 """The real `sluice` binary as a child process."""
 
+import contextlib
 import fcntl
 import json
 import os
@@ -186,6 +187,16 @@ class Sluice:
         self.process.kill()
         self.exit_code()
         self.check_no_crash()
+
+    @contextlib.contextmanager
+    def stopped(self):
+        """None of its threads runs meanwhile: it finds all that clients have done at once."""
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            os.waitid(os.P_PID, self.pid, os.WSTOPPED)
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
 
     def check_no_crash(self) -> None:
         found = CRASH.search(self.output)
