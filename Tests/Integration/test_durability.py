@@ -410,6 +410,21 @@ def test_a_queue_keeps_its_bound_on_disk(sluice, client, topic):
     again.nothing_came(unique("t"))
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_files_of_another_owner_are_read_if_they_may_be(sluice, client, topic):
+    """A volume that is shared by its group, as in Kubernetes. Only the owner may open them without times of access."""
+    broker, name = sluice(STORED), unique()
+    client(broker, name, clean=False).subscribe(topic, qos=1)
+    client(broker, name, clean=False).disconnect()
+    client(broker).publish(topic, b"kept", qos=1)
+    broker.terminate()
+    for path in (broker.data / "store").iterdir():
+        path.chmod(0o660)
+        os.chown(path, 12345, os.getegid())
+    broker.start()
+    assert client(broker, name, clean=False).message().payload == b"kept"
+
+
 def test_without_durability_nothing_is_written(sluice, client, topic):
     broker = sluice({"durability": "none"})
     name = unique()
