@@ -4,7 +4,7 @@ import MQTTCodec
 import Storage
 import Testing
 
-/// What an acknowledgement says of persistent sessions on other nodes. [ADR-0013]
+/// What an acknowledgement says of persistent sessions on other nodes. [ADR-0009]
 @Suite struct NodeAcknowledgementTests {
     /// A session on the second node that is there without its client, and a publisher on the first that knows of it.
     private func withAbsentee(

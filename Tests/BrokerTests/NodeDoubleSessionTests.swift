@@ -3,7 +3,7 @@ import MQTTCodec
 import Storage
 import Testing
 
-/// Clients with sessions on two nodes, as an outage leaves them. [ADR-0017]
+/// Clients with sessions on two nodes, as an outage leaves them. [ADR-0013]
 @Suite struct NodeDoubleSessionTests {
     private static let kept: UInt32 = 3600
 

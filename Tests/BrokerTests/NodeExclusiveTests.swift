@@ -3,7 +3,7 @@ import MQTTCodec
 import Storage
 import Testing
 
-/// `$exclusive/…` on nodes that are linked in one process. [ADR-0024]
+/// `$exclusive/…` on nodes that are linked in one process. [ADR-0019]
 @Suite struct NodeExclusiveTests {
     private static let filter = "$exclusive/job"
 

@@ -4,7 +4,7 @@ import MQTTCodec
 import Storage
 import Testing
 
-/// Sessions that change nodes while a third one has messages for them, or has lost its links. [ADR-0017]
+/// Sessions that change nodes while a third one has messages for them, or has lost its links. [ADR-0013]
 @Suite struct NodeFlushTests {
     private static let kept: UInt32 = 3600
 

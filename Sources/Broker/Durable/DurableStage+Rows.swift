@@ -2,7 +2,7 @@ import Buffers
 import Sinks
 import Storage
 
-/// Rows of rules, which wait in the log for their sinks. [ADR-0023]
+/// Rows of rules, which wait in the log for their sinks. [ADR-0018]
 extension DurableStage {
     /// Stores what the appender has made since the last call. What the log does not take waits in memory alone.
     /// - Parameter areAwaited: some of the rows are of messages that are to be acknowledged when they are stored.

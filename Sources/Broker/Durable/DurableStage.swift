@@ -7,7 +7,7 @@ import Storage
 ///
 /// What a connection has written while something of its own was on the way to the log stays in a ``TickHold`` until the
 /// log has it: PUBACK, PUBREC, PUBCOMP, SUBACK, CONNACK, and the messages of persistent sessions. Messages for sessions on
-/// other shards go by mail; at the end of the tick these shards are asked up to where the log must have come. [ADR-0013]
+/// other shards go by mail; at the end of the tick these shards are asked up to where the log must have come. [ADR-0009]
 ///
 /// Confined to the shard's thread. Encoding stands here, exchanges, commits and holds in the extensions.
 final class DurableStage {

@@ -5,7 +5,7 @@ import Storage
 ///
 /// While the node can be reached, messages go over the link, and are remembered until it has said that they are stored. When
 /// it is lost they move to a queue on disk, which takes all that is published for these sessions from then on. When the node
-/// is back it gets the queue in order, and the link takes new messages again once nothing is left in it. [ADR-0013]
+/// is back it gets the queue in order, and the link takes new messages again once nothing is left in it. [ADR-0009]
 ///
 /// Confined to its shard.
 final class Handoff {
@@ -30,7 +30,7 @@ final class Handoff {
         var page: (queue: StoredQueue, positions: Range<UInt64>)?
     }
 
-    /// Somebody waits until all that had come for the node by then has been sent there. [ADR-0017]
+    /// Somebody waits until all that had come for the node by then has been sent there. [ADR-0013]
     struct Flush {
         /// What waited on disk: up to this position of this queue.
         let queue: StoredQueue

@@ -2,7 +2,7 @@ import Cluster
 import MQTTCodec
 import Topics
 
-/// Exclusive filters that clients of two nodes have, as after a time in which these did not see each other. [ADR-0024]
+/// Exclusive filters that clients of two nodes have, as after a time in which these did not see each other. [ADR-0019]
 extension SessionLinks {
     var exclusive: ExclusiveTable { node.router.exclusive }
 

@@ -3,7 +3,7 @@ import Cluster
 import Storage
 import Topics
 
-/// Messages that persistent sessions on other nodes are to keep. [ADR-0013]
+/// Messages that persistent sessions on other nodes are to keep. [ADR-0009]
 extension ShardLinks {
     /// Bytes that wait on disk for one node, from one shard, at most: then the oldest go.
     private static let mostWaiting = 256 << 20

@@ -1,7 +1,7 @@
 import Buffers
 
 /// A ``LinkMessage`` in four bytes of header instead of 41: it is like the one before it in its batch but for identity, topic and payload. Most are,
-/// since a batch is of one tick; and each byte over a link is encrypted, decrypted, and copied several times. [ADR-0016]
+/// since a batch is of one tick; and each byte over a link is encrypted, decrypted, and copied several times. [ADR-0012]
 ///
 ///     1 (1 bit) · topic count, 0 for the same topic (8 bits) · by how much the id is larger (7 bits) · payload count (16 bits)
 ///     topic · payload

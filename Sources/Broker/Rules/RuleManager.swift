@@ -265,7 +265,7 @@ package final class RuleManager: Sendable {
     }
 
     /// Whether the node has to have right files to be ready, and has had none since its start. Files that go wrong
-    /// later do not count, nor do those that wait for the cluster. Without a cluster no node starts so. [ADR-0019]
+    /// later do not count, nor do those that wait for the cluster. Without a cluster no node starts so. [ADR-0014]
     package var awaitsValidFiles: Bool {
         guard options.requiresValid, store != nil else { return false }
         return state.withLock { !$0.hasAcceptedFiles && $0.lastFailure != nil }

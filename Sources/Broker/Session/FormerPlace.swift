@@ -1,7 +1,7 @@
 /// Where a session was before it came from another node, as far as messages know of it.
 ///
 /// A node keeps on disk what it publishes for the sessions of one that is away. Who comes there later has had the same where it was, if that
-/// one could be reached. [ADR-0017]
+/// one could be reached. [ADR-0013]
 struct FormerPlace {
     /// The node, and those that could reach it, by slot.
     var nodes: UInt64

@@ -3,7 +3,7 @@ import Cluster
 import Storage
 import Topics
 
-/// Sessions that come from other nodes. [ADR-0017]
+/// Sessions that come from other nodes. [ADR-0013]
 extension Shard {
     /// Subscribes for a session before it is here. What comes for it meanwhile waits beside it, as for one that changes shards.
     func beginArrival(_ arrival: SessionArrival, offer bytes: [UInt8]) {

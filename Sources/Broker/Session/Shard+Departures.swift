@@ -2,7 +2,7 @@ import Buffers
 import Cluster
 import Storage
 
-/// Sessions that other nodes ask for. [ADR-0017]
+/// Sessions that other nodes ask for. [ADR-0013]
 extension Shard {
     /// Offers a session to the node whose client has it now, or ends it. Its connection here ends. [MQTT-3.1.4-3] [MQTT-3.1.4-4]
     /// Not while the node starts: another one may still have to reach it with what was published for the session in the meantime.

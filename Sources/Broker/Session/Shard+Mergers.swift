@@ -3,7 +3,7 @@ import Cluster
 import Storage
 import Topics
 
-/// Two sessions of one client, as a crash or a partition leaves them: that of another node ends in the one here. [ADR-0017]
+/// Two sessions of one client, as a crash or a partition leaves them: that of another node ends in the one here. [ADR-0013]
 extension Shard {
     /// There is a session of the client here, which stays. What the other node's has is this one's, unless the client wanted to begin
     /// anew since.

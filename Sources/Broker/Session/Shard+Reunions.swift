@@ -1,7 +1,7 @@
 import Buffers
 
 /// A client that came here while other nodes could not be reached, and may have been on one of them before: what those have kept for its session it
-/// may have had there. Such messages are stored at once, and go to the client when its sessions have become one. [ADR-0017]
+/// may have had there. Such messages are stored at once, and go to the client when its sessions have become one. [ADR-0013]
 extension Shard {
     /// Milliseconds that a client waits for that at most: a node that is dead says nothing.
     private static let mostDoubt: Int64 = 3000

@@ -1,6 +1,6 @@
 package import Topics
 
-/// Which exclusive filter is whose on this node, and what nodes say to each other so that it is nobody else's elsewhere. [ADR-0024]
+/// Which exclusive filter is whose on this node, and what nodes say to each other so that it is nobody else's elsewhere. [ADR-0019]
 ///
 /// A node knows its own clients' filters alone. When one of them wants another, all nodes that can be reached are asked: none may have it,
 /// or want it since before. So nothing is left behind by a node or a client that goes. Nodes that could not be asked are told later;

@@ -175,7 +175,7 @@ extension BrokerConfiguration {
         }
     }
 
-    /// A listener that other machines reach takes strangers only where someone wrote so. [ADR-0011]
+    /// A listener that other machines reach takes strangers only where someone wrote so. [ADR-0007]
     private static func checkAnonymous(_ values: ConfigValues, _ context: inout ReadContext) {
         typealias Fields = BrokerFields.Listeners
         let authenticates = values[BrokerFields.authentication].contains {

@@ -81,7 +81,7 @@ extension ReadContext {
 }
 
 extension [ConfigProblem] {
-    /// Secrets that a file holds itself are errors but for what runs already. [ADR-0011]
+    /// Secrets that a file holds itself are errors but for what runs already. [ADR-0007]
     package func refusingLiteralSecrets() -> [ConfigProblem] {
         map { problem in
             guard problem.code == .literalSecret else { return problem }

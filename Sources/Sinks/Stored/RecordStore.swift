@@ -16,7 +16,7 @@ struct RecordSource {
     var uses: [UseKey]
 }
 
-/// The records that sinks have on disk, in the log that sessions' messages are in as well: those without a final outcome. [ADR-0023]
+/// The records that sinks have on disk, in the log that sessions' messages are in as well: those without a final outcome. [ADR-0018]
 ///
 /// A shard stores its records with all else that it stores in a tick, so that who has published with QoS 1 or 2 is answered when
 /// they are there. The workers remove them once they are delivered, and read them back: after a restart, and when there were

@@ -219,7 +219,7 @@ struct RunningNode {
     }
 
     /// Files that are wrong are the end of the start, unless a cluster has rules that can run. Files that the cluster has not
-    /// taken yet are offered again. [ADR-0019]
+    /// taken yet are offered again. [ADR-0014]
     private static func mayStart(_ report: RuleManager.Report) -> Bool {
         report.isInForce || report.refusal != nil || report.generation > 0
     }

@@ -128,7 +128,7 @@ final class EpollLoop: @unchecked Sendable {
         return Int32(max(0, due - shard.now))
     }
 
-    /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0025]
+    /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0020]
     /// - Returns: false, having done nothing, unless the loop's own thread sleeps.
     private func standIn() -> Bool {
         guard !isAwake.load(ordering: .relaxed) else { return false }
