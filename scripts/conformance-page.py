@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes docs/conformance.md: each numbered statement of MQTT that binds a server, the code line that bears its number, the test.
+"""Writes docs/conformance.md: each numbered statement of MQTT that binds a server, the source and test files that cite it.
 
     scripts/conformance-page.py           write the page
     scripts/conformance-page.py --check   say whether the page is current; exit 1 when it is not
@@ -59,7 +59,7 @@ def marks(folder: str) -> dict[tuple[str, str, int], list[tuple[str, int]]]:
     """Version, section, number → the places that bear it, in the order of files and lines."""
     places: dict[tuple[str, str, int], list[tuple[str, int]]] = {}
     for path in sorted((ROOT / folder).rglob("*")):
-        if path.suffix not in (".swift", ".py"):
+        if path.suffix not in (".swift", ".py") or path.is_relative_to(ROOT / "Tests/Conformance"):
             continue
         name = path.relative_to(ROOT).as_posix()
         for line, text in enumerate(path.read_text().splitlines(), 1):
@@ -76,8 +76,9 @@ def marks(folder: str) -> dict[tuple[str, str, int], list[tuple[str, int]]]:
 def cell(places: list[tuple[str, int]]) -> str:
     if not places:
         return "–"
-    shown = [f"[{Path(name).name}:{line}]({BLOB}{name}#L{line})" for name, line in places[:3]]
-    return ", ".join(shown) + (f" and {len(places) - 3} more" if len(places) > 3 else "")
+    files = list(dict.fromkeys(name for name, _ in places))
+    shown = [f"[{Path(name).name}]({BLOB}{name})" for name in files[:3]]
+    return ", ".join(shown) + (f" and {len(files) - 3} more" if len(files) > 3 else "")
 
 
 def table(title: str, prefix: str, version: str, statements, code, tests) -> list[str]:
@@ -85,8 +86,8 @@ def table(title: str, prefix: str, version: str, statements, code, tests) -> lis
     both = sum(1 for _, _, c, t in rows if c and t)
     neither = sum(1 for _, _, c, t in rows if not c and not t)
     lines = [f"## {title}", "",
-             f"{len(rows)} statements: {both} with code and test, {sum(1 for r in rows if r[2] and not r[3])} with code alone, "
-             f"{sum(1 for r in rows if r[3] and not r[2])} with a test alone, {neither} that nothing here names.", "",
+             f"{len(rows)} statements: {both} with code and test, {sum(1 for r in rows if r[2] and not r[3])} with code only, "
+             f"{sum(1 for r in rows if r[3] and not r[2])} with a test only, {neither} with neither.", "",
              "| statement | code | test |", "|---|---|---|"]
     return lines + [f"| {prefix}-{s}-{n} | {cell(c)} | {cell(t)} |" for s, n, c, t in rows] + [""]
 
@@ -100,28 +101,24 @@ def page() -> str:
     code, tests = marks("Sources"), marks("Tests")
     v5, v3 = numbers(V5), numbers(V3)
     lines = ["# MQTT conformance", "",
-             "Written by `make conformance-page` from the numbers in the sources; not to be edited. A dash says that no line bears the",
-             "number: the behaviour may be there all the same, and nothing here points at it. The black-box suite (`make conformance`)",
-             "tests many of these from outside and is not counted here. All of its tests must pass, also those that it calls optional:",
-             "none is deselected.", ""]
+             "This page lists each numbered MQTT statement that applies to a server, with the source and test files that cite it.",
+             "Search a file for the number to find the line. A dash means that no file cites the statement, although the behavior",
+             "may be implemented. `make conformance-page` generates this page; do not edit it.", "",
+             "The black-box suite in `Tests/Conformance` (`make conformance`) is not counted here. All its tests must pass, including",
+             "the optional ones.", ""]
     lines += table("Version 5.0", "MQTT", "", v5, code, tests)
     lines += table("Version 3.1.1", "MQTT3", "3", v3, code, tests)
     for version, title, statements, clients in (("", "5.0", v5, V5_CLIENT), ("3", "3.1.1", v3, V3_CLIENT)):
         rows = [(s, n, code.get((version, s, n), []), tests.get((version, s, n), [])) for s, n in numbers(clients)]
         if rows := [row for row in rows if row[2] or row[3]]:
-            lines += [f"## What {title} asks of clients and the server checks", "", "| statement | code | test |", "|---|---|---|"]
+            lines += [f"## Client requirements of {title} that the server checks", "", "| statement | code | test |", "|---|---|---|"]
             lines += [f"| MQTT{version}-{s}-{n} | {cell(c)} | {cell(t)} |" for s, n, c, t in rows] + [""]
         if others := unknown(version, statements + numbers(clients), code, tests):
-            lines += [f"Numbers of {title} in the sources that are no statement for a server: {', '.join(others)}.", ""]
-    lines += ["## Knowingly otherwise", "",
-              "A node that is configured without wildcard or shared subscriptions refuses them by SUBACK (0xA2, 0x9E) and keeps the connection,",
-              "as EMQX does. Version 5.0, §3.2.2.3.11 and §3.2.2.3.13, asks for a DISCONNECT with these codes.", ""]
+            lines += [f"Other statements of {title} that the sources cite: {', '.join(others)}.", ""]
+    lines += ["## Known deviations", "",
+              "If wildcard or shared subscriptions are disabled, Sluice refuses them in SUBACK (0xA2, 0x9E) and keeps the connection open,",
+              "as EMQX does. MQTT 5.0, §3.2.2.3.11 and §3.2.2.3.13, specifies a DISCONNECT with these codes.", ""]
     return "\n".join(lines).rstrip() + "\n"
-
-
-def without_lines(text: str) -> str:
-    """Which files bear which numbers: a line that moved makes the page a little wrong, not stale."""
-    return re.sub(r"(:|#L)\d+", "", text)
 
 
 def main() -> int:
@@ -132,7 +129,7 @@ def main() -> int:
     if not arguments.check:
         PAGE.write_text(text)
         return 0
-    if PAGE.exists() and without_lines(PAGE.read_text()) == without_lines(text):
+    if PAGE.exists() and PAGE.read_text() == text:
         return 0
     print("docs/conformance.md is not current: make conformance-page", file=sys.stderr)
     return 1
