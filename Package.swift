@@ -1,4 +1,4 @@
-// swift-tools-version: 6.1
+// swift-tools-version: 6.2
 import PackageDescription
 
 // What every Swift target is built with. Release builds drop the dynamic exclusivity checks (they cost 40 % of the
@@ -7,15 +7,19 @@ let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
-    .unsafeFlags(["-warnings-as-errors"]),
+    .treatAllWarnings(as: .error),
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
 ]
+
+// Test code is never optimised: that would take longer than running it.
+let testSettings = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 // libraft 0.22.x, unpacked there by scripts/fetch-raft.sh: Debian 12's own is of another line.
 let raftFolder = "\(Context.packageDirectory)/.deps/raft"
 let raftHeaders: [CSetting] = [.unsafeFlags(["-I\(raftFolder)/include"])]
 
-let collections: Target.Dependency = .product(name: "Collections", package: "swift-collections")
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let log: Target.Dependency = .product(name: "Logging", package: "swift-log")
 
 // The arrows point one way, downwards in this list; `make check-imports` compares them with the sources.
@@ -29,9 +33,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -71,20 +73,18 @@ let package = Package(
             ]),
 
         .target(name: "Buffers", dependencies: ["CBytes"], swiftSettings: settings),
+        .target(name: "Cryptography", dependencies: ["CCrypto"], swiftSettings: settings),
         .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
         .target(name: "Topics", dependencies: ["Buffers"], swiftSettings: settings),
         .target(name: "Consensus", dependencies: ["CRaft", "Buffers", log], swiftSettings: settings),
         .target(
             name: "Cluster",
             dependencies: [
-                "Consensus", "Topics", "Buffers", "CCRC32C", "CResolver", collections, log,
+                "Consensus", "Cryptography", "Topics", "Buffers", "CCRC32C", "CResolver", deque, log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
                 .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "SwiftASN1", package: "swift-asn1"),
-                .product(name: "X509", package: "swift-certificates"),
             ],
             swiftSettings: settings),
         .target(name: "MQTTCodec", dependencies: ["Topics", "Buffers"], swiftSettings: settings),
@@ -98,14 +98,12 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "Sinks",
-            dependencies: ["RuleEngine", "ConfigSchema", "Storage", "Buffers", "CCurl", "CLinux", collections, log],
+            dependencies: ["RuleEngine", "ConfigSchema", "Storage", "Buffers", "CCurl", "CLinux", deque, heap, log],
             swiftSettings: settings),
         .target(
             name: "Access",
             dependencies: [
-                "ConfigSchema", "Topics", "Buffers", "CCrypt", "CCurl", "CPCRE2", log,
-                .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "CryptoExtras", package: "swift-crypto"),
+                "ConfigSchema", "Cryptography", "Topics", "Buffers", "CCrypt", "CCurl", "CPCRE2", log,
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
@@ -116,7 +114,7 @@ let package = Package(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "RuleFiles", "Access",
-                "Storage", "Cluster", "CCrypto", "CLinux", collections,
+                "Storage", "Cluster", "CCrypto", "CLinux", deque, heap,
                 log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -153,18 +151,20 @@ let package = Package(
             name: "RuleBench", dependencies: ["RuleEngine", "Topics", "Buffers"], path: "Benchmarks/RuleBench",
             exclude: ["Payloads"], swiftSettings: settings),
 
-        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: settings),
-        .testTarget(name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: settings),
+        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: testSettings),
+        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: testSettings),
+        .testTarget(
+            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: testSettings),
         // Plays to the linked library what older lines of it got wrong; for tests alone.
         .target(
             name: "RaftScripts", dependencies: ["CRaft"], path: "Tests/RaftScripts", cSettings: raftHeaders),
         .testTarget(
             name: "ConsensusTests", dependencies: ["Consensus", "CRaft", "RaftScripts", log],
-            swiftSettings: settings),
+            swiftSettings: testSettings),
         // Links between nodes on a clock and a network of the test's own; for tests alone.
         .target(
             name: "ClusterSimulation", dependencies: ["Cluster", "Buffers"], path: "Tests/ClusterSimulation",
-            swiftSettings: settings),
+            swiftSettings: testSettings),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
@@ -173,25 +173,25 @@ let package = Package(
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ],
-            swiftSettings: settings),
-        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: settings),
-        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: settings),
-        .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: settings),
-        .testTarget(name: "RuleEngineTests", dependencies: ["RuleEngine", "CZlib"], swiftSettings: settings),
-        .testTarget(name: "SinksTests", dependencies: ["Sinks", "Storage"], swiftSettings: settings),
+            swiftSettings: testSettings),
+        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: testSettings),
+        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: testSettings),
+        .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: testSettings),
+        .testTarget(name: "RuleEngineTests", dependencies: ["RuleEngine", "CZlib"], swiftSettings: testSettings),
+        .testTarget(name: "SinksTests", dependencies: ["Sinks", "Storage"], swiftSettings: testSettings),
         .testTarget(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
-            swiftSettings: settings),
-        .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles"], swiftSettings: settings),
+            swiftSettings: testSettings),
+        .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles"], swiftSettings: testSettings),
         .testTarget(
             name: "BrokerTests",
             dependencies: [
                 "Broker", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks", "Storage",
                 "Buffers", log,
             ],
-            swiftSettings: settings),
+            swiftSettings: testSettings),
         .testTarget(
-            name: "ManagementTests", dependencies: ["Management", "ConfigSchema", log], swiftSettings: settings),
+            name: "ManagementTests", dependencies: ["Management", "ConfigSchema", log], swiftSettings: testSettings),
     ]
 )

@@ -20,12 +20,6 @@ ROOT = Path(__file__).resolve().parent.parent
 TOOLCHAIN = {"Swift", "Glibc", "Musl", "Darwin", "Synchronization", "Dispatch", "Testing", "XCTest", "RegexBuilder"}
 FOUNDATION = {"Foundation", "FoundationEssentials", "FoundationNetworking", "FoundationInternationalization"}
 
-# Products that bring modules of other names.
-PRODUCT_MODULES = {
-    "Collections": {"Collections", "BitCollections", "DequeModule", "HashTreeCollections", "HeapModule",
-                    "OrderedCollections"},
-}
-
 NIO = re.compile(r"^_?NIO")
 FOUNDATION_NAME = re.compile(r"^Foundation")
 # Folder -> (what it must not import, why). Paths are prefixes, relative to the repository; the first match counts for
@@ -40,8 +34,8 @@ FORBIDDEN = [
     ("Sources/Access", [NIO], "access control has threads of its own, and is tested without a server"),
     ("Sources/RuleFiles", [NIO], "rule files are read without a server too"),
     ("Sources/ConfigSchema", [NIO], "configuration is read without a server too"),
-    ("Sources/Broker/Connection", [NIO], "the protocol sees four transport operations only"),
-    ("Sources/Broker/Session", [NIO, FOUNDATION_NAME], "the session sees four transport operations only"),
+    ("Sources/Broker/Connection", [NIO], "the protocol sees the Transport operations only"),
+    ("Sources/Broker/Session", [NIO, FOUNDATION_NAME], "the session sees the Transport operations only"),
     ("Sources/Broker/Router", [NIO, FOUNDATION_NAME], "the router is on the message path"),
     ("Sources/Broker/Publish", [NIO, FOUNDATION_NAME], "the pipeline is on the message path"),
 ]
@@ -74,8 +68,7 @@ def allowed_imports(target: dict, targets: dict[str, dict]) -> set[str]:
             new = {dependency_name(dependency) for dependency in below} - names
             names |= new
             todo += new
-    modules = set().union(*(PRODUCT_MODULES.get(name, {name}) for name in names)) if names else set()
-    return modules | TOOLCHAIN | FOUNDATION | {target["name"]}
+    return names | TOOLCHAIN | FOUNDATION | {target["name"]}
 
 
 def target_folder(target: dict) -> Path:

@@ -1,5 +1,5 @@
 import ConfigSchema
-import Crypto
+import Cryptography
 import Foundation
 import Synchronization
 
@@ -97,7 +97,7 @@ final class VerifiedPasswords: Sendable {
         var oldest = 0
     }
 
-    private let key = SymmetricKey(size: .bits256)
+    private let key = SecretKey.random()
     private let capacity: Int
     private let state = Mutex(State())
 
@@ -106,7 +106,7 @@ final class VerifiedPasswords: Sendable {
     /// Whether it is the password; at once when it was looked at lately.
     func matches(_ hash: PasswordHash, _ password: [UInt8]) -> Bool {
         guard hash.isSlow else { return hash.matches(password) }
-        let entry = Array(HMAC<SHA256>.authenticationCode(for: hash.text.bytes + [0] + password, using: key))
+        let entry = HashFunction.sha256.hmac(hash.text.bytes + [0] + password, key: key)
         if state.withLock({ $0.known.contains(entry) }) { return true }
         guard hash.matches(password) else { return false }
         state.withLock { state in

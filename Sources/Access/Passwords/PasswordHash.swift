@@ -1,11 +1,21 @@
 import CCrypt
-import Crypto
-import CryptoExtras
-import Foundation
+import Cryptography
 
 /// What is kept of a password.
 package enum PasswordHash: Sendable, Equatable {
-    package enum Digest: String, Sendable, CaseIterable { case md5, sha, sha256, sha512 }
+    package enum Digest: String, Sendable, CaseIterable {
+        case md5, sha, sha256, sha512
+
+        var function: HashFunction {
+            switch self {
+            case .md5: .md5
+            case .sha: .sha1
+            case .sha256: .sha256
+            case .sha512: .sha512
+            }
+        }
+    }
+
     package enum SaltPosition: String, Sendable, CaseIterable { case prefix, suffix, disable }
 
     case plain([UInt8])
@@ -44,50 +54,24 @@ package enum PasswordHash: Sendable, Equatable {
         }
     }
 
-    package static func digest(_ digest: Digest, _ bytes: [UInt8]) -> [UInt8] {
-        switch digest {
-        case .md5: Array(Insecure.MD5.hash(data: bytes))
-        case .sha: Array(Insecure.SHA1.hash(data: bytes))
-        case .sha256: Array(SHA256.hash(data: bytes))
-        case .sha512: Array(SHA512.hash(data: bytes))
-        }
-    }
+    package static func digest(_ digest: Digest, _ bytes: [UInt8]) -> [UInt8] { digest.function.hash(bytes) }
 
-    static func length(of digest: Digest) -> Int {
-        switch digest {
-        case .md5: 16
-        case .sha: 20
-        case .sha256: 32
-        case .sha512: 64
-        }
-    }
+    static func length(of digest: Digest) -> Int { digest.function.length }
 
     static func pbkdf2(_ digest: Digest, _ password: [UInt8], _ salt: [UInt8], _ rounds: Int, _ length: Int)
         -> [UInt8]?
     {
-        let function: KDF.Insecure.PBKDF2.HashFunction =
-            switch digest {
-            case .md5: .insecureMD5
-            case .sha: .insecureSHA1
-            case .sha256: .sha256
-            case .sha512: .sha512
-            }
         guard (1...maximumRounds).contains(rounds), (1...128).contains(length) else { return nil }
-        return bytes {
-            try KDF.Insecure.PBKDF2.deriveKey(
-                from: password, salt: salt, using: function, outputByteCount: length, unsafeUncheckedRounds: rounds)
-        }
+        return KeyDerivation.pbkdf2(digest.function, password: password, salt: salt, rounds: rounds, length: length)
     }
 
     static func scrypt(
         _ password: [UInt8], _ salt: [UInt8], _ rounds: Int, _ blockSize: Int, _ parallelism: Int, _ length: Int
     ) -> [UInt8]? {
         guard isSane(scryptRounds: rounds, blockSize, parallelism), (1...128).contains(length) else { return nil }
-        return bytes {
-            try KDF.Scrypt.deriveKey(
-                from: password, salt: salt, outputByteCount: length, rounds: rounds, blockSize: blockSize,
-                parallelism: parallelism)
-        }
+        return KeyDerivation.scrypt(
+            password: password, salt: salt, rounds: rounds, blockSize: blockSize, parallelism: parallelism,
+            length: length)
     }
 
     /// The most rounds of PBKDF2 that a file may ask for: some seconds of work.
@@ -97,10 +81,6 @@ package enum PasswordHash: Sendable, Equatable {
     static func isSane(scryptRounds rounds: Int, _ blockSize: Int, _ parallelism: Int) -> Bool {
         rounds >= 2 && rounds <= 1 << 24 && rounds & (rounds - 1) == 0 && (1...64).contains(blockSize)
             && (1...64).contains(parallelism) && rounds * blockSize * 128 <= 256 << 20
-    }
-
-    private static func bytes(_ derive: () throws -> SymmetricKey) -> [UInt8]? {
-        do { return try derive().withUnsafeBytes { Array($0) } } catch { return nil }
     }
 
     /// - Parameter setting: a whole bcrypt hash, or its `$2b$10$` and 22 letters of salt.

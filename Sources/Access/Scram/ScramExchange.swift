@@ -1,3 +1,5 @@
+import Cryptography
+
 /// The server's side of one SCRAM exchange: takes messages and says what to answer. Pure. [RFC 5802 §3]
 struct ScramExchange: Sendable {
     enum Answer: Sendable, Equatable {

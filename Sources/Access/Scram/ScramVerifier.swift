@@ -1,4 +1,4 @@
-import Crypto
+import Cryptography
 
 /// The hash functions of SCRAM that the node speaks. [RFC 5802] [RFC 7677] [EMQX scram: algorithm]
 package enum ScramDigest: String, Sendable, CaseIterable {
@@ -12,13 +12,7 @@ package enum ScramDigest: String, Sendable, CaseIterable {
 
     func hash(_ bytes: [UInt8]) -> [UInt8] { PasswordHash.digest(function, bytes) }
 
-    func hmac(_ key: [UInt8], _ bytes: [UInt8]) -> [UInt8] {
-        let key = SymmetricKey(data: key)
-        switch self {
-        case .sha256: return Array(HMAC<SHA256>.authenticationCode(for: bytes, using: key))
-        case .sha512: return Array(HMAC<SHA512>.authenticationCode(for: bytes, using: key))
-        }
-    }
+    func hmac(_ key: [UInt8], _ bytes: [UInt8]) -> [UInt8] { function.function.hmac(bytes, key: SecretKey(key)) }
 }
 
 /// What is kept of a password that proves itself by SCRAM: who reads it can't log in with it. [RFC 5802 §3]

@@ -1,34 +1,17 @@
-import Crypto
-import CryptoExtras
-import Foundation
+import Cryptography
 
 /// A key that checks tokens; each fits the algorithms of its own kind alone, so that a public key is never taken for a
 /// secret. [RFC 8725 §3.1]
 enum TokenKey: Sendable {
-    case secret(SymmetricKeyBox)
-    case rsa(_RSA.Signing.PublicKey)
-    case p256(P256.Signing.PublicKey)
-    case p384(P384.Signing.PublicKey)
+    case hmac(SecretKey)
+    case publicKey(PublicKey)
 
-    /// A secret that does not print.
-    struct SymmetricKeyBox: Sendable, CustomStringConvertible {
-        let key: SymmetricKey
-        var description: String { "******" }
-    }
+    static func secret(_ bytes: [UInt8]) -> TokenKey { .hmac(SecretKey(bytes)) }
 
-    static func secret(_ bytes: [UInt8]) -> TokenKey { .secret(SymmetricKeyBox(key: SymmetricKey(data: bytes))) }
-
-    /// A public key as PEM; nil for what is none, and for RSA keys below 2048 bits.
+    /// A public key in PEM; nil for anything else, and for RSA keys below 2048 bits.
     init?(pem: String) {
-        if let key = try? P256.Signing.PublicKey(pemRepresentation: pem) {
-            self = .p256(key)
-        } else if let key = try? P384.Signing.PublicKey(pemRepresentation: pem) {
-            self = .p384(key)
-        } else if let key = try? _RSA.Signing.PublicKey(pemRepresentation: pem) {
-            self = .rsa(key)
-        } else {
-            return nil
-        }
+        guard let key = PublicKey(pem: pem) else { return nil }
+        self = .publicKey(key)
     }
 
     /// A JSON Web Key; nil for kinds and uses that check no tokens. [RFC 7517] [RFC 7518 §6]
@@ -37,22 +20,16 @@ enum TokenKey: Sendable {
         func bytes(_ name: String) -> [UInt8]? { jwk[name]?.string.flatMap { Encoding.unbase64URL($0) } }
         switch jwk["kty"]?.string {
         case "RSA":
-            guard let n = bytes("n"), let e = bytes("e"), n.count >= 256,
-                let key = try? _RSA.Signing.PublicKey(n: Data(n), e: Data(e))
-            else { return nil }
-            self = .rsa(key)
-        case "EC":
-            guard let x = bytes("x"), let y = bytes("y") else { return nil }
-            let point = [4] + x + y
-            switch jwk["crv"]?.string {
-            case "P-256":
-                guard let key = try? P256.Signing.PublicKey(x963Representation: point) else { return nil }
-                self = .p256(key)
-            case "P-384":
-                guard let key = try? P384.Signing.PublicKey(x963Representation: point) else { return nil }
-                self = .p384(key)
-            default: return nil
+            guard let n = bytes("n"), let e = bytes("e"), let key = PublicKey(modulus: n, exponent: e) else {
+                return nil
             }
+            self = .publicKey(key)
+        case "EC":
+            let curves: [String: PublicKey.Curve] = ["P-256": .p256, "P-384": .p384]
+            guard let curve = jwk["crv"]?.string.flatMap({ curves[$0] }), let x = bytes("x"), let y = bytes("y"),
+                let key = PublicKey(curve: curve, x: x, y: y)
+            else { return nil }
+            self = .publicKey(key)
         case "oct":
             guard let secret = bytes("k"), !secret.isEmpty else { return nil }
             self = .secret(secret)
@@ -62,35 +39,23 @@ enum TokenKey: Sendable {
 
     /// Whether the signature is this key's; `none` and algorithms of other kinds of keys never are. [RFC 7518 §3]
     func verifies(_ token: JSONWebToken) -> Bool {
-        switch (self, token.algorithm) {
-        case (.secret(let box), "HS256"):
-            HMAC<SHA256>.isValidAuthenticationCode(token.signature, authenticating: token.signed, using: box.key)
-        case (.secret(let box), "HS384"):
-            HMAC<SHA384>.isValidAuthenticationCode(token.signature, authenticating: token.signed, using: box.key)
-        case (.secret(let box), "HS512"):
-            HMAC<SHA512>.isValidAuthenticationCode(token.signature, authenticating: token.signed, using: box.key)
-        case (.rsa(let key), "RS256"): Self.verify(key, token, SHA256.hash(data: token.signed), .insecurePKCS1v1_5)
-        case (.rsa(let key), "RS384"): Self.verify(key, token, SHA384.hash(data: token.signed), .insecurePKCS1v1_5)
-        case (.rsa(let key), "RS512"): Self.verify(key, token, SHA512.hash(data: token.signed), .insecurePKCS1v1_5)
-        case (.rsa(let key), "PS256"): Self.verify(key, token, SHA256.hash(data: token.signed), .PSS)
-        case (.p256(let key), "ES256"):
-            (try? P256.Signing.ECDSASignature(rawRepresentation: token.signature)).map {
-                key.isValidSignature($0, for: SHA256.hash(data: token.signed))
-            } ?? false
-        case (.p384(let key), "ES384"):
-            (try? P384.Signing.ECDSASignature(rawRepresentation: token.signature)).map {
-                key.isValidSignature($0, for: SHA384.hash(data: token.signed))
-            } ?? false
-        default: false
+        switch self {
+        case .hmac(let key):
+            guard let hash = Self.hmacAlgorithms[token.algorithm] else { return false }
+            return hash.isValidHMAC(token.signature, of: token.signed, key: key)
+        case .publicKey(let key):
+            guard let (scheme, hash) = Self.signatureAlgorithms[token.algorithm] else { return false }
+            return key.isValidSignature(token.signature, of: token.signed, scheme: scheme, hash: hash)
         }
     }
 
-    private static func verify(
-        _ key: _RSA.Signing.PublicKey, _ token: JSONWebToken, _ digest: some Digest, _ padding: _RSA.Signing.Padding
-    ) -> Bool {
-        key.isValidSignature(
-            _RSA.Signing.RSASignature(rawRepresentation: token.signature), for: digest, padding: padding)
-    }
+    private static let hmacAlgorithms: [String: HashFunction] = ["HS256": .sha256, "HS384": .sha384, "HS512": .sha512]
+
+    private static let signatureAlgorithms: [String: (PublicKey.Scheme, HashFunction)] = [
+        "RS256": (.rsaPKCS1, .sha256), "RS384": (.rsaPKCS1, .sha384), "RS512": (.rsaPKCS1, .sha512),
+        "PS256": (.rsaPSS, .sha256),
+        "ES256": (.ecdsa(.p256), .sha256), "ES384": (.ecdsa(.p384), .sha384),
+    ]
 }
 
 /// A JWK set, by key identifier. [RFC 7517 §5]

@@ -1,8 +1,8 @@
-import Crypto
+import Cryptography
 
 extension BlobID {
     package init(of content: [UInt8]) {
-        self.init(digest: Array(SHA256.hash(data: content)))
+        self.init(digest: HashFunction.sha256.hash(content))
     }
 }
 

@@ -1,4 +1,4 @@
-internal import Collections
+internal import DequeModule
 
 /// Records that wait on disk alone, since what is in memory has reached its bound: behind all that the scheduler's queue has, in order.
 ///

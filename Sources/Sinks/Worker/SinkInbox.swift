@@ -1,5 +1,5 @@
 internal import Buffers
-internal import Collections
+internal import DequeModule
 internal import RuleEngine
 internal import Synchronization
 

@@ -1,6 +1,6 @@
 internal import Buffers
 package import RuleEngine
-internal import Collections
+internal import DequeModule
 internal import Logging
 internal import Synchronization
 

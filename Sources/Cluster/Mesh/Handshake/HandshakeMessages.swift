@@ -1,4 +1,4 @@
-import Crypto
+import Cryptography
 
 /// The words by which two nodes prove to each other that they know the cookie, before anything else is read.
 ///
@@ -21,7 +21,7 @@ enum HandshakeMessages {
     static let nonceLength = 32
     static let proofLength = 32
 
-    static func nonce() -> [UInt8] { SymmetricKey(size: .bits256).withUnsafeBytes { Array($0) } }
+    static func nonce() -> [UInt8] { SecureRandom.bytes(count: nonceLength) }
 
     static func opening(_ nonce: [UInt8]) -> [UInt8] { magic + [versions.lowerBound, versions.upperBound] + nonce }
 
@@ -38,15 +38,14 @@ enum HandshakeMessages {
     enum Side: String { case client, server }
 
     static func proof(_ side: Side, _ cookie: MeshCookie, certificate: [UInt8], _ parts: [[UInt8]]) -> [UInt8] {
-        Array(HMAC<SHA256>.authenticationCode(for: input(side, certificate, parts), using: cookie.key))
+        HashFunction.sha256.hmac(input(side, certificate, parts), key: cookie.key)
     }
 
     /// In constant time.
     static func isValid(
         _ proof: ArraySlice<UInt8>, _ side: Side, _ cookie: MeshCookie, certificate: [UInt8], _ parts: [[UInt8]]
     ) -> Bool {
-        HMAC<SHA256>.isValidAuthenticationCode(
-            Array(proof), authenticating: input(side, certificate, parts), using: cookie.key)
+        HashFunction.sha256.isValidHMAC(Array(proof), of: input(side, certificate, parts), key: cookie.key)
     }
 
     /// Each part with its length, so that no two lists of parts are the same bytes.

@@ -1,8 +1,5 @@
-import Crypto
-import Foundation
+import Cryptography
 package import NIOSSL
-import SwiftASN1
-import X509
 
 /// What a node shows of itself in TLS. Without an authority it need not be signed by anybody: the proof of the cookie covers it.
 package struct MeshCertificate: Sendable {
@@ -27,7 +24,7 @@ package struct MeshCertificate: Sendable {
         Self.fingerprint(try (chain + authorities).flatMap { try $0.toDERBytes() })
     }
 
-    static func fingerprint(_ der: [UInt8]) -> [UInt8] { Array(SHA256.hash(data: der)) }
+    static func fingerprint(_ der: [UInt8]) -> [UInt8] { HashFunction.sha256.hash(der) }
 
     /// The operator's own files. Blocks.
     package static func load(certificateFile: String, keyFile: String) throws(MeshFileError) -> Self {
@@ -68,19 +65,9 @@ package struct MeshCertificate: Sendable {
     /// Certificate and key, PEM: P-256, signed with itself. Valid for long: nobody looks at its dates unless an authority is
     /// configured, and then it is of no use anyway.
     private static func make(_ name: NodeName) throws(MeshFileError) -> [UInt8] {
-        do {
-            let key = P256.Signing.PrivateKey()
-            let issuer = Certificate.PrivateKey(key)
-            let subject = try DistinguishedName { CommonName("sluice " + name.text.prefix(50)) }
-            let certificate = try Certificate(
-                version: .v3, serialNumber: .init(), publicKey: issuer.publicKey,
-                notValidBefore: Date(timeIntervalSince1970: 1_700_000_000),
-                notValidAfter: Date(timeIntervalSince1970: 4_000_000_000), issuer: subject, subject: subject,
-                signatureAlgorithm: .ecdsaWithSHA256,
-                extensions: Certificate.Extensions { Critical(BasicConstraints.notCertificateAuthority) },
-                issuerPrivateKey: issuer)
-            let text = try certificate.serializeAsPEM().pemString + "\n" + key.pemRepresentation + "\n"
-            return Array(text.utf8)
-        } catch { throw MeshFileError("no certificate could be made: \(error)") }
+        let commonName = "sluice " + name.text.prefix(50)
+        guard let pem = SelfSignedCertificate.make(commonName: commonName, validity: 1_700_000_000...4_000_000_000)
+        else { throw MeshFileError("cannot create a certificate for \(name.text)") }
+        return pem
     }
 }

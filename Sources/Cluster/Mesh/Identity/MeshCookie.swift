@@ -1,4 +1,4 @@
-import Crypto
+import Cryptography
 import Glibc
 
 /// The secret that the nodes of a cluster share. Never printed.
@@ -6,7 +6,7 @@ package struct MeshCookie: Sendable, CustomStringConvertible {
     /// Characters, of a configured one.
     package static let minimumLength = 32
 
-    let key: SymmetricKey
+    let key: SecretKey
 
     /// - Throws: when it is a default, too short, or plainly no secret.
     package init(_ text: String) throws(MeshFileError) {
@@ -21,7 +21,7 @@ package struct MeshCookie: Sendable, CustomStringConvertible {
         guard Set(text.utf8).count >= 8 else {
             throw MeshFileError("node.cookie has only \(Set(text.utf8).count) different characters" + advice)
         }
-        key = SymmetricKey(data: Array(text.utf8))
+        key = SecretKey(Array(text.utf8))
     }
 
     package var description: String { "(cookie)" }
@@ -33,7 +33,7 @@ package enum CookieFile {
     /// - Returns: the cookie, and whether it was made now.
     package static func readOrMake(_ path: String) throws(MeshFileError) -> (cookie: MeshCookie, isNew: Bool) {
         if let bytes = try PrivateFile.read(path) { return (try cookie(bytes, path), false) }
-        let random = SymmetricKey(size: .bits256).withUnsafeBytes { Array($0) }
+        let random = SecureRandom.bytes(count: 32)
         let text = random.map { Self.hex[Int($0 >> 4)] + Self.hex[Int($0 & 15)] }.joined()
         // Another start of this node may have been quicker.
         guard try PrivateFile.create(Array(text.utf8) + [10], at: path) else { return (try again(path), false) }
