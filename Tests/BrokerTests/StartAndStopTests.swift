@@ -40,10 +40,12 @@ import Testing
             try node.start(options)
             hasStarted.store(true, ordering: .relaxed)
             ended.wait()
-            // For a shard that nobody wakes any more, this would wait five seconds.
-            let began = ContinuousClock.now
-            #expect(node.clients.isEmpty)
-            #expect(ContinuousClock.now - began < .seconds(4))
+            // Connections are spread over all shards. A shard that is never woken again would not answer.
+            let port = try #require(node.listeners.first?.address.split(separator: ":").last.flatMap { Int($0) })
+            let clients = try (0..<32).map { _ in try TestClient(port: port) }
+            for (number, client) in clients.enumerated() { client.connect("c\(number)", cleanStart: true, expiry: 0) }
+            try pump(clients, "every shard answers") { clients.allSatisfy { $0.connack != nil } }
+            #expect(node.clients.count == clients.count)
             node.stop()
         }
     }

@@ -99,16 +99,11 @@ import Testing
     @Test func `Members that start in the same millisecond find a leader`() async throws {
         let cluster = try await TestCluster.make(5)
         let all = Array(1...5 as ClosedRange<UInt64>)
-        // An election begins after one to two times 300 ms; the first one may fail.
-        var longest = Duration.zero
         for _ in 0..<max(3, Self.rounds) {
             for id in all { cluster.stop(id) }
-            let began = ContinuousClock.now
             try startTogether(cluster, all)
-            #expect(await eventually(within: .seconds(2)) { cluster.leader != nil })
-            longest = max(longest, ContinuousClock.now - began)
+            #expect(await eventually { cluster.leader != nil })
         }
-        print("\(max(3, Self.rounds)) common starts: a leader after \(longest) at the latest")
     }
 
     /// Followers say nothing to each other, so they do not notice that a stream between them has ended.

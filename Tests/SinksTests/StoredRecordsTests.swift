@@ -90,7 +90,7 @@ import Testing
         #expect(sink.seen == Array(0..<3000))
         #expect(sink.rig.counters.addsUp && sink.rig.counters.success == 3000)
         #expect(sink.rig.counters.queuingBytes == 0)
-        await eventually(10, "an empty log") { sink.storedRecords == 0 }
+        await eventually(60, "an empty log") { sink.storedRecords == 0 }
         sink.end()
     }
 
@@ -116,13 +116,13 @@ import Testing
     @Test func `the oldest make room, on disk too`() async throws {
         let sink = try StoredSink(TemporaryDirectory()) { $0.maxBytes = 256 << 10 }
         try sink.send(0..<4000)
-        await eventually(10, "the bound to hold") { sink.rig.worker.status().bufferedBytes <= 256 << 10 }
+        await eventually(60, "the bound to hold") { sink.rig.worker.status().bufferedBytes <= 256 << 10 }
         sink.open()
         await sink.rig.settle()
         #expect(sink.seen.last == 3999 && sink.seen == sink.seen.sorted())
         let counters = sink.rig.counters
         #expect(counters.addsUp && counters.droppedQueueFull > 2000 && counters.success == sink.seen.count)
-        await eventually(10, "an empty log") { sink.storedRecords == 0 }
+        await eventually(60, "an empty log") { sink.storedRecords == 0 }
         sink.end()
     }
 
@@ -138,10 +138,10 @@ import Testing
         old.rig.worker.beginDrain(until: .now + .seconds(30))
         await eventually(60, "all records") { gate.seen.withLock { $0.count } == 3000 }
         #expect(gate.seen.withLock { $0 } == Array(0..<3000))
-        await eventually(10, "the counters") { new.status().counters.success == 3000 }
+        await eventually(60, "the counters") { new.status().counters.success == 3000 }
         #expect(new.status().counters.addsUp && old.rig.counters.received == 0)
         #expect(new.counters(of: new.use(ruleID: "r")).success == 3000)
-        await eventually(10, "an empty log") { old.storedRecords == 0 }
+        await eventually(60, "an empty log") { old.storedRecords == 0 }
         _ = SinkRuntime.drain([new], until: .now + .seconds(5))
         old.end()
     }

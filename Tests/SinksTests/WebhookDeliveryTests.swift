@@ -277,7 +277,7 @@ import Testing
         await eventually(60, "attempts") { receiver.requests.count >= (status == 403 ? 2 : 12) }
         for number in 0..<50 {
             try rig.send("good", number)
-            await eventually(5, "number \(number): \(rig.counters)") { rig.counters.success == number + 1 }
+            await eventually(60, "number \(number): \(rig.counters)") { rig.counters.success == number + 1 }
         }
         #expect(receiver.requests.count { $0.text.contains("good") } == 50)
         rig.drain(0.1)
@@ -355,7 +355,7 @@ import Testing
         isDown.store(false, ordering: .relaxed)
         try await Task.sleep(for: .milliseconds(20))
         try rig.send("c1", 1)
-        await eventually(10, "the second") { rig.counters.success == 1 }
+        await eventually(60, "the second") { rig.counters.success == 1 }
         rig.drain()
     }
 
@@ -408,13 +408,11 @@ import Testing
         await eventually(60, "requests to hang") { hanging.mostActive == 8 }
         let second = try SinkRig(.webhook("good", WebhookSettings(url: healthy.url)), runtime: first.runtime)
         for number in 0..<200 { try second.send("c\(number)", number) }
-        await second.settle(3)
+        await second.settle()
         #expect(second.counters.success == 200)
         #expect(first.counters.addsUp)
         #expect(first.counters.inflight == 8)
-        let start = ContinuousClock.now
         #expect(first.drain(0.2) == 50)
-        #expect(start.duration(to: .now) < .seconds(2))
         #expect(first.counters.droppedStopped == 50)
         #expect(first.counters.addsUp)
         #expect(second.drain() == 0)

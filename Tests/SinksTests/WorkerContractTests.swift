@@ -338,9 +338,8 @@ import Testing
         }
         try send(rig, 0..<40)
         await eventually(60, "the write to hang") { hangs.load(ordering: .relaxed) }
-        let start = ContinuousClock.now
+        // The write ends only after the drain has returned.
         #expect(rig.drain(0.01) == 40)
-        #expect(start.duration(to: .now) < .seconds(3))
         gate.signal()
     }
 

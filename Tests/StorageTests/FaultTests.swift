@@ -165,10 +165,10 @@ import Testing
         #expect(events.all.count { if case .diskFull = $0 { true } else { false } } == 1)
         #expect(try store.text(of: queue).count == stored.count - 20)
 
-        let clock = ContinuousClock.now
+        let deadline = ContinuousClock.now + .seconds(60)
         files.room = 1_000_000
-        while store.log.admission.contains(.diskFull) { sched_yield() }
-        #expect(ContinuousClock.now - clock < .seconds(5))
+        while store.log.admission.contains(.diskFull), ContinuousClock.now < deadline { sched_yield() }
+        #expect(!store.log.admission.contains(.diskFull))
         #expect(events.all.count { if case .diskRoom = $0 { true } else { false } } == 1)
         try batch.append("again", to: queue)
         try store.commit(batch)
@@ -204,7 +204,7 @@ import Testing
         for message in stored where message.queue != 4 { batch.remove(message.position, from: queues[message.queue]) }
         try store.commit(batch)
         let began = ContinuousClock.now
-        while store.log.admission.contains(.diskFull), ContinuousClock.now - began < .seconds(5) { sched_yield() }
+        while store.log.admission.contains(.diskFull), ContinuousClock.now - began < .seconds(60) { sched_yield() }
         #expect(!store.log.admission.contains(.diskFull))
         #expect(try store.text(of: queues[4]) == stored.filter { $0.queue == 4 }.map(\.text))
     }

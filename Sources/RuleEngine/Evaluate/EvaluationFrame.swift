@@ -1,6 +1,5 @@
 import Buffers
 import CBytes
-internal import Glibc
 
 /// Reads or computes one value.
 typealias Evaluator = @Sendable (EvaluationFrame) throws(EvaluationError) -> Value
@@ -39,6 +38,7 @@ package final class EvaluationFrame {
     private var nextLook = 0
     /// When the evaluation has taken too long; 0 before the first look at the clock.
     private var deadline = 0
+    private var clock: ProcessorClock
     private var outputLeft = 0
     let payload = PayloadCache()
     /// Which of the payload's scanned paths is this rule's n-th.
@@ -53,8 +53,9 @@ package final class EvaluationFrame {
     private let empty = UnsafeMutablePointer<Value>.allocate(capacity: 1)
     private let emptyMap = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
 
-    init(_ arena: Arena) {
+    init(_ arena: Arena, clock: ProcessorClock) {
         self.arena = arena
+        self.clock = clock
         noEvent = UnownedEvent(Self.noColumns)
         event = noEvent
         slots = empty
@@ -119,9 +120,7 @@ package final class EvaluationFrame {
     private func lookAtClock() throws(EvaluationError) -> Int {
         guard stepsLeft >= 0 else { throw .stepLimit }
         nextLook = max(0, stepsLeft - EvaluationLimits.stepsPerLook)
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        let now = time.tv_sec * 1_000_000_000 + time.tv_nsec
+        let now = clock.read()
         if deadline == 0 { deadline = now + EvaluationLimits.nanoseconds }
         guard now < deadline else { throw .timeLimit }
         return deadline - now

@@ -1,6 +1,5 @@
 internal import Buffers
 import CPCRE2
-internal import Glibc
 
 /// What takes the place of a match, in the notation of Erlang's re:replace.
 struct RegexReplacement {
@@ -84,7 +83,7 @@ extension RegexReplacement {
         let regex = context.regex
         let output = context.arena.scratch
         output.removeAll()
-        var clock = CallClock()
+        var clock = CallClock(regex.clock)
         var copied = 0
         var start = 0
         var options: UInt32 = 0
@@ -136,13 +135,14 @@ extension RegexReplacement {
 struct CallClock {
     private var calls = 0
     private var deadline = 0
+    private var clock: ProcessorClock
+
+    init(_ clock: ProcessorClock) { self.clock = clock }
 
     mutating func tick() throws(EvaluationError) {
         calls += 1
         guard calls % 16 == 0 else { return }
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        let now = time.tv_sec * 1_000_000_000 + time.tv_nsec
+        let now = clock.read()
         if deadline == 0 { deadline = now + RegexWorkspace.callNanoseconds }
         if now > deadline { throw .timeLimit }
     }

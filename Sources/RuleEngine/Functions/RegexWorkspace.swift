@@ -17,7 +17,7 @@ final class RegexWorkspace {
         private var position = 0
         private var nextTick = RegexWorkspace.callNanoseconds
         private var tickDistance = 0
-        private var clock = CallClock()
+        private var clock: CallClock
         /// The place of the text around which the match has been for so many callouts, and for how many it may.
         private var place = 0
         private var stay = 0
@@ -26,6 +26,8 @@ final class RegexWorkspace {
         private static let callout = 12
         /// Bytes before and behind a place that belong to it.
         private static let near = 32
+
+        init(_ clock: ProcessorClock) { self.clock = CallClock(clock) }
 
         mutating func beginMatch(at start: Int, of pattern: CompiledPattern) {
             (position, place, stay) = (start, start, 0)
@@ -48,6 +50,7 @@ final class RegexWorkspace {
         }
     }
 
+    let clock: ProcessorClock
     private let work = UnsafeMutablePointer<Work>.allocate(capacity: 1)
 
     private var lately: [CompiledPattern?] = Array(repeating: nil, count: 16)
@@ -57,9 +60,10 @@ final class RegexWorkspace {
     private var groupRoom = -1
     private let emptySubject = UnsafeMutablePointer<UInt8>.allocate(capacity: 1)
 
-    init() {
+    init(clock: ProcessorClock) {
+        self.clock = clock
         pcre2_set_heap_limit_8(context, Self.heapLimit)
-        work.initialize(to: Work())
+        work.initialize(to: Work(clock))
         let count: @convention(c) (UnsafeMutablePointer<pcre2_callout_block_8>?, UnsafeMutableRawPointer?) -> CInt = {
             guard let position = $0?.pointee.current_position, let work = $1?.assumingMemoryBound(to: Work.self) else {
                 return 0
@@ -104,7 +108,7 @@ final class RegexWorkspace {
         guard let matchData else { throw .memoryLimit }
         // Empty text may have no address.
         let base = subject.baseAddress ?? UnsafeRawPointer(emptySubject)
-        if start == 0 { work.pointee = Work() }
+        if start == 0 { work.pointee = Work(clock) }
         func run(_ code: OpaquePointer, limit: UInt32) -> CInt {
             work.pointee.beginMatch(at: start, of: pattern)
             pcre2_set_match_limit_8(context, limit)

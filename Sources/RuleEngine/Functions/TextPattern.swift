@@ -3,7 +3,7 @@ package import Buffers
 /// A regular expression outside the rule language, with the same library, limits and speed. Confined to one thread.
 package final class TextPattern {
     private let pattern: CompiledPattern
-    private let workspace = RegexWorkspace()
+    private let workspace = RegexWorkspace(clock: .thread)
 
     package var groupCount: Int { pattern.groupCount }
 

@@ -29,13 +29,14 @@ package final class EvaluationContext {
     /// Why an action made nothing of the last row; whoever hands rows to actions looks at it and takes it away.
     package var actionFailure: EvaluationError?
     /// What regular expressions are matched with.
-    let regex = RegexWorkspace()
+    let regex: RegexWorkspace
     /// Where compiled rules keep what they work on.
     let frame: EvaluationFrame
 
     package init(
         node: String, arena: Arena = Arena(), random: RandomSource = .system,
-        store: KeyValueStore = KeyValueStore(), environment: [String: String] = [:]
+        store: KeyValueStore = KeyValueStore(), environment: [String: String] = [:],
+        processorClock: ProcessorClock = .thread
     ) {
         self.node = node
         let text = UnsafeMutableRawBufferPointer.allocate(byteCount: node.utf8.count, alignment: 1)
@@ -45,7 +46,8 @@ package final class EvaluationContext {
         self.random = random
         self.store = store
         self.environment = environment
-        frame = EvaluationFrame(arena)
+        regex = RegexWorkspace(clock: processorClock)
+        frame = EvaluationFrame(arena, clock: processorClock)
         frame.owner = Unmanaged.passUnretained(self)
     }
 

@@ -62,14 +62,14 @@ import Testing
         try await eventually("all are linked") { fixture.meshes.allSatisfy { $0.peers.count == 3 } }
         // A partition: the leader alone.
         firstMesh.block(["n2@h", "n3@h", "r1@h"].map { NodeName($0) }, .silent)
-        try await eventually("another leads", seconds: 15) {
+        try await eventually("another leads") {
             fixture.nodes[1...2].contains { $0.status().hasQuorum && $0.store.state.members.count == 4 }
                 && fixture.meshes[1].peers.count == 2
         }
         firstMesh.unblock()
-        try await eventually("all are linked again", seconds: 15) { fixture.meshes.allSatisfy { $0.peers.count == 3 } }
+        try await eventually("all are linked again") { fixture.meshes.allSatisfy { $0.peers.count == 3 } }
         try fixture.nodes[2].leave()
-        try await eventually("it is gone", seconds: 15) {
+        try await eventually("it is gone") {
             firstMesh.peers.count == 2 && first.store.state.members.count == 3
         }
     }
@@ -88,7 +88,7 @@ import Testing
         try await lose()
         #expect(replica.status().problem?.contains("no member") ?? false)
         mesh.unblock()
-        try await eventually("there is a link", seconds: 15) { mesh.peers.count == 1 }
+        try await eventually("there is a link") { mesh.peers.count == 1 }
         try await lose()
         #expect(replica.status().problem == nil)
     }

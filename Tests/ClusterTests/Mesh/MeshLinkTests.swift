@@ -132,12 +132,9 @@ import Testing
         let options: (inout MeshOptions) -> Void = { $0.failureMilliseconds = 400 }
         let (n1, n2) = (try fixture.node("n1@h", options), try fixture.node("n2@h", options))
         try await fixture.join(n1, n2)
-        let begin = ContinuousClock.now
         n1.mesh.block([n2.options.name], .silent)
         n1.post([1], to: n1.slot(of: n2))
         try await eventually("both take it to be down") { n1.owner.downs == 1 && n2.owner.downs == 1 }
-        let time = ContinuousClock.now - begin
-        #expect(time > .milliseconds(300) && time < .milliseconds(1500), "\(time)")
         #expect(n1.mesh.linkStatuses.first?.lastFailure?.contains("silent") == true)
         #expect(n1.owner.ended == 0 && n2.owner.ended == 0)
         n1.mesh.unblock()

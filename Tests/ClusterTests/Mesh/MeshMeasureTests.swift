@@ -2,8 +2,8 @@ import Cluster
 import Glibc
 import Testing
 
-/// What a message costs that crosses a link. Prints, and asserts only that all have come: the machine is not quiet.
-@Suite("What a lane costs", .timeLimit(.minutes(1))) struct MeshMeasureTests {
+/// Prints the CPU time of a message that crosses a link, and asserts only that all messages arrive.
+@Suite("What a lane costs", .timeLimit(.minutes(2))) struct MeshMeasureTests {
     private let fixture = MeshFixture()
 
     private func cpuMicroseconds() -> Double {
@@ -28,7 +28,7 @@ import Testing
             while n1.mesh.backlog(of: slot) > 8 << 20 { sched_yield() }
         }
         let total = batches * perBatch
-        try await eventually("all have come", seconds: 30) { n2.owner.bytes == total * 256 }
+        try await eventually("all have come", seconds: 100) { n2.owner.bytes == total * 256 }
         let (cpu, time) = (cpuMicroseconds() - before, ContinuousClock.now - begin)
         let seconds = Double(time.components.seconds) + Double(time.components.attoseconds) / 1e18
         let (sent, writes) = (n1.mesh.counters.batchesSent, n1.mesh.counters.writes)

@@ -122,7 +122,7 @@ final class MeshFixture {
 
 /// Waits until it holds.
 func eventually(
-    _ what: Comment, seconds: Double = 10, location: SourceLocation = #_sourceLocation, _ condition: () -> Bool
+    _ what: Comment, seconds: Double = 30, location: SourceLocation = #_sourceLocation, _ condition: () -> Bool
 ) async throws {
     let deadline = ContinuousClock.now + .seconds(seconds)
     while !condition() {

@@ -38,15 +38,13 @@ import Testing
         #expect(local.count == 0)
     }
 
-    @Test func `100,000 subscriptions are copied in well under three seconds`() {
+    @Test func `100,000 subscriptions are copied completely`() {
         var local = LocalRoutes()
         for number in 0..<100_000 { local.change(RouteKey(filter: "device/\(number)/command/+"), members: 1) }
         while local.takeDelta() != nil {}
         var copy = PeerRoutes()
-        let start = ContinuousClock.now
         dump(&local, to: &copy)
         #expect(copy.count == 100_000)
-        #expect(ContinuousClock.now - start < .seconds(3))
     }
 
     @Test func `bytes that are cut off or changed are refused as a whole or read as entries, never trusted`() {

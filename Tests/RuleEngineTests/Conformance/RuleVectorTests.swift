@@ -4,11 +4,9 @@ import Testing
 
 /// The vectors of the rule language, from the folder that the environment variable `RULE_VECTORS` names.
 @Suite struct `Rule vectors` {
-    @Test func `every case gives what it should, or differs as the reference page says`() throws {
-        guard let folder = VectorFile.folder else {
-            print("RULE_VECTORS names no folder: the rule vectors are skipped")
-            return
-        }
+    @Test(.enabled(if: VectorFile.folder != nil, "RULE_VECTORS names no folder"))
+    func `every case gives what it should, or differs as the reference page says`() throws {
+        let folder = try #require(VectorFile.folder)
         var counts: [VectorFile.Kind: (passed: Int, total: Int)] = [:]
         for file in try VectorFile.run(folder: folder) {
             print(file.summary)
@@ -25,6 +23,7 @@ import Testing
                 #expect(file.failures.isEmpty, "\(file.name): \(file.failures.map(\.id))")
             }
         }
+        #expect(!counts.isEmpty, "\(folder) has no *.jsonl file")
         let sums = VectorFile.Kind.allCases.map {
             "\($0.rawValue) \(counts[$0]?.passed ?? 0)/\(counts[$0]?.total ?? 0)"
         }

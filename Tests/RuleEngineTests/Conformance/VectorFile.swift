@@ -25,7 +25,7 @@ struct VectorFile {
     private(set) var subjects: [String] = []
 
     /// The folder that the environment variable `RULE_VECTORS` names.
-    static var folder: String? { ProcessInfo.processInfo.environment["RULE_VECTORS"] }
+    static var folder: String? { ProcessInfo.processInfo.environment["RULE_VECTORS"].flatMap { $0.isEmpty ? nil : $0 } }
 
     /// All files of a folder, their cases run, in the order of their names.
     static func run(folder: String) throws -> [VectorFile] {

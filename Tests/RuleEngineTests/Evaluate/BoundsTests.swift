@@ -1,39 +1,23 @@
 import Buffers
 import CZlib
-import Glibc
 import RuleEngine
 import Testing
 
 /// Nothing that a message or a rule holds makes an evaluation run on, take memory without bound, or end the broker.
-@Suite(.serialized) struct `Bounds of what a rule may cost` {
-    /// Milliseconds of this thread's processor time, so that a busy machine does not count.
-    static func time(_ body: () throws -> Void) rethrows -> Double {
-        var before = timespec()
-        var after = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &before)
-        try body()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &after)
-        return Double(after.tv_sec - before.tv_sec) * 1e3 + Double(after.tv_nsec - before.tv_nsec) / 1e6
-    }
+@Suite struct `Bounds of what a rule may cost` {
+    /// A millisecond passes each time the engine reads the clock, so a long evaluation ends only if it keeps reading it.
+    private let running = ProcessorClock.manual(step: 1_000_000)
 
-    /// What optimised code needs; debug code may take ten times as long.
-    static func limit(_ milliseconds: Double) -> Double {
-        #if DEBUG
-        milliseconds * 10
-        #else
-        milliseconds
-        #endif
-    }
-
-    private func outcome(_ sql: String, payload: String? = nil, within milliseconds: Double) throws -> String {
+    /// - Parameter clock: stands still by default, so that only the limits on work can end the evaluation.
+    private func outcome(_ sql: String, payload: String? = nil, clock: ProcessorClock = .manual(step: 0)) throws
+        -> String
+    {
         let (rule, diagnostics) = CompiledRule.compile(sql: sql, id: "r")
         guard let rule else { return "rejected: \(diagnostics.map(\.code))" }
-        let context = EvaluationContext(node: "n")
+        let context = EvaluationContext(node: "n", processorClock: clock)
         let rows = RowList()
         let event = RuleBench.event(payload: payload)
-        var result = Outcome.noResult
-        let spent = Self.time { result = rule.evaluate(event, in: context, rows: rows) }
-        #expect(spent < Self.limit(milliseconds), "\(spent) ms")
+        let result = rule.evaluate(event, in: context, rows: rows)
         // The next message is evaluated as ever.
         context.arena.reset()
         rows.removeAll()
@@ -57,21 +41,18 @@ import Testing
         let long = String(repeating: "9", count: 15_000)
         let list = Array(repeating: long, count: 60).joined(separator: ",")
         let payload = "{\"a\":[\(list)],\"b\":\(String(repeating: "9", count: 1200))}"
-        #expect(try outcome(sql, payload: payload, within: 50) != "passed")
+        #expect(try outcome(sql, payload: payload, clock: running) != "passed")
         let shorter = Array(repeating: String(repeating: "9", count: 1200), count: 400).joined(separator: ",")
-        _ = try outcome("SELECT payload.a as a FROM t", payload: "{\"a\":[\(shorter)]}", within: 100)
+        let result = try outcome("SELECT payload.a as a FROM t", payload: "{\"a\":[\(shorter)]}", clock: running)
+        #expect(["passed", "time_limit", "step_limit"].contains(result))
     }
 
     @Test(arguments: ["f%(1)", "payload.a-b as x%"])
-    func `a statement with thousands of findings is refused, or taken, at once`(field: String) {
+    func `a statement with thousands of findings reports 100 of them`(field: String) {
         let fields = (0..<2000).map { field.replacing("%", with: "\($0)") }.joined(separator: ", ")
-        var diagnostics: [Diagnostic] = []
         let sql = "SELECT \(fields) FROM \"t/#\""
-        let spent = Self.time {
-            diagnostics = CompiledRule.compile(sql: sql, id: "r").diagnostics
-            _ = diagnostics.map { $0.rendered(in: sql) }
-        }
-        #expect(spent < Self.limit(1000), "\(spent) ms")
+        let diagnostics = CompiledRule.compile(sql: sql, id: "r").diagnostics
+        #expect(diagnostics.allSatisfy { !$0.rendered(in: sql).isEmpty })
         #expect(diagnostics.count == 100)
     }
 
@@ -83,7 +64,9 @@ import Testing
         #expect(CompiledRule.compile(sql: fits, id: "r").rule != nil)
         #expect(CompiledRule.compile(sql: fits + " ", id: "r").rule == nil)
         let large = String(repeating: "(", count: 1 << 20)
-        #expect(Self.time { _ = CompiledRule.compile(sql: large, id: "r") } < Self.limit(10))
+        // The length is checked before parsing, so the nesting is not reported.
+        let tooLong = CompiledRule.compile(sql: fits + " ", id: "r").diagnostics.map(\.code)
+        #expect(CompiledRule.compile(sql: large, id: "r").diagnostics.map(\.code) == tooLong)
     }
 
     @Test(arguments: [
@@ -116,7 +99,7 @@ import Testing
             "SELECT payload.a AS a FROM t", "SELECT json_decode(payload) AS a FROM t", "FOREACH payload AS p FROM t",
             "SELECT payload[1][1] AS a FROM t",
         ] {
-            #expect(["depth_limit", "decode_json"].contains(try outcome(sql, payload: payload, within: 10)))
+            #expect(["depth_limit", "decode_json"].contains(try outcome(sql, payload: payload)))
         }
     }
 
@@ -125,10 +108,10 @@ import Testing
     ])
     func `JSON is 128 deep at most`(depth: Int, expected: String) throws {
         let text = String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
-        #expect(try outcome("SELECT json_decode(payload) AS a FROM t", payload: text, within: 10) == expected)
+        #expect(try outcome("SELECT json_decode(payload) AS a FROM t", payload: text) == expected)
         let path = "{\"a\":\(text.dropFirst().dropLast())}"
-        #expect(try outcome("SELECT payload.b AS a FROM t", payload: path, within: 10) == expected)
-        #expect(try outcome("SELECT payload.a AS a FROM t", payload: path, within: 10) == expected)
+        #expect(try outcome("SELECT payload.b AS a FROM t", payload: path) == expected)
+        #expect(try outcome("SELECT payload.a AS a FROM t", payload: path) == expected)
     }
 
     // MARK: functions
@@ -139,7 +122,7 @@ import Testing
     ])
     func `a regular expression that backtracks ends soon`(call: String) throws {
         let payload = String(repeating: "a", count: 100_000) + "!"
-        let result = try outcome("SELECT \(call) AS a FROM t", payload: payload, within: 10)
+        let result = try outcome("SELECT \(call) AS a FROM t", payload: payload)
         #expect(result == "regex_limit")
     }
 
@@ -153,11 +136,11 @@ import Testing
     ])
     func `a regular expression that looks everywhere for an end that is not there ends soon`(call: String) throws {
         let payload = String(repeating: "1", count: 150_000)
-        #expect(try outcome("SELECT \(call) AS a FROM t", payload: payload, within: 100) == "regex_limit")
+        #expect(try outcome("SELECT \(call) AS a FROM t", payload: payload, clock: running) == "regex_limit")
         // And finds what is there in a text of that length.
         let result = try outcome(
             "SELECT 1 AS a FROM t WHERE regex_match(payload, '[a-z]+[0-9]') AND nth(1, regex_extract(payload, '(x.)')) = 'x1'",
-            payload: String(repeating: "中 ", count: 20_000) + "x1", within: 50)
+            payload: String(repeating: "中 ", count: 20_000) + "x1")
         #expect(result == "passed")
     }
 
@@ -169,20 +152,20 @@ import Testing
     ])
     func `a regular expression that repeats one thing is matched in a text of any length`(pattern: String) throws {
         let sql = "SELECT regex_match(payload, '\(pattern)') AS a FROM t"
-        #expect(try outcome(sql, payload: String(repeating: "1", count: 200_000), within: 20) == "passed")
+        #expect(try outcome(sql, payload: String(repeating: "1", count: 200_000)) == "passed")
     }
 
     /// What a count has gone through before it fails moves no position.
     @Test func `a regular expression that counts far from each place ends soon`() throws {
         let payload = String(repeating: String(repeating: "1", count: 59_999) + "x", count: 16)
         let sql = "SELECT regex_match(payload, '[0-9]{60000}x') AS a FROM t"
-        #expect(try outcome(sql, payload: payload, within: 100) == "regex_limit")
+        #expect(try outcome(sql, payload: payload, clock: running) == "regex_limit")
     }
 
     /// The library's limit holds for each place on its own.
     @Test func `a regular expression that backtracks a little from each place of a short text ends soon`() throws {
         let sql = "SELECT regex_match(payload, '(?:a|a){15}[xy]') AS a FROM t"
-        #expect(try outcome(sql, payload: String(repeating: "a", count: 1024), within: 100) == "regex_limit")
+        #expect(try outcome(sql, payload: String(repeating: "a", count: 1024), clock: running) == "regex_limit")
     }
 
     @Test(arguments: ["(?s)<data>(.*?)</data>", "(?i)^.*DATA.*>$", "<(\\w+)>.*?</\\1>"], [1, 100, 1000, 100_000])
@@ -191,7 +174,7 @@ import Testing
     ) throws {
         let payload = "<data>" + String(repeating: "1", count: length) + "</data>"
         let sql = "SELECT 1 AS a FROM t WHERE regex_match(payload, '\(pattern)')"
-        #expect(try outcome(sql, payload: payload, within: 50) == "passed")
+        #expect(try outcome(sql, payload: payload) == "passed")
     }
 
     /// A step for each byte, though nothing is known of these patterns.
@@ -199,7 +182,7 @@ import Testing
     func `a regular expression that may backtrack gets through a long text once`(pattern: String) throws {
         let payload = "<data>" + String(repeating: "1", count: 200_000) + (pattern.hasPrefix("(?s)") ? "</data>" : "")
         let sql = "SELECT 1 AS a FROM t WHERE regex_match(payload, '\(pattern)')"
-        #expect(try outcome(sql, payload: payload, within: 50) == "passed")
+        #expect(try outcome(sql, payload: payload) == "passed")
     }
 
     /// A pattern may be so long that its steps cannot be told.
@@ -207,25 +190,25 @@ import Testing
         let names = (0..<1500).map { "dev\(10_000 + $0)" }.joined(separator: "|")
         for pattern in ["^(\(names))$", "(\(names))", "(\(names))+.*x"] {
             let sql = "SELECT regex_match(payload, '\(pattern)') AS a FROM t"
-            #expect(try outcome(sql, payload: String(repeating: "dev1", count: 600), within: 50) == "passed")
+            #expect(try outcome(sql, payload: String(repeating: "dev1", count: 600)) == "passed")
         }
     }
 
-    @Test func `flags are turned round in linear time`() throws {
+    @Test func `a long run of flags is reversed`() throws {
         let flags = String(repeating: "🇩🇪", count: 16_000)
         #expect(
-            try outcome("SELECT 1 AS a FROM t WHERE reverse(payload) = payload", payload: flags, within: 50) == "passed"
+            try outcome("SELECT 1 AS a FROM t WHERE reverse(payload) = payload", payload: flags) == "passed"
         )
     }
 
     /// Shared parts take little memory, and whoever goes through them takes them for as many.
     @Test func `values that a rule makes of themselves again and again are bounded`() throws {
         let doubled = (1...40).map { "[a\($0 - 1), a\($0 - 1)] AS a\($0)" }.joined(separator: ", ")
-        let equal = try outcome("SELECT [1, 1] AS a0, \(doubled), eq(a40, a40) AS e FROM t", within: 100)
+        let equal = try outcome("SELECT [1, 1] AS a0, \(doubled), eq(a40, a40) AS e FROM t")
         #expect(["memory_limit", "time_limit"].contains(equal))
         let key = (1...60).map { _ in "a" }.joined(separator: ".")
         let nested = Array(repeating: "map_put(p, x, map_new()) AS x", count: 1200).joined(separator: ", ")
-        let deep = try outcome("SELECT '\(key)' AS p, 1 AS x, \(nested) FROM t", within: 100)
+        let deep = try outcome("SELECT '\(key)' AS p, 1 AS x, \(nested) FROM t")
         #expect(deep == "depth_limit")
     }
 
@@ -233,7 +216,7 @@ import Testing
         "sprintf('~.*s', payload.n, 'abc')", "sprintf('~*.*s', 3, payload.n, 'abc')", "sprintf('~.*ts', -5, 'abc')",
     ])
     func `a precision from a payload is checked`(call: String) throws {
-        #expect(try outcome("SELECT \(call) AS a FROM t", payload: #"{"n":-5}"#, within: 10) == "bad_argument")
+        #expect(try outcome("SELECT \(call) AS a FROM t", payload: #"{"n":-5}"#) == "bad_argument")
     }
 
     /// Half a second without a look at the clock in between.
@@ -241,7 +224,8 @@ import Testing
     func `a single call ends in time, too`(function: String) throws {
         var random = SplitMix64(seed: 1)
         let letters = (0..<2_000_000).map { _ in "中文字元é".randomElement(using: &random) ?? "x" }
-        let name = try outcome("SELECT \(function)(payload) as a FROM t", payload: String(letters), within: 100)
+        let name = try outcome(
+            "SELECT \(function)(payload) as a FROM t", payload: String(letters), clock: .manual(step: 10_000_000))
         #expect(name == EvaluationError.timeLimit.name)
     }
 
@@ -267,7 +251,7 @@ import Testing
 
     @Test(arguments: [("gunzip", 31), ("unzip", -15), ("zip_uncompress", 15)])
     func `a compressed bomb is not expanded beyond 8 MB`(unpack: String, windowBits: Int32) throws {
-        let context = EvaluationContext(node: "n")
+        let context = EvaluationContext(node: "n", processorClock: .manual(step: 0))
         let rows = RowList()
         for (size, expected) in [((8 << 20) - 100, ""), ((8 << 20) + 1, "memory_limit")] {
             let bytes = try packed(size, windowBits: windowBits)
@@ -293,7 +277,7 @@ import Testing
         "pad('', 5000000) + pad('', 5000000)",
     ])
     func `a text has 8 MB at most`(call: String) throws {
-        let result = try outcome("SELECT \(call) AS a FROM t", within: 100)
+        let result = try outcome("SELECT \(call) AS a FROM t")
         #expect(["memory_limit", "time_limit"].contains(result))
     }
 
@@ -307,7 +291,7 @@ import Testing
     ])
     func `the rows of a rule have 8 MB of text at most`(sql: String, expected: String) throws {
         let payload = String(repeating: "x", count: 10_000)
-        #expect(try outcome(sql, payload: payload, within: 100) == expected)
+        #expect(try outcome(sql, payload: payload) == expected)
     }
 
     @Test(arguments: [
@@ -320,14 +304,14 @@ import Testing
     func `an evaluation takes 50 ms at most`(sql: String) throws {
         let payload = String(repeating: "a", count: 200_000)
         // The bound and the last step that was begun in time.
-        let result = try outcome(sql, payload: payload, within: 150)
+        let result = try outcome(sql, payload: payload, clock: running)
         #expect(["time_limit", "memory_limit", "regex_limit", "bad_argument"].contains(result), "\(result)")
     }
 
     @Test func `a template writes 8 MB at most`() throws {
         let text = String(repeating: "${payload}", count: 2_000)
         let template = Template.compile(text)
-        let context = EvaluationContext(node: "n")
+        let context = EvaluationContext(node: "n", processorClock: .manual(step: 0))
         let rows = RowList()
         let rule = try #require(CompiledRule.compile(sql: "SELECT payload FROM t", id: "r").rule)
         let event = RuleBench.event(payload: String(repeating: "x", count: 10_000))

@@ -3,8 +3,11 @@ import RuleEngine
 
 /// Evaluates a statement for one event, for tests: rows come back as JSON with `undefined` as text.
 final class RuleBench {
-    let context = EvaluationContext(node: "n1")
+    let context: EvaluationContext
     let rows = RowList()
+
+    /// By default the clock stands still, so that a slow build does not reach the time limit.
+    init(clock: ProcessorClock = .manual(step: 0)) { context = EvaluationContext(node: "n1", processorClock: clock) }
 
     enum Result: Equatable, CustomStringConvertible {
         case rows([String])

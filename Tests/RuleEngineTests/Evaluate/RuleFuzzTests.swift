@@ -3,13 +3,13 @@ import Glibc
 import RuleEngine
 import Testing
 
-/// Damaged statements, templates and payloads: nothing may trap, and nothing may run longer than the bounds allow. A
+/// Damaged statements, templates and payloads: nothing may trap or hang. A
 /// short form by default; `FUZZ_SECONDS` (`make fuzz`) asks for 100,000 of each, `FUZZ_SEED` repeats a run.
 @Suite(.serialized) struct `Fuzz of rules` {
     private let rounds = getenv("FUZZ_SECONDS") == nil ? 5_000 : 100_000
     private let seed = getenv("FUZZ_SEED").flatMap { UInt64(String(cString: $0)) } ?? UInt64.random(in: .min ... .max)
-    /// Milliseconds: the bound of 50 and what a step may take that was begun in time.
-    private let limit = `Bounds of what a rule may cost`.limit(200)
+
+    init() { print("FUZZ_SEED=\(seed)") }
 
     static let statements = [
         "SELECT * FROM \"t/#\"", "SELECT payload.temp AS t, clientid FROM \"t/#\" WHERE payload.temp > 30",
@@ -37,73 +37,57 @@ import Testing
 
     @Test func `damaged statements`() throws {
         var random = RandomSource(seed: seed)
-        let bench = RuleBench()
+        let bench = RuleBench(clock: .manual(step: 1_000_000))
         var compiled = 0
-        for round in 0..<rounds {
+        for _ in 0..<rounds {
             let text = String(decoding: damage(Self.statements, &random), as: UTF8.self)
-            var outcome: Outcome?
-            let spent = `Bounds of what a rule may cost`.time {
-                guard let rule = CompiledRule.compile(sql: text, id: "r").rule else { return }
-                bench.context.arena.reset()
-                bench.rows.removeAll()
-                outcome = rule.evaluate(RuleBench.event(payload: Self.payloads[0]), in: bench.context, rows: bench.rows)
-            }
-            guard spent < limit else {
-                Issue.record("FUZZ_SEED=\(seed), round \(round): \(spent) ms for \(text)")
-                return
-            }
-            if outcome != nil { compiled += 1 }
+            guard let rule = CompiledRule.compile(sql: text, id: "r").rule else { continue }
+            bench.context.arena.reset()
+            bench.rows.removeAll()
+            _ = rule.evaluate(RuleBench.event(payload: Self.payloads[0]), in: bench.context, rows: bench.rows)
+            compiled += 1
         }
         #expect(compiled > rounds / 50, "FUZZ_SEED=\(seed): the damage leaves nothing to evaluate")
     }
 
     @Test func `damaged templates`() throws {
         var random = RandomSource(seed: seed)
-        let bench = RuleBench()
+        let bench = RuleBench(clock: .manual(step: 1_000_000))
         let context = TemplateContext(arena: bench.context.arena)
         let output = OutputBuffer()
+        var rendered = 0
         for round in 0..<rounds {
             let text = String(decoding: damage(Self.templates, &random), as: UTF8.self)
             let payload = damage(Self.payloads, &random)
-            let spent = `Bounds of what a rule may cost`.time {
-                bench.context.arena.reset()
-                output.removeAll()
-                let template = Template.compile(text, extensions: round % 2 == 0)
-                let row = StoredValue.object([
-                    StoredMember(key: Array("a".utf8), value: .integer(1)),
-                    StoredMember(key: Array("payload".utf8), value: .string(payload)),
-                ])
-                if let row = try? row.value(in: bench.context.arena) {
-                    try? template.render(row: row, into: output, context: context)
-                }
-            }
-            guard spent < limit else {
-                Issue.record("FUZZ_SEED=\(seed), round \(round): \(spent) ms for \(text)")
-                return
-            }
+            bench.context.arena.reset()
+            output.removeAll()
+            let template = Template.compile(text, extensions: round % 2 == 0)
+            let row = try StoredValue.object([
+                StoredMember(key: Array("a".utf8), value: .integer(1)),
+                StoredMember(key: Array("payload".utf8), value: .string(payload)),
+            ]).value(in: bench.context.arena)
+            if (try? template.render(row: row, into: output, context: context)) != nil { rendered += 1 }
         }
+        #expect(rendered > rounds / 50, "FUZZ_SEED=\(seed): the damage leaves nothing to render")
     }
 
     /// A blank behind the text leads the reader the careful way; both ways must come to the same.
     @Test func `damaged payloads, read two ways`() throws {
         var random = RandomSource(seed: seed)
-        let bench = RuleBench()
+        let bench = RuleBench(clock: .manual(step: 1_000_000))
         let rules = try Self.statements.map { try #require(CompiledRule.compile(sql: $0, id: "r").rule) }
         var valid = 0
         for round in 0..<rounds {
             let payload = damage(Self.payloads, &random)
-            let spent = `Bounds of what a rule may cost`.time {
-                bench.context.arena.reset()
-                bench.rows.removeAll()
-                let event = RuleBench.event(payload: nil, [("payload", .string(payload))])
-                _ = rules[round % rules.count].evaluate(event, in: bench.context, rows: bench.rows)
-            }
+            bench.context.arena.reset()
+            bench.rows.removeAll()
+            let event = RuleBench.event(payload: nil, [("payload", .string(payload))])
+            _ = rules[round % rules.count].evaluate(event, in: bench.context, rows: bench.rows)
             let (quick, careful) = (
                 decoded(payload, bench.context.arena), decoded(payload + [0x20], bench.context.arena)
             )
-            guard quick == careful, spent < limit else {
-                Issue.record(
-                    "FUZZ_SEED=\(seed), round \(round): \(spent) ms, \(String(decoding: payload, as: UTF8.self))")
+            guard quick == careful else {
+                Issue.record("FUZZ_SEED=\(seed), round \(round): \(String(decoding: payload, as: UTF8.self))")
                 return
             }
             if quick != nil { valid += 1 }

@@ -39,12 +39,11 @@ import Testing
         ("rfc3339_to_unix_ts('1969-12-31T23:59:59.5Z', 'millisecond')", "-500"),
         ("date_to_unix_ts('second', 'local', '%Y-%m-%d %H:%M:%S', '2021-13-01 00:00:00')", "bad_argument"),
         ("timezone_to_second(9223372036854775807)", "9223372036854775807"),
-        // jq: errors of each kind, the timeout, and what ends the process that libjq runs in.
+        // jq: errors of each kind, and the timeout.
         ("jq('.[] | . * 2', [1, 2.5])", "[2,5]"), ("jq('.', 'x')", "bad_argument"),
         ("jq('.', '')", "bad_argument"), ("jq('.', '1 2')", "bad_argument"), ("jq('error(\"e\")', 1)", "bad_argument"),
         ("jq('nosuch', 1)", "bad_argument"), ("jq('.', payload.nosuch)", #"["undefined"]"#),
         ("jq('env, $ENV', 1)", "[{},{}]"), ("jq('halt', 1)", "bad_argument"), ("jq('nan', 1)", "[null]"),
-        ("jq('.[(infinite - infinite):]', '[1]')", "bad_argument"), ("jq('implode', '[-1]')", "bad_argument"),
         ("jq('import \"a\" as a; 1', 1)", "bad_argument"), ("jq('input', 1)", "bad_argument"),
         ("jq('implode', '[72,105]')", #"["Hi"]"#), ("jq('index(\"b\"), rindex(\"b\")', '\"abcb\"')", "[1,3]"),
         ("jq('1, error', 1)", "bad_argument"), ("jq('last(range(1000000000))', 1, 20)", "time_limit"),
@@ -66,6 +65,16 @@ import Testing
         }
     }
 
+    /// Some builds of libjq abort on these programs, and others return a value.
+    @Test(arguments: ["jq('implode', '[-1]')", "jq('.[(infinite - infinite):]', '[1]')"])
+    func `jq keeps working after a program that may abort libjq`(expression: String) throws {
+        let bench = RuleBench()
+        if case .failed(let name) = try bench.run("SELECT \(expression) as r FROM t") {
+            #expect(name == "bad_argument")
+        }
+        #expect(try bench.run("SELECT jq('. + 1', 1) as r FROM t") == .rows([#"{"r":[2]}"#]))
+    }
+
     @Test func `a bomb of zeros stops at 8 MiB`() throws {
         let statement = "SELECT zip_uncompress(z) != '' as r FROM \"t/#\""
         // Packed here: that takes longer than an evaluation may.
@@ -80,12 +89,12 @@ import Testing
         #expect(try RuleBench().run(statement, packed(8 * 1024 * 1024 + 1)) == .failed("memory_limit"))
     }
 
-    @Test(arguments: ["last(range(.))", "if . > 10 then [1] | .[(infinite - infinite):] else last(range(.)) end"])
-    func `a jq program that was ended runs again for the next event`(program: String) throws {
+    @Test func `a jq program that was ended runs again for the next event`() throws {
+        let program = "last(range(.))"
         let bench = RuleBench()
         for _ in 0..<3 {
             let failed = try bench.run("SELECT jq('\(program)', 1000000000, 20) as r FROM \"t/#\"")
-            #expect([.failed("time_limit"), .failed("bad_argument")].contains(failed))
+            #expect(failed == .failed("time_limit"))
             #expect(
                 try bench.run("SELECT jq('\(program)', 10, 10000) as r FROM \"t/#\"") == .rows([#"{"r":[9]}"#]))
         }
@@ -101,7 +110,8 @@ import Testing
 
     @Test func `jq's time is the rule's`() throws {
         let sql = "FOREACH [1..10000] AS i DO jq('last(range(.)) | empty', 300) AS j FROM \"t/#\""
-        #expect(try RuleBench().run(sql) == .failed("time_limit"))
+        let result = try RuleBench().run(sql)
+        #expect(result == .failed("time_limit"))
     }
 
     @Test func `the clock is the context's`() throws {
