@@ -5,7 +5,7 @@ For each row both brokers are started anew, in turn, `--runs` times; the table h
 message and its quotient, Sluice ÷ Mosquitto. CPU time per message is the figure to compare: throughput and latency on a small
 machine measure everything else that runs there, too. Nothing leaves the loopback interface; every run is bounded in time.
 
-    scripts/bench.py [--generator ../shared/bench] [--only ROW]… [--runs 3] [--quick] [--json FILE] [--list]
+    scripts/bench.py [--only ROW]… [--runs 3] [--quick] [--json FILE] [--list]
 
 Exit code: 0 also when a target is missed (the table says so); 3 with --gate; 1 when a measurement failed.
 """
@@ -618,7 +618,7 @@ def raise_descriptor_limit() -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="Sluice beside Mosquitto; one table.")
-    parser.add_argument("--generator", type=Path, default=ROOT / "../shared/bench")
+    parser.add_argument("--generator", type=Path, default=ROOT / "Benchmarks/Load")
     parser.add_argument("--only", action="append", metavar="ROW", help="a row's name or its beginning; may be repeated")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--shards", type=int, default=0, help="node.shards (default: the product's)")
@@ -632,9 +632,6 @@ def main() -> int:
     if options.list:
         for row in ROWS:
             print(f"{row.name:16} {row.title}")
-        return 0
-    if not (options.generator / "mqttload.c").is_file():
-        print(f"bench: skipped, there is no load generator (mqttload.c) in {options.generator}")
         return 0
     if options.quick:
         options.runs = 1

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Adds up what the runners of `make ci` counted and prints one closing line: `N passed, N failed, N skipped`.
 
-Conformance cases that fail within the tolerated share are not among the failed; their names stand further up.
 Exits with 1 when a report is missing or anything failed, so that a run that tested nothing is not green.
 """
 
@@ -31,7 +30,7 @@ def pytest_counts(report: Path) -> tuple[int, int, int]:
 
 def main() -> int:
     folder = Path(sys.argv[1])
-    readers = {"unit.log": swift_counts, "integration.xml": pytest_counts}
+    readers = {"unit.log": swift_counts, "conformance-mqtt.xml": pytest_counts, "integration.xml": pytest_counts}
     total = [0, 0, 0]
     for name, read in readers.items():
         if not (folder / name).is_file():

@@ -5,7 +5,7 @@ Some failures are tolerated: at least `--minimum` percent of the tests must pass
 nothing: a suite that does not collect, errors of pytest itself, too few tests, or a broker that crashes on the way.
 The names of all failing tests are printed.
 
-    scripts/conformance.py ../shared/conformance/mqtt --minimum 90 [--host H --port P --ws-port P] [--log-dir DIR]
+    scripts/conformance.py Tests/Conformance --minimum 100 [--host H --port P --ws-port P] [--log-dir DIR]
 """
 
 import argparse
@@ -30,7 +30,8 @@ CONFIG = {"log": {"level": "warning"}}
 def run_suite(suite: Path, host: str, port: int, ws_port: int, report: Path, workers: int) -> int:
     command = [
         sys.executable, "-m", "pytest", str(suite), "-c", str(suite / "pytest.ini"), "--rootdir", str(suite), "-n", str(workers),
-        "-q", "--tb=no", "-r", "", "-p", "no:cacheprovider", f"--junitxml={report}", "--host", host, "--port", str(port),
+        "-q", "--tb=short", "-r", "", "-p", "no:cacheprovider", f"--junitxml={report}", "--host", host, "--port", str(port),
+        "--wait", "20",
         *(["--ws-port", str(ws_port)] if ws_port else []),
     ]
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1"}
@@ -74,13 +75,10 @@ def main() -> int:
     parser.add_argument("--host")
     parser.add_argument("--port", type=int)
     parser.add_argument("--ws-port", type=int, default=0)
-    parser.add_argument("--workers", type=int, default=4)
+    parser.add_argument("--workers", type=int, default=8)
     parser.add_argument("--log-dir", type=Path, default=Path(tempfile.gettempdir()))
     options = parser.parse_args()
     suite = options.suite.resolve()
-    if not (suite / "pytest.ini").is_file():
-        print(f"conformance: skipped, there is no MQTT suite in {options.suite}")
-        return 0
     options.log_dir.mkdir(parents=True, exist_ok=True)
     report = (options.log_dir / "conformance-mqtt.xml").resolve()
     report.unlink(missing_ok=True)
