@@ -11,22 +11,36 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python3
 LOGS := .build-logs
 
-# Where the conformance suites and the load generator are. Both are optional: what is not there is skipped, and said so.
-CONFORMANCE ?= ../shared/conformance
-BENCH ?= ../shared/bench
+# Debug information costs build and link time. DEBUG_INFO=dwarf turns it on for a debugger or profiler; changing it
+# rebuilds everything.
+DEBUG_INFO ?= none
+BUILD := $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
+DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
+PYTEST := $(PYTHON) -m pytest
+
+PREFIX ?= /usr/local
+DESTDIR ?=
+
+# Optional folders outside the repository. Their checks are reported as skipped when they are missing.
+# The rule-SQL vectors (*.jsonl):
+RULE_VECTORS ?=
+override RULE_VECTORS := $(if $(RULE_VECTORS),$(if $(wildcard $(RULE_VECTORS)/*.jsonl),$(abspath $(RULE_VECTORS))))
+export RULE_VECTORS
+# check-data and check-interface, which compare the binary with released versions:
+RELEASED ?=
+
 # The address of a broker to test instead of one that the target starts: make conformance HOST=10.0.0.5 PORT=1883 [WS_PORT=8083]
 HOST ?=
 PORT ?=
 WS_PORT ?=
-# The least share, in percent, of the MQTT suite that must pass; the rule vectors' shares stand in their own tests.
-MQTT_MINIMUM := 100
 
 FUZZ_SECONDS ?= 20
 FUZZ_SEED ?=
 ROWS ?=
 BENCH_ARGS ?=
 PYTEST_ARGS ?=
-PYTEST_WORKERS ?= 2
+PYTEST_WORKERS ?= 6
 
 SWIFT_SOURCES := Package.swift Sources Benchmarks Tests
 
@@ -37,15 +51,30 @@ setup: ## install the missing Debian packages (packages.apt)
 .PHONY: build
 build: ## compile the optimised binary, .build/release/sluice
 	@scripts/setup.sh build
-	$(SWIFT) build -c release --product sluice
+	$(BUILD) -c release --product sluice
 
 .PHONY: run
 run: build ## build and start a broker on port 1883 with the rules in rules/
 	@exec $(BIN) start --config $(CONFIG)
 
+.PHONY: install uninstall
+install: build ## install bin/sluice and a sample configuration under PREFIX (default /usr/local)
+	@scripts/setup.sh install
+	@scripts/install.sh $(BIN) "$(DESTDIR)$(PREFIX)"
+	@install -D -m 644 -t "$(DESTDIR)$(PREFIX)/share/sluice" sluice.yaml
+	@install -D -m 644 -t "$(DESTDIR)$(PREFIX)/share/sluice/rules" rules/*.yaml
+	@echo "Installed $(PREFIX)/bin/sluice. To start it with the sample configuration:"
+	@echo "  cp -r $(PREFIX)/share/sluice ~/sluice && $(PREFIX)/bin/sluice start --config ~/sluice/sluice.yaml"
+
+uninstall: ## remove what `make install` installed under PREFIX
+	rm -rf "$(DESTDIR)$(PREFIX)/bin/sluice" "$(DESTDIR)$(PREFIX)/lib/sluice"
+	rm -f $(foreach file,sluice.yaml $(wildcard rules/*.yaml),"$(DESTDIR)$(PREFIX)/share/sluice/$(file)")
+	@for folder in "$(DESTDIR)$(PREFIX)"/share/sluice{/rules,}; do \
+	    [[ ! -d $$folder ]] || rmdir --ignore-fail-on-non-empty "$$folder"; done
+
 .PHONY: package
 package: build ## make a Debian package, .build/sluice_VERSION_ARCH.deb: for machines without Swift
-	@scripts/setup.sh package
+	@scripts/setup.sh install package
 	@scripts/package.sh $(BIN) .build
 
 .PHONY: cluster-up cluster-down
@@ -58,62 +87,63 @@ cluster-down: ## end them; their data stays in .cluster/
 .PHONY: test-build
 test-build: # one release build that the unit tests, the integration tests and the conformance suites share
 	@scripts/setup.sh build test
-	timeout 4200 $(SWIFT) build -c release --build-tests
+	timeout 4200 $(BUILD) -c release --build-tests
 
-.PHONY: test
-test: test-build $(VENV)/ready ## run all tests: unit, then integration against the real binary
-	@mkdir -p $(LOGS)
-	timeout 1200 $(SWIFT) test -c release --skip-build --no-parallel 2>&1 | tee $(LOGS)/unit.log \
-	    || { echo "Of $(LOGS)/unit.log:"; grep -a 'recorded an issue' $(LOGS)/unit.log | cut -c 1-250 | tail -8; exit 1; }
-	timeout 2400 $(PYTHON) -m pytest Tests/Integration -n $(PYTEST_WORKERS) --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
+.PHONY: check
+check: ## run some tests in a debug build: FILTER=TopicsTests (Swift module, suite or name) or FILTER=test_jq (integration)
+	@scripts/setup.sh build test
+ifneq ($(filter test_%,$(FILTER)),)
+	@$(MAKE) --silent $(VENV)/ready
+	$(BUILD) --product sluice
+	SLUICE_BIN="$(abspath .build/debug/sluice)" $(PYTEST) \
+	    $(if $(findstring .py,$(FILTER)),"Tests/Integration/$$FILTER",Tests/Integration -k "$$FILTER") $(PYTEST_ARGS)
+else
+	$(BUILD) --build-tests
+	$(DEBUG_UNIT_TESTS) --filter "$${FILTER:-}"
+endif
+
+.PHONY: test test-unit test-integration test-conformance
+test: test-build $(VENV)/ready ## run the unit, MQTT conformance and integration tests against the optimised build
+	@$(MAKE) --jobs 2 --output-sync test-unit test-conformance
+	@$(MAKE) test-integration
+
+test-unit:
+	$(UNIT_TESTS) --log $(LOGS)/unit.log
+
+test-integration:
+	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
+
+test-conformance:
+	timeout 1200 $(PYTHON) scripts/conformance.py Tests/Conformance --minimum 100 --log-dir $(LOGS) \
+	    $(if $(HOST)$(PORT),--host "$(or $(HOST),127.0.0.1)" --port "$(or $(PORT),1883)" --ws-port "$(or $(WS_PORT),0)")
 
 .PHONY: conformance
-ifeq ($(wildcard $(CONFORMANCE)/.),)
-conformance: # (described below)
-	@echo "conformance: skipped, there is no folder $(CONFORMANCE) (make conformance CONFORMANCE=…)"
-else
-conformance: rule-vectors $(VENV)/ready ## run the MQTT and rule-SQL suites of CONFORMANCE (default ../shared/conformance), if they are there
-	@mkdir -p $(LOGS)
-	timeout 1200 $(PYTHON) scripts/conformance.py "$(CONFORMANCE)/mqtt" --minimum $(MQTT_MINIMUM) \
-	    --log-dir $(LOGS) $(if $(HOST)$(PORT),--host "$(or $(HOST),127.0.0.1)" --port "$(or $(PORT),1883)" --ws-port "$(or $(WS_PORT),0)")
-endif
+conformance: $(if $(HOST)$(PORT),,build) $(VENV)/ready ## run the MQTT conformance suite, against another broker with HOST=… PORT=…
+	@$(MAKE) test-conformance
 
-# The folder with the cases of the rule language: make rule-vectors DIR=…
-DIR ?= $(CONFORMANCE)/rule-sql
+DIR ?= $(RULE_VECTORS)
 
 .PHONY: rule-vectors
-ifeq ($(wildcard $(DIR)/*.jsonl),)
-rule-vectors: # (described below)
-	@echo "rule-vectors: skipped, there are no cases in $(DIR) (make rule-vectors DIR=…)"
-else
-rule-vectors: test-build ## run the cases of the rule language in DIR (default: those of CONFORMANCE), if they are there
-	@mkdir -p $(LOGS)
-	RULE_VECTORS="$(abspath $(DIR))" timeout 600 \
-	    $(SWIFT) test -c release --skip-build --filter 'Rule vectors' 2>&1 | tee $(LOGS)/rule-sql.log
-endif
+rule-vectors: test-build ## run the rule-SQL vectors in DIR; skipped without it
+	RULE_VECTORS="$(abspath $(DIR))" $(UNIT_TESTS) --filter 'Rule vectors' --verbose
 
 .PHONY: bench
-ifeq ($(wildcard $(BENCH)/mqttload.c),)
-bench: # (described below)
-	@echo "bench: skipped, the load generator is not there: no $(BENCH)/mqttload.c (make bench BENCH=…)"
-else
-bench: ## measure beside Mosquitto with the generator in BENCH (ROWS="p2p-q0 …" BENCH_ARGS=--quick)
+bench: ## measure beside Mosquitto (ROWS="p2p-q0 …" BENCH_ARGS=--quick)
 	@scripts/setup.sh build bench
-	$(SWIFT) build -c release --product sluice
-	python3 scripts/bench.py --generator "$(BENCH)" $(foreach row,$(ROWS),--only $(row)) $(BENCH_ARGS)
-endif
+	$(BUILD) -c release --product sluice
+	python3 scripts/bench.py $(foreach row,$(ROWS),--only $(row)) $(BENCH_ARGS)
 
 .PHONY: bench-rules
 bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; `--only 'star small'`)
 	@scripts/setup.sh build
-	$(SWIFT) build -c release --product RuleBench
+	$(BUILD) -c release --product RuleBench
 	@$(CC) -O2 -shared -fPIC -o .build/malloc_count.so scripts/malloc_count.c
 	@MALLOC_COUNT_FILE=.build/malloc_count LD_PRELOAD=.build/malloc_count.so .build/release/RuleBench $(BENCH_ARGS)
 
 .PHONY: bench-cluster
 bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failover'; --list)
 	@scripts/setup.sh build
-	$(SWIFT) build -c release --product sluice
+	$(BUILD) -c release --product sluice
 	python3 scripts/cluster-bench.py $(BENCH_ARGS)
 
 # Rounds of each kind of fault that `make chaos` goes through.
@@ -121,26 +151,25 @@ ROUNDS ?= 20
 
 .PHONY: chaos
 chaos: test-build $(VENV)/ready ## kill, freeze, cut off and wipe nodes of a cluster for ROUNDS rounds (CHAOS_SEED=… repeats a run's choices)
-	SLUICE_FAULT_ROUNDS=$$(( $(ROUNDS) * 2 )) timeout 600 \
-	    $(SWIFT) test -c release --skip-build --no-parallel --filter ConsensusTests.FaultRoundTests
-	CHAOS_ROUNDS=$(ROUNDS) SESSION_RACES=$$(( $(ROUNDS) * 10 )) timeout 3000 $(PYTHON) -m pytest \
+	SLUICE_FAULT_ROUNDS=$$(( $(ROUNDS) * 2 )) $(UNIT_TESTS) --filter ConsensusTests.FaultRoundTests --verbose
+	CHAOS_ROUNDS=$(ROUNDS) SESSION_RACES=$$(( $(ROUNDS) * 10 )) timeout 3000 $(PYTEST) \
 	    Tests/Integration/test_cluster_faults.py Tests/Integration/test_cluster_sessions.py -s $(PYTEST_ARGS)
 
 .PHONY: fuzz
 fuzz: test-build $(VENV)/ready ## throw mutated packets, rules and configurations at the parsers and the binary for FUZZ_SECONDS
 	timeout $$(( $(FUZZ_SECONDS) * 2 + 600 )) python3 scripts/fuzz-parsers.py --seconds $(FUZZ_SECONDS)
-	FUZZ_SECONDS=$(FUZZ_SECONDS) timeout $$(( $(FUZZ_SECONDS) * 10 + 300 )) $(SWIFT) test -c release --skip-build --filter Fuzz
+	FUZZ_SECONDS=$(FUZZ_SECONDS) $(UNIT_TESTS) --filter Fuzz
 	timeout $$(( $(FUZZ_SECONDS) * 4 + 120 )) $(PYTHON) scripts/fuzz.py --seconds $(FUZZ_SECONDS) $(if $(FUZZ_SEED),--seed $(FUZZ_SEED))
 
 .PHONY: bad-company
-bad-company: build $(VENV)/ready ## measure what hostile clients cost, at full size; prints the table of docs/benchmarks.md
+bad-company: build $(VENV)/ready ## measure what abusive clients cost, at full size; prints a table
 	@mkdir -p $(LOGS) && rm -f $(LOGS)/bad-company.md
-	BAD_COMPANY="$(abspath $(LOGS))/bad-company.md" timeout 3000 $(PYTHON) -m pytest Tests/Integration/test_bad_company.py $(PYTEST_ARGS)
+	BAD_COMPANY="$(abspath $(LOGS))/bad-company.md" timeout 3000 $(PYTEST) Tests/Integration/test_bad_company.py $(PYTEST_ARGS)
 	@cat $(LOGS)/bad-company.md
 
 .PHONY: durability
 durability: test-build $(VENV)/ready ## 100 kills under load of each kind, and the queues of 10,000 absent sessions; prints the figures
-	DURABILITY_ROUNDS=100 OFFLINE_SESSIONS=10000 timeout 3000 $(PYTHON) -m pytest Tests/Integration/test_durability.py \
+	DURABILITY_ROUNDS=100 OFFLINE_SESSIONS=10000 timeout 3000 $(PYTEST) Tests/Integration/test_durability.py \
 	    -k 'kills_lose_nothing or do_not_fill_the_memory' -s $(PYTEST_ARGS)
 
 .PHONY: sanitize
@@ -156,7 +185,7 @@ sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills a
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
 	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
-	    $(PYTHON) -m pytest Tests/Integration/test_bad_company.py Tests/Integration/test_durability.py Tests/Integration/test_changes_under_load.py \
+	    $(PYTEST) Tests/Integration/test_bad_company.py Tests/Integration/test_durability.py Tests/Integration/test_changes_under_load.py \
 	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)
 
 .PHONY: rules-test
@@ -188,20 +217,49 @@ format-check: ## say what `make format` would change
 format: ## rewrite the Swift sources in the house style
 	@swift format format --in-place --parallel --recursive $(SWIFT_SOURCES)
 
+.PHONY: lint
+lint: $(VENV)/ready ## run ruff, mypy and shellcheck
+	@scripts/setup.sh lint
+	@scripts/lint.sh $(VENV)
+
+.PHONY: check-consumer
+check-consumer: ## build a package that depends on RuleEngine by version
+	@scripts/setup.sh build
+	@scripts/check-consumer.sh
+
+.PHONY: check-released released-data released-interface
+check-released: build ## check that released versions' data opens and their interface works (RELEASED=folder)
+	@$(MAKE) --jobs 2 --output-sync released-data released-interface
+
+released-data released-interface: released-%:
+	@if [[ -n "$(RELEASED)" && -x "$(RELEASED)/check-$*" ]]; then \
+	    SLUICE="$(abspath $(BIN))" timeout 900 "$(RELEASED)/check-$*" | sed 's/^/check-$*: /'; \
+	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
+
 .PHONY: ci
-ci: ## everything: imports, format, build, tests, rules, cluster faults, conformance, a short fuzz
+ci: ## what CI runs: lint, imports, format, tests, the demo rules, compatibility and a short fuzz
 	@rm -rf $(LOGS)
 	@$(MAKE) setup
+	@$(MAKE) lint
 	@$(MAKE) check-imports
 	@$(MAKE) format-check
 	@python3 scripts/conformance-page.py --check
 	@$(MAKE) test
-	$(BIN) rules check rules/
-	$(BIN) rules test rules/
-	@$(MAKE) chaos
-	@$(MAKE) conformance
+	@$(MAKE) rules-test
+	@$(MAKE) check-released
 	@$(MAKE) fuzz FUZZ_SECONDS=10
 	@python3 scripts/ci-summary.py $(LOGS)
+
+.PHONY: soak
+soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, debug assertions, sanitizers (hours)
+	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 2 $(PYTEST_ARGS)
+	@$(MAKE) chaos
+	@$(MAKE) durability
+	@$(MAKE) fuzz FUZZ_SECONDS=300
+	@$(MAKE) check FILTER=
+	@$(MAKE) check-consumer
+	@$(MAKE) sanitize SANITIZER=thread
+	@$(MAKE) sanitize SANITIZER=address
 
 .PHONY: clean
 clean: ## remove what was built and what the broker stored in data/
@@ -210,12 +268,12 @@ clean: ## remove what was built and what the broker stored in data/
 .PHONY: help
 help: ## this list
 	@echo "make TARGET, with one of:"
-	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-14s %s\n' "$$t" "$$d"; done
+	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-16s %s\n' "$$t" "$$d"; done
 
 # The stamp is written last, so that an interrupted installation is done again.
-$(VENV)/ready: Tests/Integration/requirements.txt
+$(VENV)/ready: Tests/Integration/requirements.txt scripts/requirements.txt
 	@scripts/setup.sh test
 	rm -rf $(VENV)
 	python3 -m venv $(VENV)
-	timeout 600 $(VENV)/bin/pip install --quiet --disable-pip-version-check -r $<
+	timeout 600 $(VENV)/bin/pip install --quiet --disable-pip-version-check $(addprefix -r ,$^)
 	@touch $@

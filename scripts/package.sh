@@ -12,18 +12,10 @@ work=$(mktemp -d "$folder/package.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 root=$work/root
 
-mkdir -p "$root"/{DEBIAN,etc/sluice/rules,usr/bin,usr/lib/sluice,usr/lib/systemd/system,usr/share/doc/sluice}
+mkdir -p "$root"/{DEBIAN,etc/sluice/rules,usr/lib/systemd/system,usr/share/doc/sluice}
 chmod 755 "$root"
 
-# It looks for libraries beside itself, whatever else there is. Names of functions stay, for the traces of crashes.
-strip --strip-debug -o "$root/usr/lib/sluice/sluice" "$binary"
-chmod 755 "$root/usr/lib/sluice/sluice"
-# shellcheck disable=SC2016  # a word of the dynamic linker's
-patchelf --set-rpath '$ORIGIN' "$root/usr/lib/sluice/sluice"
-ln -s ../lib/sluice/sluice "$root/usr/bin/sluice"
-ldd "$binary" | awk '$3 ~ "/lib/swift/linux/" { print $3 }' | while read -r library; do
-    install -m 644 "$library" "$root/usr/lib/sluice/"
-done
+scripts/install.sh "$binary" "$root/usr"
 
 # Times of the folder's files, so that one commit gives one package.
 sed 's|^  data_dir: data .*|  data_dir: /var/lib/sluice|' sluice.yaml >"$root/etc/sluice/sluice.yaml"

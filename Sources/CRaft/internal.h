@@ -4,6 +4,9 @@
 
 #include "craft.h"
 
+#if !__has_include(<raft.h>)
+#error "libraft is missing. Run `make setup` once, then build again; or use `make build`, which does both."
+#endif
 #include <raft.h>
 #include <raft/uv.h>
 
