@@ -1,7 +1,5 @@
 """Fixtures: brokers with a configuration of their own, clients and HTTP receivers; all are ended after the test."""
 
-import fcntl
-
 import pytest
 
 from support.access import Service
@@ -18,18 +16,6 @@ def pytest_sessionstart(session):
         binary()
     except FileNotFoundError as error:
         pytest.exit(str(error), returncode=2)
-
-
-@pytest.fixture(autouse=True)
-def processors(request, tmp_path_factory):
-    """A test that is marked `alone` has them to itself; all others share them."""
-    folder = tmp_path_factory.getbasetemp().parent  # the same for all workers
-    with open(folder / "turn", "w") as turn, open(folder / "processors", "w") as lock:
-        fcntl.flock(turn, fcntl.LOCK_EX)  # Who waits is not overtaken.
-        fcntl.flock(lock, fcntl.LOCK_EX if request.node.get_closest_marker("alone") else fcntl.LOCK_SH)
-        fcntl.flock(turn, fcntl.LOCK_UN)
-        yield
-        fcntl.flock(lock, fcntl.LOCK_UN)  # A child process may still have the descriptor.
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from support.certificates import make_certificates
 from support.mqtt import (CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text,
                           unique)
 from support.tls import TLSClient, trusting
-from support.waiting import wait_for
+from support.waiting import holds_for, wait_for
 
 COMPOSED, DECOMPOSED = "jos\u00e9", "jose\u0301"  # Look the same, are two names. [MQTT-1.5.4-1]
 
@@ -194,7 +194,7 @@ def test_tokens_are_verified_and_bring_rules_and_an_end(sluice, client, topic):
     assert suback(held, topic) == [0x87]
     broken = token({**good, "acl": [{"permission": "allow", "acton": "publish"}]})
     assert connack(broker.port, username="ann", password=broken) == 0x87
-    ends = client(broker, version=5, username="ann", password=token({**good, "exp": int(time.time()) + 2}))
+    ends = client(broker, version=5, username="ann", password=token({**good, "exp": int(time.time()) + 5}))
     assert ends.wait_closed()[0] == 0x87
 
 
@@ -561,26 +561,26 @@ def test_an_http_authorizer_is_asked_once_a_topic_and_keeps_the_order(sluice, cl
 
 
 def test_a_message_that_waits_for_an_http_authorizer_counts_once_for_its_rate(sluice, client, service, topic):
-    """20 pass at once, 40 more in two seconds."""
-    broker = sluice({"listeners": {"tcp": {"default": {"messages_rate": "20/s"}}}, "authorization": {"cache": {"enable": False}, "sources": [{
+    """20 pass at once, the next one after three minutes."""
+    broker = sluice({"listeners": {"tcp": {"default": {"messages_rate": "20/h"}}}, "authorization": {"cache": {"enable": False}, "sources": [{
         "type": "http", "url": service(lambda request: 204).url + "/", "body": {"topic": "${topic}"}}]}})
     opened = client(broker, version=5)
-    started = time.monotonic()
-    opened.send(b"".join(opened.publish_packet(topic, b"") for _ in range(60)))
-    opened.ping()
-    assert 1.5 < time.monotonic() - started < 4
+    opened.send(b"".join(opened.publish_packet(topic, b"", 1, identifier=number + 1) for number in range(30)))
+    opened.until(lambda: len(opened.replies) >= 20, what="20 PUBACKs")
+    holds_for(lambda: opened.read(0) is not None and len(opened.replies) < 30, 0.5, "the rate")
 
 
 def test_an_http_authorizer_that_fails_denies_and_holds_up_nobody_else(sluice, client, service, topic):
     answers = {"hang": None, "five": 500, "odd": (200, {"result": "perhaps"})}
     http_service = service(lambda request: answers.get(request["body"]["topic"].split("/")[1], 204))
     broker = sluice({"authorization": {"cache": {"enable": False}, "sources": [{
-        "type": "http", "url": http_service.url + "/", "request_timeout": "1s", "body": {"topic": "${topic}"}}]}})
+        "type": "http", "url": http_service.url + "/", "request_timeout": "25s", "body": {"topic": "${topic}"}}]}})
     slow, other = client(broker, version=5), client(broker, version=5)
     slow.send(slow.publish_packet(topic + "/hang", b"", 1, False, 9))
-    started = time.monotonic()
+    wait_for(lambda: http_service.seen, 10, "the request that hangs")
     assert other.publish(topic + "/a", qos=1) == 0x10
-    assert time.monotonic() - started < 0.9
+    assert not slow.read(0)
+    http_service.released.set()
     assert slow.reply(PUBACK, 9)[0] == 0x87
     assert [slow.publish(f"{topic}/{name}", qos=1) for name in ("five", "odd", "b")] == [0x87, 0x87, 0x10]
 

@@ -17,6 +17,7 @@ from support.broker import POISONED_HEAP, Refused
 from support.cluster import cores
 from support.mqtt import Client, Closed, Will
 from support.rule_texts import file_rule, republish_rule, sink_lines, webhook_rule
+from support.sizes import size
 from support.waiting import wait_for
 
 PATIENCE = 60
@@ -105,7 +106,10 @@ class Commotion:
         with ThreadPoolExecutor(len(steps)) as pool:
             running = [pool.submit(repeat, step, random.Random(seed + number)) for number, step in enumerate(steps)]
             failed, _ = wait(running, seconds, FIRST_EXCEPTION)
-            stop.set()
+            try:
+                wait_for(lambda: self.sent or any(thread.done() for thread in running), PATIENCE, "the first counted messages")
+            finally:
+                stop.set()
         for thread in [*failed, *running]:
             thread.result()
 
@@ -129,7 +133,7 @@ def test_no_message_is_lost_while_rules_settings_and_clients_come_and_go(cluster
     nodes[0].write_rules("hook.yaml", hook(receiver, batch=10))
     nodes[0].ask("rules reload")
     with contextlib.closing(Commotion(nodes, receiver)) as commotion:
-        commotion.run(float(os.environ.get("CHURN_SECONDS", "5")), seed)
+        commotion.run(float(os.environ.get("CHURN_SECONDS", size(2, 10))), seed)
         sent = list(range(commotion.sent))
         assert sent
         assert [json.loads(message.payload)["n"] for message in commotion.subscriber.receive(len(sent))] == sent

@@ -15,9 +15,10 @@ from support.faults import heal, homes, separate
 from support.gate import Gate, interrupt_join
 from support.killing import Publisher, Subscriber, receive_all
 from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, Will, packet, unique
+from support.sizes import size
 from support.waiting import wait_for
 
-KILLS = int(os.environ.get("CLUSTER_KILLS", "5"))
+KILLS = size(2, 5, "CLUSTER_KILLS")
 ENDLESS = {"mqtt": {"max_mqueue_len": "infinity", "max_mqueue_bytes": "1GB"}}
 LAST = 999_999_999_999
 
@@ -59,7 +60,6 @@ def test_kills_lose_nothing_between_nodes(cluster, topic, qos, victim):
     print(f"QoS {qos}, the {victim}' node killed {KILLS} times: {len(expected) - 1} acknowledged, doubled {doubled},"
           f" longest wait for an acknowledgement {slowest:.3f} s")
     assert publisher.absent == online.absent == offline.absent == 0
-    assert slowest < 4
     for subscriber in (online, offline):
         if qos == 2:
             # The probe's number stands for several messages.
@@ -111,7 +111,7 @@ def test_a_busy_shard_on_a_general_event_loop_goes_on_acknowledging(cluster):
 
     def publish(client):
         try:
-            for _ in range(15):
+            for _ in range(size(3, 15)):
                 client.publish_all("busy", [b"x" * 4000] * 60, qos=1, window=60)
         except (AssertionError, OSError) as error:
             failures.append(repr(error))

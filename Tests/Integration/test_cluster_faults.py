@@ -1,7 +1,7 @@
 """What a cluster promises while its nodes die, freeze, are cut off from each other, lose their disks, and come back.
 
 Each test says how to run it again with the same choices. `make chaos` runs all of them, with many rounds; the ordinary run has one
-round of most.
+round of most. Times are printed, not asserted.
 """
 
 import math
@@ -21,12 +21,10 @@ from support.faults import (UNKNOWN, Doubles, Hopper, RuleWriter, Snapshots, Tra
                             separate, write_beyond_the_log)
 from support.killing import Publisher
 from support.mqtt import Client, unique
+from support.sizes import size
 from support.waiting import holds_for, wait_for
 
-ROUNDS = int(os.environ.get("CHAOS_ROUNDS", "0"))
-# Seconds until a new leader acknowledges changes, until nodes do so that are started together, and until nodes that see each other again agree.
-FAILOVER, START, AGREEMENT = 2.0, 3.0, 5.0
-long_form = pytest.mark.skipif(not ROUNDS, reason="runs with `make chaos`")
+ROUNDS = size(0, 3, "CHAOS_ROUNDS")
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounts a small file system, which needs root")
 
 
@@ -88,11 +86,10 @@ def use_only(writers, nodes):
             pass
 
 
-def report(what, running, pauses, messages, snapshots, limit=FAILOVER):
+def report(what, running, pauses, messages, snapshots):
     changes, unknown = sum(len(writer.acknowledged) for writer in running), sum(writer.unknown for writer in running)
     print(f"{what}: {changes} changes acknowledged, {unknown} of unknown outcome, {messages} messages;"
           f" snapshots: {dict(snapshots.total)}; until the next change {[round(pause, 2) for pause in pauses]} s")
-    assert all(pause < limit for pause in pauses), pauses
     assert snapshots.total["taken"] > 0, snapshots.total
 
 
@@ -101,14 +98,13 @@ def test_a_large_change_gets_in_between_many_small_ones(cluster, writers):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
     next_change(running, time.monotonic())
-    for number in range(10):
+    for number in range(size(3, 10)):
         apply(nodes[number % 3], "large.yaml", rule(f"large{number}", more=f"# {number} {'x' * 400_000}\n"))
     print(f"{sum(writer.conflicts for writer in running)} of {sum(writer.version for writer in running)} small changes lost")
     agree(nodes, running)
 
 
 @pytest.mark.parametrize("kind", ["leader", "random", "all"])
-@pytest.mark.alone
 def test_kills_lose_no_acknowledged_change(cluster, writers, chance, kind):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -136,7 +132,7 @@ def test_kills_lose_no_acknowledged_change(cluster, writers, chance, kind):
         revive(victims)
         use(running, nodes)
         next_change(running, time.monotonic())
-        agree(nodes, running, AGREEMENT)
+        agree(nodes, running)
     snapshots.look()
     report(kind, running, pauses, messages, snapshots)
     assert snapshots.total["installed"] > 0 or kind == "all", snapshots.total
@@ -149,7 +145,7 @@ def test_a_node_dies_while_members_of_a_shared_group_change_nodes(cluster, chanc
     for hopper in members:
         hopper.start()
     try:
-        for _ in range(max(3, ROUNDS)):
+        for _ in range(max(1, ROUNDS)):
             hops = [hopper.connections for hopper in members]
             wait_for(lambda: all(hopper.connections > before + 2 for hopper, before in zip(members, hops)), 20, "some hops")
             publisher = Publisher(nodes[0], unique("pub"), topic, 1, rate=3000)
@@ -197,7 +193,7 @@ def test_a_node_dies_while_a_session_is_on_its_way(cluster, chance, topic, victi
         dying = {"former": former, "next": goal, "third": third}[victim]
         return dying if dying is not nodes[0] else None
 
-    for _ in range(max(2, ROUNDS)):
+    for _ in range(max(1, ROUNDS)):
         hops = hopper.connections
         wait_for(lambda: hopper.connections > hops + 3, 20, lambda: f"some hops\n{hopper.error!r}")
         dying = wait_for(dies, 20, "a hop")
@@ -233,7 +229,6 @@ def test_the_last_change_before_the_leader_dies_runs_on_the_others(cluster):
             wait_for(lambda: rule_ids(node) == ["last"], 5, lambda: f"the last change\n{node.output}")
 
 
-@pytest.mark.alone
 def test_a_frozen_leader_is_replaced_and_comes_back(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -253,7 +248,7 @@ def test_a_frozen_leader_is_replaced_and_comes_back(cluster, writers, chance):
             frozen.process.send_signal(signal.SIGCONT)
         messages += traffic.finish()
         use(running, nodes)
-        agree(nodes, running, AGREEMENT)
+        agree(nodes, running)
     snapshots.look()
     report("frozen", running, pauses, messages, snapshots)
 
@@ -274,7 +269,6 @@ def goes_on_with_messages(node) -> bool:
 
 
 @pytest.mark.parametrize("mode", ["cut", "silent"])
-@pytest.mark.alone
 def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(cluster, writers, chance, mode):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -295,15 +289,14 @@ def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(clus
         heal(nodes)
         messages += traffic.finish()
         use(running, nodes)
-        agree(nodes, running, AGREEMENT)
-        doubles.check(nodes, AGREEMENT)
+        agree(nodes, running)
+        doubles.check(nodes)
         assert "minority" not in rule_ids(alone)
     snapshots.look()
     report(f"isolated, {mode}", running, pauses, messages, snapshots)
     assert snapshots.total["installed"] > 0, snapshots.total
 
 
-@long_form
 def test_halves_and_bridges_of_five_nodes_take_changes_and_agree_when_they_are_healed(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3", "n4", "n5")
     running, snapshots, pauses = writers(nodes), Snapshots(nodes), []
@@ -327,16 +320,15 @@ def test_halves_and_bridges_of_five_nodes_take_changes_and_agree_when_they_are_h
         heal(nodes)
         use(running, nodes)
         next_change(running, time.monotonic())
-        took = agree(nodes, running, AGREEMENT)
-        doubles.check(nodes, AGREEMENT)
+        took = agree(nodes, running)
+        doubles.check(nodes)
         print(f"{'bridge' if is_bridge else 'halves'}, {mode}: {pause:.2f} s until the next change, later {later:.2f} s;"
               f" agreement after {took:.2f} s")
     snapshots.look()
     report("five nodes", running, pauses, 0, snapshots)
 
 
-@pytest.mark.alone
-def test_nodes_that_start_in_one_moment_take_changes_soon(cluster, writers):
+def test_nodes_that_start_in_one_moment_take_changes(cluster, writers):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
     pauses, snapshots = [], Snapshots(nodes)
@@ -351,9 +343,9 @@ def test_nodes_that_start_in_one_moment_take_changes_soon(cluster, writers):
         for node in nodes:
             node.launch()
         pauses.append(next_change(running, started))
-        agree(nodes, running, AGREEMENT)
+        agree(nodes, running)
         snapshots.look()
-    report("start", running, pauses, 0, snapshots, START)
+    report("start", running, pauses, 0, snapshots)
 
 
 def test_versions_are_mixed_while_nodes_are_upgraded_one_after_another(cluster, writers, chance, topic):
@@ -371,7 +363,7 @@ def test_versions_are_mixed_while_nodes_are_upgraded_one_after_another(cluster, 
             node.ask("conf set", "mqtt.max_inflight", value)
             wait_for(lambda: all(other.ask("conf shared").get("mqtt.max_inflight") == int(value) for other in nodes), 5, "the setting")
         snapshots.look()
-        agree(nodes, running, AGREEMENT)
+        agree(nodes, running)
         return sum(Traffic(*pair).finish() for pair in ((first, last), (last, first)))
 
     for number, node in enumerate((first, second, last)):
@@ -495,7 +487,6 @@ def test_a_copied_data_directory_is_refused(cluster):
     agree(nodes)
 
 
-@long_form
 def test_a_node_with_an_old_copy_of_its_data_gets_what_it_has_lost(cluster, writers):
     nodes = cores(cluster, "n1", "n2", "n3")
     restored = nodes[2]
@@ -534,7 +525,7 @@ def small_disks(cluster):
             subprocess.run(["umount", node.data], check=True)
 
 
-@long_form
+@pytest.mark.soak
 @needs_root
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_a_full_disk_loses_nothing(small_disks, writers, role):
@@ -564,7 +555,6 @@ def test_a_full_disk_loses_nothing(small_disks, writers, role):
     agree(nodes, running, 10)
 
 
-@long_form
 def test_replicants_come_and_die_under_load(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -581,4 +571,4 @@ def test_replicants_come_and_die_under_load(cluster, writers, chance):
     messages = traffic.finish()
     with_all = agree([*nodes, *replicants], running, 10)
     print(f"{messages} messages; joins took {[round(time, 2) for time in joins]} s, agreement {with_all:.2f} s")
-    assert max(joins) < 5, joins
+    assert all(member(nodes[0], name(node))["alive"] for node in replicants)

@@ -9,9 +9,10 @@ from support.cluster import join
 from support.disk import ENDLESS
 from support.killing import Subscriber
 from support.mqtt import Client, unique
+from support.sizes import size
 from support.waiting import wait_for
 
-ROUNDS = int(os.environ.get("DELAYED_KILLS", "4"))
+ROUNDS = size(1, 4, "DELAYED_KILLS")
 # Of a round, all due together: a node publishes 500 in one turn of its loop.
 TWICE_AT_MOST, RETAINED, ONCE = 400, 400, 1600
 MESSAGES = TWICE_AT_MOST + RETAINED + ONCE

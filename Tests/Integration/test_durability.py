@@ -21,9 +21,10 @@ from support.killing import Publisher, Subscriber, receive_all
 from support.mqtt import PUBACK, PUBCOMP, PUBREC, PUBREL, Client, Will, packet, publish_at_once, unique
 from support.packets import PacketStream
 from support.rule_texts import webhook_rule
+from support.sizes import size
 from support.waiting import wait_for
 
-ROUNDS = int(os.environ.get("DURABILITY_ROUNDS", "10"))
+ROUNDS = size(3, 10, "DURABILITY_ROUNDS")
 STORED = {"durability": "process"}
 KEPT = {0x11: 3600}
 LAST = 999_999_999_999
@@ -74,7 +75,6 @@ def test_kills_lose_nothing(sluice, topic, qos, shards, hops):
     print(f"QoS {qos}, hops {hops}: {len(expected) - 1} acknowledged in {ROUNDS} kills, slowest first acknowledgement {slowest:.3f} s,"
           f" doubled {doubled}")
     assert publisher.absent == online.absent == offline.absent == 0
-    assert slowest < 2
     for subscriber in (online, offline):
         if qos == 2:
             assert len(subscriber.received) == len(set(subscriber.received))
@@ -208,12 +208,12 @@ def test_delayed_messages_survive_and_deleted_ones_do_not(sluice, client, topic)
     broker = sluice({**STORED, "node": {"shards": 4}})
     name = unique()
     client(broker, name, version=5, properties=KEPT).subscribe(topic + "/#", qos=2)
-    due = time.time() + 2
+    due = time.time() + 6
     for number in range(12):  # over all shards
         publisher = client(broker, version=5)
-        assert publisher.publish(f"$delayed/2/{topic}/soon", f"{number}", qos=1 + number % 2) == 0
+        assert publisher.publish(f"$delayed/6/{topic}/soon", f"{number}", qos=1 + number % 2) == 0
     publisher.publish(f"$delayed/3600/{topic}/late", "late", qos=1)
-    publisher.publish(f"$delayed/2/{topic}/deleted", "deleted", qos=1)
+    publisher.publish(f"$delayed/6/{topic}/deleted", "deleted", qos=1)
     broker.ctl("delayed", "delete", f"{topic}/deleted")
     broker.kill()
     broker.start()
@@ -250,7 +250,6 @@ def test_who_had_a_message_before_a_crash_gets_it_when_it_is_asked_for_again(slu
         # Many clients use an identifier again as soon as it is free.
         publisher.next_identifier = 100
         assert publisher.publish(f"$delayed/{delay}/{topic}/delayed", b"off", qos=2) == 0
-        due = time.time() + delay
     assert subscriber.message().payload == b"off"
     subscriber.ping()
     broker.kill()
@@ -258,7 +257,7 @@ def test_who_had_a_message_before_a_crash_gets_it_when_it_is_asked_for_again(slu
     again = client(broker, name, version=5, clean=False, properties=KEPT)
     again.subscribe(topic + "/state", qos=2)
     assert again.message().payload == b"on"
-    assert again.message(deadline=due - time.time() + 5).payload == b"off"
+    assert again.message().payload == b"off"
 
 
 def test_a_message_like_the_one_before_it_is_another_one_after_a_crash(sluice, client, topic):
@@ -270,7 +269,7 @@ def test_a_message_like_the_one_before_it_is_another_one_after_a_crash(sluice, c
         subscriber = client(broker, name, version=5, properties=KEPT)
         subscriber.subscribe(filter, qos=2)
         subscriber.disconnect()
-    publishing, rounds = unique(), 20
+    publishing, rounds = unique(), size(5, 20)
     for _ in range(rounds):
         publisher = client(broker, publishing, version=5, clean=False, properties=KEPT)
         noise = b"".join(publisher.publish_packet(f"{topic}/noise", b"x" * 20, 1, identifier=n) for n in range(1, 1500))

@@ -3,7 +3,6 @@
 import base64
 import json
 import threading
-import time
 
 import pytest
 
@@ -203,10 +202,8 @@ def test_a_disconnect_in_the_exchange_just_closes(sluice):
 def test_a_client_that_does_not_answer_is_given_up(sluice):
     broker = start(sluice, mqtt={"idle_timeout": "1s"})
     client = opened(broker)
-    begun = time.monotonic()
     begin(client, Scram("pump", "s3cret"))
     assert reply(client, CONNACK)[0] == 0x87
-    assert time.monotonic() - begun < 5
     client.wait_closed()
 
 

@@ -13,6 +13,7 @@ from support.cluster import join, member, wait_for_nodes
 from support.disk import ENDLESS, fill, lasting_disk
 from support.faults import heal, homes, separate
 from support.mqtt import PUBCOMP, PUBREC, PUBREL, Client, packet, unique
+from support.sizes import size
 from support.waiting import holds_for, wait_for
 
 KEPT = {0x11: 3600}
@@ -83,7 +84,7 @@ def test_a_disk_that_takes_nothing_is_full_whatever_space_is_free(sluice, client
     with pytest.raises(OSError):
         for number in range(100):
             (others / str(number)).touch()
-    publisher, writer = client(broker, version=5, timeout=3), client(broker, version=5)
+    publisher, writer = client(broker, version=5), client(broker, version=5)
     # More than one file of the log takes.
     writer.send(b"".join(writer.publish_packet(topic, b"x" * 1000, 1, identifier=n) for n in range(1, 4000)))
     broker.wait_for_output("The disk is full")
@@ -138,7 +139,7 @@ def test_a_start_on_a_full_disk_does_not_double_messages_later(sluice, client, t
             subscriber = client(broker, name, version=5, properties=KEPT)
             subscriber.subscribe(filter, qos=2)
             subscriber.disconnect()
-        publishing, rounds = unique(), 10
+        publishing, rounds = unique(), size(3, 10)
         client(broker, publishing, version=5, properties=KEPT).disconnect()
         for number in range(rounds):
             broker.kill()
@@ -158,8 +159,8 @@ def test_a_start_on_a_full_disk_does_not_double_messages_later(sluice, client, t
                 other.sock.send(noise)
             publisher.send(b"".join(publisher.publish_packet(topic, f"{number}-{n}", 2, identifier=n) for n in together))
             # Some shards have them, others are busy.
-            while not any(watcher.read(0) for watcher in watchers):
-                pass
+            while not any(watcher.read(0.001) for watcher in watchers):
+                assert broker.alive()
             broker.kill()
             broker.start()
             again = client(broker, publishing, version=5, clean=False, properties=KEPT)
@@ -297,7 +298,6 @@ def test_a_delayed_message_that_is_due_while_the_disk_is_full_is_not_lost(client
     due = time.time() + 5
     small_disk.fill()
     wait_for(lambda: publisher.publish(topic + "/kept", "x", qos=1, retain=True) == 0x97, 5, "the disk to be found full")
-    assert time.time() < due
     # Delayed messages are looked at by the clock.
     wait_for(lambda: time.time() > due + 1, 10, "the message to be due")
     small_disk.make_room()

@@ -15,7 +15,7 @@ actions:
 rules:
   deadly:
     sql: |
-      SELECT jq('if .deadly then [1] | .[(infinite - infinite):] else .n end', payload) as r FROM "in/#"
+      SELECT jq('if .deadly then until(false; .) else .n end', payload) as r FROM "in/#"
     actions: ["file:out"]
 """
 
@@ -33,7 +33,8 @@ def is_running(pid: int) -> bool:
         return False
 
 
-def test_a_program_that_aborts_fails_its_event_and_the_broker_goes_on(sluice, client):
+def test_a_program_that_ends_its_process_fails_its_event_and_the_broker_goes_on(sluice, client):
+    """An endless one: the signal of its time limit ends the process."""
     broker = sluice(rules={"r.yaml": RULES})
     publisher = client(broker)
     for number in range(5):

@@ -15,7 +15,6 @@ from support.waiting import wait_for
 FEW_FILES = ["sh", "-c", 'ulimit -n 1024; exec "$@"', "sh"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("qos", [0, 1])
 def test_a_subscriber_that_does_not_read_costs_bounded_memory_and_nobody_else_anything(sluice, client, topic, qos):
     broker = sluice({"mqtt": {"max_mqueue_len": 500}})

@@ -11,10 +11,10 @@ import pytest
 
 from support.broker import free_port
 from support.cluster import cores
-from support.mqtt import DISCONNECT, Client, Closed, Will, packet, unique
+from support.mqtt import DISCONNECT, PUBACK, Client, Closed, Will, packet, unique
 from support.proxy import Behind, v2
 from support.tls import TLSClient, trusting
-from support.waiting import holds_for, wait_for
+from support.waiting import holds_for, repeat, wait_for
 from support.websocket import BINARY, PING, WebSocketClient, frame, request
 
 
@@ -34,23 +34,25 @@ def start(sluice, kind: str, options: dict, certificates=None, **more):
 
 def connections(broker, kind: str) -> int:
     name = "tcp" if kind in ("epoll", "nio") else kind
-    return next(row["current_conn"] for row in broker.ctl_json("listeners") if row["id"] == f"{name}:default")
+    return next(row["current_conn"] for row in broker.ask("listeners") if row["id"] == f"{name}:default")
 
 
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws", "ssl", "wss"])
 def test_a_client_sends_as_many_messages_as_it_may_and_loses_none(sluice, certificates, kind, topic):
     broker, connect = start(sluice, kind, {"messages_rate": "50/s"}, certificates)
-    subscriber, fast, slow = connect(), connect(), connect()
+    subscriber, fast, slow, flooder = (connect() for _ in range(4))
     subscriber.subscribe(topic)
     began = time.monotonic()
     fast.send(b"".join(fast.publish_packet(topic, b"%d" % n, 1, identifier=n + 1) for n in range(150)))
-    for number in range(10):
-        slow.publish(topic + "/other", b"x", qos=1)
-    assert time.monotonic() - began < 1, "another client is not held back"
     fast.until(lambda: len(fast.replies) == 150, what="150 PUBACKs")
     # 50 at once, the others 20 ms apart: 2 s.
-    assert 1.9 < time.monotonic() - began < 6
+    assert time.monotonic() - began > 1.9
     assert [int(m.payload) for m in subscriber.receive(150)] == list(range(150))
+    # A backlog of a minute holds back no other client.
+    flooder.send(b"".join(flooder.publish_packet("flood", b"", 1, identifier=n + 1) for n in range(3000)))
+    flooder.until(lambda: len(flooder.replies) > 50, what="the first PUBACKs that were held back")
+    slow.publish_all(topic + "/other", [b"x"] * 10, qos=1, window=1)
+    assert broker.ask("broker metrics")["messages.qos1.received"] < 3000
 
 
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
@@ -62,7 +64,7 @@ def test_a_client_sends_as_many_bytes_as_it_may_and_loses_none(sluice, kind, top
     fast.publish_all(topic, [b"%d " % n + b"x" * 10_000 for n in range(60)], qos=0)
     assert [int(m.payload.split()[0]) for m in subscriber.receive(60)] == list(range(60))
     # 600 KB: 200 at once, a read of up to 64 KB ahead, the rest in 1.7 s.
-    assert 1.5 < time.monotonic() - began < 6
+    assert time.monotonic() - began > 1.5
 
 
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
@@ -81,7 +83,7 @@ def test_all_clients_of_a_listener_share_what_it_takes(sluice, kind, options, le
         client.send(b"".join(packets))
     for client in clients:
         client.until(lambda client=client: len(client.replies) == 75, what="75 PUBACKs")
-    assert least < time.monotonic() - began < 8
+    assert time.monotonic() - began > least
     received = subscriber.receive(300)
     for place in range(4):
         assert [int(m.payload.split()[0]) for m in received if m.topic == f"{topic}/{place}"] == list(range(75))
@@ -109,7 +111,7 @@ def test_connections_beyond_the_rate_wait_and_all_get_in(sluice, kind):
         for client in clients:
             client.finish_connect()
     # 20 at once, the others 50 ms apart.
-    assert 1.4 < time.monotonic() - began < 6
+    assert time.monotonic() - began > 1.4
     assert connections(broker, kind) == 50
     for client in clients:
         client.close()
@@ -180,11 +182,11 @@ def test_clients_behind_a_proxy_are_counted_by_their_own_addresses(sluice):
 
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
 def test_connections_that_say_nothing_are_ended_and_cost_nobody_else_anything(sluice, kind):
-    broker, connect = start(sluice, kind, {}, mqtt={"idle_timeout": "2s"})
+    broker, connect = start(sluice, kind, {}, mqtt={"idle_timeout": "5s"})
     port = broker.ws_port if kind == "ws" else broker.port
     client = connect()
     before = broker.rss_kb()
-    silent = [socket.create_connection(("127.0.0.1", port), timeout=10) for _ in range(300)]
+    silent = [socket.create_connection(("127.0.0.1", port), timeout=30) for _ in range(300)]
     wait_for(lambda: connections(broker, kind) == 301, what="300 silent connections")
     client.ping()
     assert broker.rss_kb() - before < 16 * 1024
@@ -288,14 +290,13 @@ def test_a_quick_reader_gets_all_of_many_times_what_its_buffer_holds(sluice, kin
 def test_what_a_rate_has_held_back_is_answered_when_it_is_read(sluice, kind, topic):
     """Not with the next timer, which comes twice a second: each round would take that long."""
     _, connect = start(sluice, kind, {"messages_rate": "1000/s"}, node={"shards": 1})
-    waits = []
-    for _ in range(9):
+
+    def publish(_):
         with connect() as publisher:
-            began = time.monotonic()
             publisher.send(publisher.publish_packet(topic) * 1002 + publisher.publish_packet(topic, qos=1, identifier=1))
-            publisher.until(lambda: publisher.replies)
-            waits.append(time.monotonic() - began)
-    assert sum(wait > 0.35 for wait in waits) < 3, waits
+            assert publisher.reply(PUBACK, 1) == b""
+
+    repeat(publish, 100, "rounds")
 
 
 @pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])

@@ -99,7 +99,6 @@ def test_a_topic_change_does_not_break_the_order_of_a_publisher(sharded, client,
     assert by_publisher(subscriber.receive(600, deadline=30)) == {0: list(range(600))}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("qos", [1, 2])
 def test_many_takeovers_lose_nothing_and_keep_the_order(sharded, topic, qos):
     """The subscriber comes back again and again with its identifier while publishers go on, often on another shard."""

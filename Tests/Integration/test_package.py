@@ -6,18 +6,19 @@ from pathlib import Path
 
 import pytest
 
-from support.broker import ROOT, binary, clean_environment, free_port
+from support.broker import ROOT, binary, clean_environment, free_port, is_debug_build
 from support.mqtt import Client
 from support.waiting import wait_for
 
 UNIT = "usr/lib/systemd/system/sluice.service"
+pytestmark = pytest.mark.skipif(is_debug_build(), reason="packages the optimised binary; SLUICE_BIN is a debug build")
 
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory) -> Path:
     """The folder that the package was unpacked into."""
     folder = tmp_path_factory.mktemp("package")
-    made = subprocess.run([ROOT / "scripts/package.sh", binary(), folder], capture_output=True, text=True, timeout=120)
+    made = subprocess.run([ROOT / "scripts/package.sh", binary(), folder], capture_output=True, text=True, timeout=300)
     assert made.returncode == 0, made.stderr
     package = Path(made.stdout.strip())
     subprocess.run(["dpkg-deb", "-x", package, folder / "root"], check=True, timeout=60)

@@ -26,7 +26,7 @@ WRONG = RULES.replace("SELECT", "SELCT")
 
 
 def page(port: int, path="/metrics") -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as answer:
         assert answer.headers["content-type"] == "text/plain; version=0.0.4; charset=utf-8"
         return answer.read().decode()
 
@@ -83,7 +83,7 @@ def test_one_address_serves_what_it_was_given_for(sluice):
     assert read(metrics)["sluice_connections_count"] == 0
     for port, path in [(health, "/metrics"), (metrics, "/readyz")]:
         with pytest.raises(urllib.error.HTTPError, match="404"):
-            urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5)
+            urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30)
 
 
 @pytest.mark.parametrize("trigger", ["watcher", "SIGHUP", "ctl"])

@@ -102,7 +102,7 @@ def test_a_header_that_comes_unasked_is_refused_and_said_once(sluice, client, tr
 @pytest.mark.parametrize("transport", ["epoll", "nio"])
 def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client, transport):
     broker = sluice(listener("auto", transport, proxy_protocol_timeout="500ms"))
-    half = [socket.create_connection(("127.0.0.1", broker.port), timeout=8) for _ in range(4)]
+    half = [socket.create_connection(("127.0.0.1", broker.port), timeout=14) for _ in range(4)]
     for sock, data in zip(half, [b"", v1()[:20], v2()[:15], v2()[:-1]]):
         sock.sendall(data)
     for sock in half:
@@ -149,9 +149,9 @@ def test_the_name_in_a_certificate_that_the_proxy_verified_can_be_the_user(sluic
 def test_places_are_counted_with_headers_and_without(sluice):
     broker = sluice(listener("auto", max_connections=2))
     first = Behind(broker.port, v1())
-    second = socket.create_connection(("127.0.0.1", broker.port), timeout=5)
+    second = socket.create_connection(("127.0.0.1", broker.port), timeout=14)
     second.sendall(b"PROX")
-    third = socket.create_connection(("127.0.0.1", broker.port), timeout=5)
+    third = socket.create_connection(("127.0.0.1", broker.port), timeout=14)
     assert third.recv(1) == b""
     third.close()
     second.close()

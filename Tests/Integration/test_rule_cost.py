@@ -7,8 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from support.broker import is_debug_build
+
 ROOT = Path(__file__).resolve().parents[2]
 BENCH = ROOT / ".build/release/RuleBench"
+pytestmark = pytest.mark.skipif(is_debug_build(), reason="counts in the optimised build; SLUICE_BIN is a debug build")
 
 
 @pytest.mark.skipif(not BENCH.exists(), reason="RuleBench is not built")

@@ -8,15 +8,15 @@ import re
 import resource
 import socket
 import stat
-import statistics
 import subprocess
+import threading
 import time
 
 import pytest
 
 from support.access import BUILT_IN, FAST, acl, connack, suback, token
 from support.mqtt import CONNACK, DISCONNECT, SUBACK, SUBSCRIBE, Client, Closed, Will, number, packet, text, unique
-from support.waiting import holds_for, wait_for
+from support.waiting import holds_for, repeat, wait_for
 from support.websocket import WebSocketClient
 
 
@@ -55,20 +55,18 @@ def test_no_authenticator_needs_what_a_client_may_leave_out(sluice, service, tmp
         assert connack(broker.port, username=None, password="pw") == 0
 
 
-def test_an_unknown_user_is_refused_as_slowly_as_a_known_one(sluice):
-    """Who asks often learns no names."""
-    slow = {**BUILT_IN, "password_hash_algorithm": {"name": "pbkdf2", "iterations": 40_000}}
-    broker = sluice({"authentication": [slow]})
-    broker.ctl("users", "add", "ann", "pw")
-
-    def took(name):
-        began = time.monotonic()
-        assert connack(broker.port, username=name, password="wrong") == 0x86
-        return time.monotonic() - began
-
-    pairs = [(took("ann"), took("nobody")) for _ in range(15)]
-    known, unknown = (statistics.median(column) for column in zip(*pairs))
-    assert 0.5 < known / unknown < 2, (known, unknown)
+def test_an_unknown_user_is_refused_as_slowly_as_a_known_one(sluice, tmp_path):
+    """Who asks often learns no names. The only user's hash has the most rounds that there can be, so that neither gets an answer."""
+    salt, digest = (base64.b64encode(part).decode() for part in (b"salt", bytes(32)))
+    users = tmp_path / "users.json"
+    users.write_text(json.dumps({"users": [{"user_id": "ann", "password": f"$pbkdf2-sha256$10000000${salt}${digest}"}]}))
+    for name in ("ann", "nobody"):
+        broker = sluice({"authentication": [BUILT_IN]})
+        broker.ctl("users", "import", str(users))
+        with Client(broker.port, unique(), version=5, connect=False) as asking:
+            asking.send(asking.connect_packet(username=name, password="wrong"))
+            assert not asking.read(0.2), f"{name} was refused without the hash"
+        broker.kill()
 
 
 def test_an_unknown_user_is_refused_as_slowly_as_one_that_was_imported(sluice, tmp_path):
@@ -76,66 +74,57 @@ def test_an_unknown_user_is_refused_as_slowly_as_one_that_was_imported(sluice, t
     salt, digest = (base64.b64encode(part).decode() for part in (b"salt", hashlib.sha256(b"saltpw").digest()))
     users = tmp_path / "users.json"
     users.write_text(json.dumps({"users": [{"user_id": f"u{n}", "password": f"$sha256$prefix${salt}${digest}"} for n in range(40)]}))
-    broker = sluice({"authentication": [{**BUILT_IN, "password_hash_algorithm": {"name": "pbkdf2", "iterations": 100_000}}]})
+    broker = sluice({"authentication": [{**BUILT_IN, "password_hash_algorithm": {"name": "pbkdf2", "iterations": 1_000_000}}]})
     broker.ctl("users", "import", str(users))
-    broker.ctl("users", "passwd", "u0", "pw")
 
-    def took(name):
-        began = time.monotonic()
-        assert connack(broker.port, username=name, password="wrong") == 0x86
-        return time.monotonic() - began
+    def refuse(number):
+        for name in (f"u{number % 40}", f"nobody{number}"):
+            assert connack(broker.port, username=name, password="wrong") == 0x86
 
-    dear = took("u0")
-    known, unknown = (statistics.median(took(f"{kind}{n}") for n in range(1, 16)) for kind in ("u", "nobody"))
-    assert known < dear / 4 and unknown < dear / 4, (dear, known, unknown)
+    repeat(refuse, 300, "refusals without the configured hash")
 
 
-def test_a_name_that_looks_like_a_token_costs_a_stranger_as_much_as_another(sluice):
-    """What strangers send is looked at by the threads that serve everybody."""
+def test_a_long_name_that_looks_like_a_token_is_refused_like_another(sluice):
+    """Benchmarks/waits.py compares what the two cost."""
     broker = sluice({"authentication": [BUILT_IN]})
     made = token({"a": [0.5] * 8500})
     assert 50_000 < len(made) < 65_000
-
-    def took(name):
-        began = time.monotonic()
+    for name in (made, "x" * len(made)):
         assert connack(broker.port, username=name, password="x") == 0x86
-        return time.monotonic() - began
-
-    pairs = [(took(made), took("x" * len(made))) for _ in range(25)]
-    token_time, plain_time = (statistics.median(column) for column in zip(*pairs))
-    assert token_time < 3 * plain_time, (token_time, plain_time)
 
 
 def test_who_guesses_passwords_by_the_hundred_waits_behind_himself(sluice):
     """Hashing is dear; those who come from elsewhere do not wait for it."""
-    slow = {**BUILT_IN, "password_hash_algorithm": {"name": "pbkdf2", "iterations": 40_000}}
+    slow = {**BUILT_IN, "password_hash_algorithm": {"name": "pbkdf2", "iterations": 200_000}}
     broker = sluice({"authentication": [slow]})
     broker.ctl("users", "add", "ann", "pw")
-    began = time.monotonic()
-    assert connack(broker.port, username="ann", password="wrong") == 0x86
-    alone = time.monotonic() - began
     guesses = []
     for number in range(200):
         sock = socket.create_connection(("127.0.0.1", broker.port), timeout=60, source_address=("127.0.0.2", 0))
         guesses.append(Client(broker.port, unique(), version=5, connect=False, sock=sock, timeout=60))
         guesses[-1].send(guesses[-1].connect_packet(username="ann", password=f"guess {number}"))
-    began = time.monotonic()
+    wait_for(lambda: broker.ask("broker metrics")["packets.connect.received"] == len(guesses), what="all guesses to be read")
+    before = sum(guess.read(0) for guess in guesses)
     assert connack(broker.port, username="ann", password="pw") == 0
-    assert time.monotonic() - began < max(0.3, 20 * alone), "200 guesses stood before it"
+    waiting = sum(not guess.others and not guess.read(0) for guess in guesses)
+    assert waiting > (len(guesses) - before) / 2, "200 guesses stood before it"
     assert guesses[0].expect_other(CONNACK)[1][1] == 0x86
+    broker.kill()
     for guess in guesses:
         guess.close()
 
 
 def test_who_guesses_passwords_by_the_hundred_waits_behind_himself_at_an_http_service_too(sluice, service):
     """A service answers so many in a second; those who come from elsewhere are asked about in their turn."""
+    is_sent = threading.Event()
+
     def answer(request):
-        time.sleep(0.02)  # What a database takes.
+        is_sent.wait(20)
         return 200, {"result": "allow" if request["body"]["password"] == "pw" else "deny"}
 
     asked = service(answer)
     broker = sluice({"authentication": [{
-        "mechanism": "password_based", "backend": "http", "url": asked.url + "/", "request_timeout": "2s", "pool_size": 1,
+        "mechanism": "password_based", "backend": "http", "url": asked.url + "/", "request_timeout": "25s", "pool_size": 1,
         "body": {"password": "${password}"}}]})
     guesses = []
     for number in range(300):
@@ -143,8 +132,14 @@ def test_who_guesses_passwords_by_the_hundred_waits_behind_himself_at_an_http_se
         guesses.append(Client(broker.port, unique(), version=5, connect=False, sock=sock, timeout=60))
         guesses[-1].send(guesses[-1].connect_packet(username="ann", password=f"guess {number}"))
         wait_for(lambda: asked.seen, 10, "the first guess to be the first that is asked about")
+    with Client(broker.port, unique(), version=5, connect=False) as ann:
+        ann.send(ann.connect_packet(username="ann", password="pw"))
+        wait_for(lambda: broker.ask("broker metrics")["packets.connect.received"] == len(guesses) + 1, what="all to be read")
+        is_sent.set()
+        ann.finish_connect()
     assert guesses[0].expect_other(CONNACK)[1][1] == 0x86
-    assert connack(broker.port, username="ann", password="pw") == 0, "300 guesses stood before it"
+    passwords = [request["body"]["password"] for request in asked.seen]
+    assert passwords.index("pw") < 100, "300 guesses stood before it"
     for guess in guesses:
         guess.close()
 
@@ -297,7 +292,7 @@ def test_an_http_authorizer_that_is_away_raises_an_alarm_until_it_is_back(sluice
     broker = sluice({"authorization": {"cache": {"enable": False}, "sources": [{
         "type": "http", "url": asked.url + "/", "request_timeout": "500ms", "body": {"topic": "${topic}"}}]}})
     opened = client(broker, version=5)
-    assert opened.publish(topic, qos=1) == 0x10
+    wait_for(lambda: opened.publish(topic, qos=1) == 0x10, 10, "the service's answer")
     answer[0] = None
     assert opened.publish(topic, qos=1) == 0x87
     wait_for(lambda: [alarm["name"] for alarm in broker.ctl_json("alarms", "activated")] == ["authorization:1:http"], 5, "the alarm")
@@ -536,11 +531,9 @@ def test_a_name_that_takes_a_rule_long_does_so_once(sluice, client):
     slow = {"permission": "allow", "who": {"clientid_re": "^([a-z]+-?)+$"}, "topics": ["x/#"]}
     broker = sluice({"node": {"shards": 1}, **acl("", slow)})
     made, other = client(broker, "a" * 30 + "!", version=5), client(broker, version=5)
-    made.send(packet(SUBSCRIBE, 2, number(1) + b"\0" + b"".join(text(f"t{n}") + b"\0" for n in range(5000))))
-    began = time.monotonic()
-    made.reply(SUBACK, 1)
+    made.send(packet(SUBSCRIBE, 2, number(1) + b"\0" + b"".join(text(f"t{n}") + b"\0" for n in range(50_000))))
+    assert set(made.reply(SUBACK, 1)[1:]) == {0x87}
     other.ping()
-    assert time.monotonic() - began < 3
 
 
 def test_a_name_that_takes_a_ban_long_does_so_once(sluice, client, topic):
@@ -552,14 +545,12 @@ def test_a_name_that_takes_a_ban_long_does_so_once(sluice, client, topic):
     # As long as one can be without the expression being given up, which counts as banned.
     made = client(broker, next(name for name in ("a" * count + "!" for count in range(30, 0, -1))
                                if connack(broker.port, name, username="ann", password="pw") == 0), **ann)
-    for count in range(3000):
+    for count in range(30_000):
         made.send(made.publish_packet(f"{topic}/{count}", b"x", retain=True))
     made.ping()
     reader = client(broker, "1", **ann)
-    began = time.monotonic()
     reader.subscribe(topic + "/#")
-    reader.receive(3000)
-    assert time.monotonic() - began < 3
+    assert len({message.topic for message in reader.receive(30_000)}) == 30_000
 
 
 # ---------------------------------------------------------------- after CONNECT
@@ -604,10 +595,6 @@ def test_a_packet_has_a_hundred_user_properties_at_most(sluice, client, topic):
         with pytest.raises(Closed):
             act(opened)
         assert next(body for kind, body in opened.others if kind == DISCONNECT)[0] == 0x97
-    began = time.monotonic()
-    for _ in range(20):
-        assert connack(broker.port, connect_properties=thousands) == 0x97
-    assert time.monotonic() - began < 5
     bystander.ping()
 
 

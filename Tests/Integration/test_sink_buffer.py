@@ -8,6 +8,7 @@ import pytest
 
 from support.mqtt import Client
 from support.rule_texts import file_rule, sink_lines, webhook_rule
+from support.sizes import size
 from support.waiting import holds_for, wait_for
 
 BATCHES = "      batch: {max_messages: 500, max_wait: 20ms}"
@@ -75,7 +76,7 @@ def test_repeated_kills_lose_nothing_and_double_no_more_than_was_under_way(sluic
     window = 20
     options = f"      order: none\n      resource_opts: {{inflight_window: {window}}}"
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url, options=options)})
-    kills = 8
+    kills = size(3, 8)
     for round_ in range(kills):
         publish(client(broker, "p"), "h/a", 400, first=400 * round_)
         broker.kill()
@@ -92,10 +93,10 @@ def test_a_node_that_ends_leaves_what_waits_for_its_next_start(sluice, client, f
     """And does not wait for a receiver that is not there."""
     receiver = faulty_receiver()
     receiver.stop()
-    broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
+    broker = sluice({"shutdown": {"drain_timeout": "10m"}}, rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     publish(client(broker, "p"), "h/a", 300)
     wait_for(lambda: broker.ask("sinks list")[0]["status"] == "disconnected", 10, "the sink to notice")
-    broker.terminate(deadline=8)
+    broker.terminate()
     assert "were lost" not in broker.output, broker.output
     assert "wait on disk for the node's next start" in broker.output
     receiver.start()
@@ -139,13 +140,14 @@ def test_a_changed_sink_gets_what_is_on_disk(sluice, client, faulty_receiver):
 
 def test_a_file_with_a_buffer_on_disk_gets_every_acknowledged_line(sluice, client):
     rule = file_rule("out", "f/#", select="payload.n as n", extra="      buffer: {mode: disk}")
-    broker = sluice(rules={"f.yaml": rule.replace("max_messages: 100, max_wait: 20ms", "max_messages: 1000, max_wait: 2s")})
+    broker = sluice(rules={"f.yaml": rule.replace("max_messages: 100, max_wait: 20ms", "max_messages: 501, max_wait: 10m")})
     publish(client(broker), "f/a", 500)
     broker.kill()
     assert sink_lines(broker.folder, "out") == [], "the kill came too late to show anything"
     broker.start()
+    publish(client(broker), "f/a", 501, first=500)
     wait_for(lambda: len(sink_lines(broker.folder, "out")) >= 500, 10, "500 lines")
-    assert [line["n"] for line in sink_lines(broker.folder, "out")] == list(range(500))
+    assert [line["n"] for line in sink_lines(broker.folder, "out")][:500] == list(range(500))
 
 
 def with_rows_of_a_missing_sink(sluice, client, faulty_receiver):
@@ -267,14 +269,14 @@ def test_a_row_that_is_too_old_takes_no_younger_ones_along(sluice, client, fault
     """After a restart each row is as old as its own event: with few messages a day, 256 rows that are read back together are weeks apart."""
     receiver = faulty_receiver()
     receiver.stop()
-    rule = webhook_rule("hook", "h/#", receiver.url).replace("max_bytes: 64MB", "max_bytes: 64MB, max_age: 8s")
+    rule = webhook_rule("hook", "h/#", receiver.url).replace("max_bytes: 64MB", "max_bytes: 64MB, max_age: 12s")
     broker = sluice(rules={"hook.yaml": rule})
-    began = time.monotonic()
     publish(client(broker, "p"), "h/a", 1)
-    wait_for(lambda: time.monotonic() > began + 6, 7, "the first row's age")
+    began = time.monotonic()
+    wait_for(lambda: time.monotonic() > began + 10, 11, "the first row's age")
     publish(client(broker, "p"), "h/a", 100, first=1)
     broker.kill()
-    wait_for(lambda: time.monotonic() > began + 8, 3, "the end of the first row's time")
+    wait_for(lambda: time.monotonic() > began + 12, 3, "the end of the first row's time")
     receiver.start()
     broker.start()
     wait_for(lambda: broker.sink("http:hook")["received"] == 101 and broker.sink("http:hook")["queuing"] == 0, 5, "nothing waits")

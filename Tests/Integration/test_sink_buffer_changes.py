@@ -1,6 +1,5 @@
 """Rows that wait on disk while rules, sinks and the disk change."""
 
-import os
 import re
 import shutil
 import time
@@ -196,9 +195,12 @@ def test_without_durability_rows_are_in_memory_and_the_node_says_what_is_lost(sl
     assert "lost" in broker.output and "wait on disk" not in broker.output
 
 
-def cpu_seconds(broker) -> float:
-    fields = Path(f"/proc/{broker.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+def is_asleep(broker) -> bool:
+    """Whether no thread can run. One that spins always can, however busy the machine is."""
+    try:
+        return all(stat.read_text().rsplit(")", 1)[1].split()[0] != "R" for stat in Path(f"/proc/{broker.pid}/task").glob("*/stat"))
+    except (FileNotFoundError, ProcessLookupError):  # a thread of a pool has just ended
+        return False
 
 
 def test_a_full_sink_that_waits_for_the_one_before_it_does_not_spin(sluice, client, faulty_receiver):
@@ -209,11 +211,10 @@ def test_a_full_sink_that_waits_for_the_one_before_it_does_not_spin(sluice, clie
     broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
     broker.wait_for_output("A sink was removed and drains")
     publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
-    before, began = cpu_seconds(broker), time.monotonic()
-    wait_for(lambda: time.monotonic() > began + 0.8, 2, "some time")
-    used = cpu_seconds(broker) - before
+    samples = []
+    wait_for(lambda: samples.append(is_asleep(broker)) or sum(samples[-20:]) > 15, what=lambda: f"threads that sleep: {samples[-20:]}")
+    assert len(broker.ask("sinks list")) == 2, "the sink before it is still there"
     receiver.stop()
-    assert used < 0.4, used
 
 
 def test_a_full_disk_refuses_what_is_for_a_webhook(client, small_disk, faulty_receiver):

@@ -1,15 +1,15 @@
 """Random histories of kills, ends, reloads and receivers that come and go: two webhooks lose nothing and keep each client's order."""
 
-import os
 import random
 
 import pytest
 
 from support.rule_texts import webhook_rule
+from support.sizes import size
 from support.waiting import wait_for
 from test_sink_buffer import publish
 
-SEEDS = int(os.environ.get("SINK_HISTORIES", "3"))
+SEEDS = size(1, 3, "SINK_HISTORIES")
 
 
 class Hook:

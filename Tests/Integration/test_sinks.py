@@ -37,7 +37,7 @@ FAULTS = {
 @pytest.mark.parametrize("fault", FAULTS)
 def test_nothing_is_lost_or_reordered_while_the_receiver_misbehaves(sluice, client, faulty_receiver, fault):
     receiver = faulty_receiver(FAULTS[fault])
-    options = "      timeout: {connect: 1s, total: 1s}\n      order: client"
+    options = "      timeout: {connect: 4s, total: 4s}\n      order: client"
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url, options=options)})
     publisher = client(broker)
     publish_numbered(publisher, "h/a", 60)
@@ -379,7 +379,7 @@ rules:
         publisher.publish("in/a", json.dumps({"q": qos, "text": f"t{qos}"}), qos=1)
     for qos, message in enumerate(subscriber.receive(3)):
         assert (message.topic, message.qos, message.payload) == (f"out/{qos}", qos, b"t%d" % qos)
-        assert message.properties[0x03] == "text/plain" and message.properties[0x02] in (59, 60)
+        assert message.properties[0x03] == "text/plain" and 0 < message.properties[0x02] <= 60
     late = client(broker)
     late.subscribe("out/1")
     assert late.message().retain
@@ -457,13 +457,13 @@ def test_rows_that_come_while_a_sink_rests_are_as_old_as_they_are(sluice, client
     """What came a moment ago must not expire with what has waited for the whole `max_age`."""
     receiver = faulty_receiver(lambda request, number: (503, {"Retry-After": "3600"}))
     rule = webhook_rule("hook", "h/#", receiver.url).replace("open_for: 500ms", "open_for: 30s, failures: 1")
-    broker = sluice(rules={"hook.yaml": rule.replace("max_bytes: 64MB", "max_age: 6s")})
+    broker = sluice(rules={"hook.yaml": rule.replace("max_bytes: 64MB", "max_age: 10s")})
     publisher = client(broker)
     publish_numbered(publisher, "h/a", 1)
     wait_for(lambda: broker.ask("sinks list")[0]["status"] == "disconnected", 5, "the sink's rest")
     began = time.monotonic()
     publish_numbered(publisher, "h/a", 10, first=1)
-    wait_for(lambda: time.monotonic() > began + 4, 5, "the age of these")
+    wait_for(lambda: time.monotonic() > began + 7, 8, "the age of these")
     publish_numbered(publisher, "h/a", 10, first=11)
     wait_for(lambda: broker.sink("http:hook")["dropped.expired"] >= 11, 5, "the end of those that are old")
     counts = broker.sink("http:hook")

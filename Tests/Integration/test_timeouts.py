@@ -17,7 +17,7 @@ from support.waiting import holds_for, wait_for
 
 
 def metric(broker, name):
-    return broker.ctl_json("broker", "metrics")[name]
+    return broker.ask("broker metrics")[name]
 
 
 @pytest.mark.parametrize("version", [3, 4])
@@ -98,14 +98,14 @@ def test_a_client_that_takes_nothing_is_closed_after_the_send_timeout(sluice, cl
 
 
 def test_a_slow_client_that_takes_something_is_not_closed(sluice, client, topic):
-    options = {"send_timeout": "1s", "high_watermark": "16KB", "sndbuf": "16KB"}
+    options = {"send_timeout": "3s", "high_watermark": "16KB", "sndbuf": "16KB"}
     broker = sluice({"listeners": {"tcp": {"default": {"tcp_options": options}}}})
     slow = Client(broker.port, "slow", connect=False)
     slow.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     slow.send(slow.connect_packet())
     slow.finish_connect()
     slow.subscribe(topic)
-    client(broker).publish_all(topic, [b"x" * 4000 for _ in range(200)])
+    client(broker).publish_all(topic, [b"x" * 4000 for _ in range(400)])
     taken = 0
     ending = threading.Event()
 
@@ -119,7 +119,7 @@ def test_a_slow_client_that_takes_something_is_not_closed(sluice, client, topic)
     reader = threading.Thread(target=take)
     reader.start()
     try:
-        holds_for(lambda: metric(broker, "client.send_timeout") == 0, 3, "the connection of a slow client")
+        holds_for(lambda: metric(broker, "client.send_timeout") == 0, 5, "the connection of a slow client")
     finally:
         ending.set()
         reader.join()
@@ -136,7 +136,7 @@ def test_a_tls_handshake_has_its_own_time(sluice, certificates, kind):
     port = free_port()
     options = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key"), "handshake_timeout": "1s"}
     sluice({"listeners": {kind: {"default": {"bind": f"127.0.0.1:{port}", "ssl_options": options}}}})
-    with socket.create_connection(("127.0.0.1", port), timeout=8) as silent:
+    with socket.create_connection(("127.0.0.1", port), timeout=14) as silent:
         assert silent.recv(1) == b""
     # The time is over for the one that has not shaken hands alone.
     context = ssl.create_default_context(cafile=certificates / "ca.pem")
@@ -149,7 +149,7 @@ def test_a_tls_handshake_has_its_own_time(sluice, certificates, kind):
 def test_a_websocket_without_frames_is_closed_after_its_idle_timeout(sluice):
     port = free_port()
     broker = sluice({"listeners": {"ws": {"default": {"bind": f"127.0.0.1:{port}", "websocket": {"idle_timeout": "1s"}}}}})
-    with socket.create_connection(("127.0.0.1", port), timeout=8) as upgraded:
+    with socket.create_connection(("127.0.0.1", port), timeout=14) as upgraded:
         key = base64.b64encode(os.urandom(16)).decode()
         upgraded.sendall((f"GET /mqtt HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: {key}\r\n"
                           "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n").encode())

@@ -1,12 +1,13 @@
 """MQTT over TLS, with and without client certificates."""
 
 import datetime
+import functools
 import os
 import shutil
 import signal
 import socket
 import ssl
-import time
+import subprocess
 
 import pytest
 
@@ -62,16 +63,14 @@ def test_a_session_over_websocket_over_tls(sluice, client, certificates, topic, 
         WebSocketClient(port, tls=ssl.create_default_context(cafile=certificates / "stranger.pem"))
 
 
-def test_a_client_that_holds_back_small_segments_waits_for_no_delayed_acknowledgement(sluice, certificates):
+def test_a_client_that_holds_back_small_segments_waits_for_no_delayed_acknowledgement(sluice, certificates, tmp_path):
     """Its CONNECT follows when the handshake's last part is acknowledged, which the system would do after 40 ms, each time."""
-    _, port = start(sluice, certificates)
-    context = ssl.create_default_context(cafile=certificates / "ca.pem")
-    taken = []
-    for _ in range(20):
-        before = time.monotonic()
-        with TLSClient(port, context, no_delay=False):
-            taken.append(time.monotonic() - before)
-    assert min(taken) < 0.035, taken
+    if not shutil.which("strace") or subprocess.run(["strace", "-o", "/dev/null", "true"]).returncode != 0:
+        pytest.skip("strace is not there or not permitted")
+    trace = tmp_path / "trace"
+    _, port = start(functools.partial(sluice, wrapper=["strace", "-D", "-f", "-o", str(trace), "-e", "trace=setsockopt"]), certificates)
+    with TLSClient(port, trusting(certificates), no_delay=False):
+        wait_for(lambda: "TCP_QUICKACK" in trace.read_text(), what=lambda: f"a quick acknowledgement in\n{trace.read_text()}")
 
 
 def test_a_client_without_a_certificate_is_refused_where_one_is_asked_for(sluice, certificates):
@@ -94,7 +93,7 @@ def test_plain_bytes_on_a_tls_port_are_closed(sluice, client, certificates):
 
 def test_an_open_handshake_is_given_up(sluice, certificates):
     _, port = start(sluice, certificates, handshake_timeout="1s")
-    with socket.create_connection(("127.0.0.1", port), timeout=8) as silent:
+    with socket.create_connection(("127.0.0.1", port), timeout=14) as silent:
         assert silent.recv(1) == b""
 
 
@@ -112,7 +111,7 @@ def common_name(client: Client) -> str:
 
 def test_an_open_handshake_is_given_up_in_its_own_time(sluice, certificates):
     _, port = start(sluice, certificates, handshake_timeout="500ms", mqtt={"idle_timeout": "600s"})
-    with socket.create_connection(("127.0.0.1", port), timeout=8) as silent:
+    with socket.create_connection(("127.0.0.1", port), timeout=14) as silent:
         silent.sendall(b"\x16\x03\x01\x02\x00\x01")
         assert silent.recv(1) == b""
 
@@ -232,7 +231,7 @@ def test_a_certificate_that_has_expired_ends_its_tls_sessions_too(sluice, tmp_pa
     """Who resumes a TLS session shows no certificate anew: the one of the first handshake has to hold still."""
     authority = Authority(tmp_path)
     authority.issue("server")
-    authority.issue_until("short", datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=4))
+    authority.issue_until("short", datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=10))
     _, port = start(sluice, tmp_path, cacertfile=str(tmp_path / "ca.pem"), verify="verify_peer", fail_if_no_peer_cert=True)
     context = trusting(tmp_path, "short")
     context.maximum_version = version

@@ -1,12 +1,12 @@
 """MQTT over WebSocket: the upgrade, frames, and who the client is behind a proxy."""
 
+import select
 import socket
-import time
 
 import pytest
 
 from support.mqtt import PINGREQ, PINGRESP, PUBACK, packet
-from support.waiting import wait_for
+from support.waiting import holds_for, wait_for
 from support.websocket import BINARY, CONTINUATION, PING, TEXT, WebSocketClient, answer, frame, request
 
 
@@ -144,23 +144,30 @@ def test_clients_that_have_gone_leave_no_memory_behind(sluice):
                          ids=["nothing", "half a request", "no end of headers", "half a CONNECT"])
 def test_who_does_not_come_to_the_point_is_closed(sluice, data):
     broker = sluice({"mqtt": {"idle_timeout": "1s"}}, websocket=True)
-    with socket.create_connection(("127.0.0.1", broker.ws_port), timeout=8) as slow:
+    with socket.create_connection(("127.0.0.1", broker.ws_port), timeout=14) as slow:
         slow.sendall(data)
         while slow.recv(4096):
             pass
 
 
+def is_open(silent: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(silent, select.POLLIN)
+    return not poll.poll(0)
+
+
 def test_the_time_for_a_connect_does_not_begin_anew_behind_the_request(sluice):
-    broker = sluice({"mqtt": {"idle_timeout": "5s"}}, websocket=True)
-    with socket.create_connection(("127.0.0.1", broker.ws_port), timeout=3.5) as slow:
-        with pytest.raises(TimeoutError):
-            slow.recv(1)
-        slow.settimeout(20)
-        asked = time.monotonic()
-        slow.sendall(request())
-        while slow.recv(4096):
-            pass
-        assert time.monotonic() - asked < 4.9
+    """A connection that was opened later, but before the request, outlives it."""
+    broker = sluice({"mqtt": {"idle_timeout": "8s"}}, websocket=True)
+    address = ("127.0.0.1", broker.ws_port)
+    with socket.create_connection(address, timeout=30) as slow:
+        holds_for(lambda: is_open(slow), 4, "the first connection")
+        with socket.create_connection(address, timeout=30) as later:
+            holds_for(lambda: is_open(later), 1, "the second connection")
+            slow.sendall(request())
+            while slow.recv(4096):
+                pass
+            assert is_open(later)
 
 
 @pytest.mark.parametrize("header", [b"", b"Connection: Upgrade\t\r\n", b"Connection: keep-alive\r\n", b"Connection: Upgrade\r\n"],

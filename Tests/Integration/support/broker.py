@@ -13,7 +13,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from .waiting import wait_for
+from .waiting import generous, wait_for
 
 ROOT = Path(__file__).resolve().parents[3]
 RUNNING = re.compile(r"Sluice \S+ is running now!")
@@ -33,6 +33,11 @@ def binary() -> str:
     if not os.access(path, os.X_OK):
         raise FileNotFoundError(f"no binary at {path}: `make build`, or set SLUICE_BIN")
     return path
+
+
+def is_debug_build() -> bool:
+    """Whether the binary is in SwiftPM's folder for builds without optimisation."""
+    return Path(binary()).resolve().parent.name == "debug"
 
 
 def clean_environment(**extra) -> dict:
@@ -167,7 +172,7 @@ class Sluice:
         return wait_for(lambda: re.search(pattern, self.output[since:]), deadline, lambda: f"/{pattern}/ in\n{self.output[since:]}")
 
     def exit_code(self, deadline=20.0) -> int:
-        code = self.process.wait(timeout=deadline)
+        code = self.process.wait(timeout=generous(deadline))
         for reader in self._readers:
             reader.join(timeout=5)
         return code
@@ -249,10 +254,10 @@ class Sluice:
 
     def rule(self, rule_id: str) -> dict:
         """The counters of a rule, flattened: {"matched": 3, "failed.exception": 0, …}."""
-        return counters(self.ctl_json("rules", "show", rule_id))
+        return counters(self.ask("rules show", rule_id))
 
     def sink(self, sink_id: str) -> dict:
-        return counters(self.ctl_json("sinks", "show", sink_id))
+        return counters(self.ask("sinks show", sink_id))
 
     def rss_kb(self, peak=False) -> int:
         """Resident memory, or the most there has been; 0 for a process that is just ending."""
@@ -274,7 +279,7 @@ def counters(value, prefix="") -> dict:
     return result
 
 
-def run_sluice(*arguments: str, check=True, timeout=30, env=None, cwd=None) -> subprocess.CompletedProcess:
+def run_sluice(*arguments: str, check=True, timeout=60, env=None, cwd=None) -> subprocess.CompletedProcess:
     """Runs a command to its end. A crash fails whatever was expected; `check` also wants exit code 0."""
     result = subprocess.run([binary(), *arguments], capture_output=True, text=True, timeout=timeout, cwd=cwd,
                             env=env or clean_environment(), stdin=subprocess.DEVNULL)

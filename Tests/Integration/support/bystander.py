@@ -3,6 +3,8 @@
 import threading
 import time
 
+from .waiting import HANG_TIMEOUT, wait_for
+
 
 class Bystander(threading.Thread):
     """Publishes to itself, 50 times a second: QoS 1, each message numbered. What is lost, doubled or out of order fails `stop`."""
@@ -17,7 +19,7 @@ class Bystander(threading.Thread):
         self.has_begun = threading.Event()
         self.start()
         # What follows may be over before the first message.
-        assert self.has_begun.wait(10), "the bystander's first message has not come back"
+        assert self.has_begun.wait(HANG_TIMEOUT), "the bystander's first message has not come back"
 
     def run(self) -> None:
         try:
@@ -38,9 +40,9 @@ class Bystander(threading.Thread):
         if self.problem:
             raise self.problem
 
-    @property
-    def slowest(self) -> float:
-        return max(self.delays)
+    def wait_for_round_trips(self, count: int) -> None:
+        goal = len(self.delays) + count
+        wait_for(lambda: len(self.delays) >= goal or self.problem, 60, f"{count} round trips of the bystander")
 
     def percentile(self, share: float, since: int = 0) -> float:
         """The delay that `share` percent of the round trips stay below, leaving out the first `since`."""

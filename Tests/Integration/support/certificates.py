@@ -23,7 +23,7 @@ commonName = supplied
 class Authority:
     """A certificate authority in `folder`: `NAME.pem`, `NAME.key`."""
 
-    def __init__(self, folder: Path, name="ca", kind="rsa:2048"):
+    def __init__(self, folder: Path, name="ca", kind="P-256"):
         self.folder, self.name = folder, name
         (folder / f"{name}.cnf").write_text(CA_CONFIG.format(name=name))
         (folder / f"{name}.index").write_text("")
@@ -38,7 +38,7 @@ class Authority:
     def run(self, *arguments) -> None:
         subprocess.run(["openssl", *arguments], check=True, capture_output=True, cwd=self.folder, timeout=30)
 
-    def issue(self, name: str, subject: str | None = None, names="IP:127.0.0.1,DNS:localhost", kind="rsa:2048") -> Path:
+    def issue(self, name: str, subject: str | None = None, names="IP:127.0.0.1,DNS:localhost", kind="P-256") -> Path:
         """Makes `NAME.pem` and `NAME.key`."""
         (self.folder / f"{name}.ext").write_text(f"subjectAltName={names}\n")
         self.run("req", *self.key(kind), "-nodes", "-utf8", "-subj", subject or f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.csr")
@@ -88,7 +88,7 @@ def make_certificates(folder: Path) -> CertificateFolder:
     folder = CertificateFolder(folder)
     Authority(folder, "stranger")
     folder.authority = Authority(folder)
-    for name in ("server", "client"):
-        folder.authority.issue(name)
+    folder.authority.issue("server", kind="rsa:2048")
+    folder.authority.issue("client")
     folder.authority.issue("elsewhere", names="DNS:elsewhere.example")
     return folder

@@ -11,7 +11,7 @@ from .broker import Refused, Sluice
 from .cluster import name, rule_ids, status
 from .killing import Persistent, Publisher, Subscriber
 from .mqtt import Client, unique
-from .waiting import POLL_SECONDS, wait_for
+from .waiting import HANG_TIMEOUT, POLL_SECONDS, wait_for
 
 # A change that was refused in these words may have been made all the same.
 UNKNOWN = ("look whether it was done", "this node has not got it yet")
@@ -122,7 +122,7 @@ def next_change(writers: list[RuleWriter], since: float, deadline=30.0) -> float
     return wait_for(first, deadline, lambda: f"a change; refused: {[writer.refusals[-1:] for writer in writers]}") - since
 
 
-def agree(nodes: list[Sluice], writers: list[RuleWriter] = (), deadline=5.0) -> float:
+def agree(nodes: list[Sluice], writers: list[RuleWriter] = (), deadline=HANG_TIMEOUT) -> float:
     """Waits until all nodes run the same rules and have the same history; then every acknowledged change must be in them.
 
     Returns how long it took.
@@ -324,7 +324,7 @@ class Doubles:
         client.subscribe(name, qos=1)
         return client
 
-    def check(self, nodes: list[Sluice], deadline: float) -> None:
+    def check(self, nodes: list[Sluice], deadline=HANG_TIMEOUT) -> None:
         """The later connection stays, the other one is ended and told why, and one session is left, which all nodes reach."""
         for client in self.old:
             body = client.wait_closed(deadline)

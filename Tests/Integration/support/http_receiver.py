@@ -46,7 +46,7 @@ class FlaskReceiver:
             return "", 200
 
         self._server = make_server("127.0.0.1", self.port, application, threaded=False)
-        threading.Thread(target=self._server.serve_forever, daemon=True).start()
+        threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
         return self
 
     def stop(self) -> None:

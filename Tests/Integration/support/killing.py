@@ -7,7 +7,7 @@ import threading
 import time
 
 from .mqtt import PUBACK, PUBCOMP, PUBREC, PUBREL, Client, Closed, packet
-from .waiting import wait_for
+from .waiting import HANG_TIMEOUT, wait_for
 
 _GONE = (Closed, ConnectionError, OSError, AssertionError)
 
@@ -28,7 +28,7 @@ class Persistent(threading.Thread):
         self.leaves_at = math.inf
 
     def connect(self) -> Client:
-        client = Client(self.broker.port, self.client_id, clean=False, connect=False, timeout=5)
+        client = Client(self.broker.port, self.client_id, clean=False, connect=False)
         client.incoming_qos2 = self.incoming
         client.send(client.connect_packet(False, 60))
         client.finish_connect()
@@ -69,7 +69,7 @@ class Persistent(threading.Thread):
 
     def end(self) -> None:
         self.ending.set()
-        self.join(10)
+        self.join(2 * HANG_TIMEOUT)
         assert not self.is_alive() and self.error is None, f"{self.client_id}: {self.error!r}"
 
 
@@ -150,7 +150,7 @@ class Publisher(Persistent):
             if kind in (PUBACK, PUBCOMP):
                 del self.pending[identifier]
 
-    def finish(self, deadline=20.0) -> None:
+    def finish(self, deadline=2 * HANG_TIMEOUT) -> None:
         """Publishes nothing new and waits until all is acknowledged."""
         self.finishing.set()
         self.join(deadline)

@@ -13,6 +13,8 @@ import time
 from collections import deque
 from dataclasses import dataclass, field
 
+from .waiting import HANG_TIMEOUT, generous
+
 CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP = 1, 2, 3, 4, 5, 6, 7
 SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK, PINGREQ, PINGRESP, DISCONNECT, AUTH = 8, 9, 10, 11, 12, 13, 14, 15
 
@@ -134,7 +136,7 @@ class Client:
     """One connection. `messages` holds what was received and not taken yet; with `acknowledge` QoS 1/2 is answered at once."""
 
     def __init__(self, port: int, client_id: str = "", *, version=4, clean=True, keepalive=60, will: Will | None = None,
-                 username=None, password=None, properties=None, acknowledge=True, connect=True, timeout=10.0, sock=None):
+                 username=None, password=None, properties=None, acknowledge=True, connect=True, timeout=HANG_TIMEOUT, sock=None):
         self.version, self.client_id, self.timeout, self.acknowledge = version, client_id, timeout, acknowledge
         self.sock = sock or socket.create_connection(("127.0.0.1", port), timeout=timeout)
         if self.sock.family != socket.AF_UNIX:
@@ -333,7 +335,7 @@ class Client:
 
     def until(self, condition, deadline=None, what="the broker's answer"):
         """Reads until `condition()` is true and returns that value. `what` is said when it does not come true; it may be a function."""
-        deadline = self.timeout if deadline is None else deadline
+        deadline = generous(self.timeout if deadline is None else deadline)
         end = time.monotonic() + deadline
         while not (value := condition()):
             left = end - time.monotonic()
@@ -371,6 +373,7 @@ class Client:
 
     def wait_closed(self, deadline=10.0) -> bytes | None:
         """Waits for the broker to close. Returns the body of its DISCONNECT, if it sent one."""
+        deadline = generous(deadline)
         end = time.monotonic() + deadline
         try:
             while (left := end - time.monotonic()) > 0:

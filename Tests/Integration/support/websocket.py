@@ -70,6 +70,8 @@ class WebSocketClient(Client):
             return False
         except ConnectionError as error:
             raise Closed(str(error)) from None
+        finally:
+            self.sock.settimeout(self.timeout)
         if not data:
             raise Closed("end of stream")
         self.raw += data
