@@ -1,5 +1,7 @@
 """Fixtures: brokers with a configuration of their own, clients and HTTP receivers; all are ended after the test."""
 
+import os
+
 import pytest
 
 from support.access import Service
@@ -12,6 +14,8 @@ from support.mqtt import Client, unique
 
 
 def pytest_sessionstart(session):
+    # The settings that a broker would otherwise restart itself with, at a quarter of its start-up cost. test_secrets.py covers that restart.
+    os.environ.setdefault("SWIFT_BACKTRACE", "registers=none,symbolicate=fast")
     try:
         binary()
     except FileNotFoundError as error:

@@ -50,9 +50,9 @@ def writers(chance):
 
     def start(nodes, count=2):
         for number in range(count):
-            started.append(RuleWriter(nodes, "abcdefgh"[number], chance))
+            started.append(RuleWriter(nodes, "abcdefgh"[number], chance, pause=0.02 if ROUNDS else 0.15))
             started[-1].start()
-        wait_for(lambda: all(writer.acknowledged or writer.error for writer in started), 20, "the first changes")
+        wait_for(lambda: all(len(writer.acknowledged) > 5 or writer.error for writer in started), 20, "changes enough for a snapshot")
         return started
 
     yield start
@@ -145,7 +145,7 @@ def test_a_node_dies_while_members_of_a_shared_group_change_nodes(cluster, chanc
     for hopper in members:
         hopper.start()
     try:
-        for _ in range(max(1, ROUNDS)):
+        for _ in range(max(3, ROUNDS) if ROUNDS else 1):
             hops = [hopper.connections for hopper in members]
             wait_for(lambda: all(hopper.connections > before + 2 for hopper, before in zip(members, hops)), 20, "some hops")
             publisher = Publisher(nodes[0], unique("pub"), topic, 1, rate=3000)
@@ -300,7 +300,7 @@ def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(clus
 def test_halves_and_bridges_of_five_nodes_take_changes_and_agree_when_they_are_healed(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3", "n4", "n5")
     running, snapshots, pauses = writers(nodes), Snapshots(nodes), []
-    for number in range(max(2, ROUNDS // 3)):
+    for number in range(max(2, ROUNDS // 3) if ROUNDS else 1):
         is_bridge, mode, mixed = number % 2 == 1, chance.choice(["cut", "silent"]), chance.sample(nodes, 5)
         if number % 4 < 2:  # the leader is in a pair; in other rounds, anywhere
             leads = leader(nodes)
@@ -495,7 +495,7 @@ def test_a_node_with_an_old_copy_of_its_data_gets_what_it_has_lost(cluster, writ
     copy_data(restored.data, backup)
     revive([restored])
     running = writers(nodes)
-    wait_for(lambda: sum(len(writer.acknowledged) for writer in running) > 60, 60, "some changes")
+    wait_for(lambda: sum(len(writer.acknowledged) for writer in running) > (60 if ROUNDS else 30), 60, "some changes")
     use(running, nodes[:2])
     restored.kill()
     shutil.rmtree(restored.data)

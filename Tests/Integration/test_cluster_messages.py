@@ -12,6 +12,7 @@ from support.disk import ENDLESS
 from support.faults import heal, separate
 from support.gate import Gate
 from support.mqtt import publish_at_once
+from support.sizes import size
 from support.waiting import wait_for
 
 EXPIRY, MAXIMUM_PACKET_SIZE, RETAIN_AS_PUBLISHED = 0x02, 0x27, 0x08
@@ -39,7 +40,7 @@ def test_bursts_of_messages_that_differ_in_one_thing_arrive_as_they_were_sent(cl
         "properties": [{}, {}, {}, {0x03: "text/plain"}, {EXPIRY: 1000}],
     }
     now = {name: values[0] for name, values in choices.items()}
-    for _ in range(200):
+    for _ in range(size(60, 200)):
         burst, sent = b"", []
         for _ in range(20):
             name = chance.choice(list(choices))
@@ -141,7 +142,7 @@ def test_a_node_asks_others_to_wait_whichever_of_its_shards_is_behind(cluster, c
     publisher = client(here, version=5, timeout=60)
     wait_for(lambda: publisher.publish("t", qos=1) == 0, 10, "the route")
     before = there.rss_kb(peak=True)
-    for step in range(60):
+    for step in range(size(5, 60)):
         publisher.send(publisher.publish_packet("t", b"x" * 500) * 10_000)
         # The first one is never behind.
         wait_for(lambda: arrived(there) >= step * 10_000, 60, "those before")

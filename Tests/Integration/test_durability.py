@@ -352,7 +352,7 @@ def test_a_restart_keeps_the_order_of_a_long_queue(sluice, client, topic):
     assert [int(m.payload) for m in again.receive(4000)] == list(range(4000))
 
 
-OFFLINE_SESSIONS = int(os.environ.get("OFFLINE_SESSIONS", "400"))
+OFFLINE_SESSIONS = size(200, 400, "OFFLINE_SESSIONS")
 
 
 @pytest.mark.parametrize("at_once", [1, 8])

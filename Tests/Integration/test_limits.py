@@ -52,7 +52,7 @@ def test_what_waits_in_memory_for_all_clients_together_is_bounded(sluice, client
     assert grown < 20 * 1024, f"{grown} KB for 8 MB"
     kept = 0
     for name in names:
-        waiting = broker.ctl_json("clients", "show", name)["mqueue_len"]
+        waiting = broker.ask("clients show", name)["mqueue_len"]
         back = client(broker, name, clean=False)
         numbers = [int(m.payload.split()[0]) for m in back.receive(waiting)]
         assert numbers == list(range(100 - waiting, 100)), name

@@ -119,6 +119,7 @@ def test_a_broker_starts_and_ends_in_order_while_nobody_reads_what_it_says(sluic
     broker.terminate()
 
 
+@pytest.mark.soak
 def test_a_reader_that_comes_back_is_told_how_many_lines_it_has_missed(sluice, reader):
     """More has been logged meanwhile than a broker may keep for it. Each line is there or is counted."""
     broker = start(sluice, reader.path)

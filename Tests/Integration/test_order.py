@@ -5,9 +5,10 @@ import threading
 import pytest
 
 from support.mqtt import Client, unique
+from support.sizes import size
 from support.waiting import wait_for
 
-PUBLISHERS, EACH = 12, 400
+PUBLISHERS, EACH = 12, size(150, 400)
 
 
 KINDS = [(shards, durability) for durability in ("none", "process") for shards in (1, 2, 4)]
@@ -102,7 +103,7 @@ def test_a_topic_change_does_not_break_the_order_of_a_publisher(sharded, client,
 @pytest.mark.parametrize("qos", [1, 2])
 def test_many_takeovers_lose_nothing_and_keep_the_order(sharded, topic, qos):
     """The subscriber comes back again and again with its identifier while publishers go on, often on another shard."""
-    name, publishers, takeovers = unique("taken"), 4, 40
+    name, publishers, takeovers = unique("taken"), 4, size(12, 40)
     enough, sent = threading.Event(), {}
 
     def publish_until_enough(publisher):

@@ -11,12 +11,14 @@ from support.mqtt import Client
 from support.waiting import wait_for
 
 UNIT = "usr/lib/systemd/system/sluice.service"
-pytestmark = pytest.mark.skipif(is_debug_build(), reason="packages the optimised binary; SLUICE_BIN is a debug build")
+SERVICE = ROOT / "packaging/sluice.service"
 
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory) -> Path:
     """The folder that the package was unpacked into."""
+    if is_debug_build():
+        pytest.skip("packages the optimised binary; SLUICE_BIN is a debug build")
     folder = tmp_path_factory.mktemp("package")
     made = subprocess.run([ROOT / "scripts/package.sh", binary(), folder], capture_output=True, text=True, timeout=300)
     assert made.returncode == 0, made.stderr
@@ -25,6 +27,7 @@ def installed(tmp_path_factory) -> Path:
     return folder / "root"
 
 
+@pytest.mark.soak
 def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
     toolchain = Path(shutil.which("swift")).resolve().parents[1] / "lib"
     hide = f'mount -t tmpfs none {toolchain} && exec "$@"'
@@ -52,30 +55,32 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
         assert broker.returncode == 0, rest
 
 
+@pytest.mark.soak
 def test_its_configuration_names_the_folder_of_the_service(installed):
     text = (installed / "etc/sluice/sluice.yaml").read_text()
     assert "\n  data_dir: /var/lib/sluice\n" in text
     assert "StateDirectory=sluice\n" in (installed / UNIT).read_text()
+    assert (installed / UNIT).read_text() == SERVICE.read_text()
 
 
-def test_its_service_comes_back_after_a_reload_that_came_too_early(installed):
+def test_its_service_comes_back_after_a_reload_that_came_too_early():
     """For systemd a service that SIGHUP ends has ended in order."""
-    assert "RestartForceExitStatus=SIGHUP\n" in (installed / UNIT).read_text()
+    assert "RestartForceExitStatus=SIGHUP\n" in SERVICE.read_text()
 
 
-def test_its_service_has_no_privileges_and_keeps_its_files_to_itself(installed):
+def test_its_service_has_no_privileges_and_keeps_its_files_to_itself():
     # Of two values the later one counts.
-    settings = dict(line.split("=", 1) for line in (installed / UNIT).read_text().splitlines() if "=" in line and not line.startswith("#"))
+    settings = dict(line.split("=", 1) for line in SERVICE.read_text().splitlines() if "=" in line and not line.startswith("#"))
     essential = {"DynamicUser": "yes", "User": None, "CapabilityBoundingSet": "", "AmbientCapabilities": None, "NoNewPrivileges": "yes",
                  "ProtectSystem": "strict", "ProtectHome": "yes", "PrivateDevices": "yes", "RestrictAddressFamilies": "AF_INET AF_INET6 AF_UNIX",
                  "StateDirectoryMode": "0700", "UMask": "0077", "LimitCORE": "0"}
     assert {name: settings.get(name) for name in essential} == essential
 
 
-def test_systemd_finds_its_service_hardly_exposed(installed):
+def test_systemd_finds_its_service_hardly_exposed():
     """At most 2.0 on a scale that ends at 10, where a service without any hardening has 9.6."""
     if not shutil.which("systemd-analyze") or "--offline" not in subprocess.check_output(["systemd-analyze", "--help"], text=True, timeout=60):
         pytest.skip("no systemd-analyze that looks at files")
-    judged = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", installed / UNIT],
+    judged = subprocess.run(["systemd-analyze", "security", "--offline=true", "--threshold=20", SERVICE],
                             capture_output=True, text=True, timeout=60)
     assert judged.returncode == 0, judged.stdout + judged.stderr

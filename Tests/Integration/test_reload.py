@@ -349,7 +349,7 @@ def test_a_row_is_as_old_as_it_is_however_often_its_action_changes(sluice, clien
 
     def has_expired() -> bool:
         """The action changes more often than the row may wait: counted from each change, the row would never be too old."""
-        if len(seen) % 20 == 19:
+        if len(seen) % 10 == 9:
             change_retry(broker, rule, 51 + len(seen))
         seen.append(figures())
         return seen[-1] == (0, 1)

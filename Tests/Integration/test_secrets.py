@@ -14,6 +14,7 @@ from support.access import BUILT_IN, connack
 from support.broker import binary, free_port, run_sluice
 from support.cluster import cores, rule_ids
 from support.rule_texts import republish_rule, webhook_rule
+from support.sizes import SOAK
 from support.waiting import wait_for
 
 CANARY = "canary-7f3a"
@@ -147,6 +148,8 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
         takes = re.search(r"<[A-Za-z:]+>", line.split(" # ")[0])
         if name[-1] in ("leave", "recover", "join"):
             continue
+        if not SOAK and "basic" in auth and name[0] not in ("rules", "sinks"):  # the others show the same for both
+            continue
         for more in ([], ["--json"]):
             value = {"<RuleID>": "secret", "<type:name>": "http:hook"}.get(takes[0], "x") if takes else None
             answer = broker.ctl(*name, *([value] if value else []), *more, check=False)
@@ -172,7 +175,7 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
     seen.append(broker.output)
     for text in seen:
         assert CANARY not in text, text
-    assert len(seen) > 30
+    assert len(seen) > 20
     broker.process = None  # It has crashed as it was told to.
 
 

@@ -106,17 +106,17 @@ def test_a_node_that_ends_leaves_what_waits_for_its_next_start(sluice, client, f
 
 
 def test_what_does_not_fit_in_memory_is_read_back_from_disk(sluice, client, faulty_receiver):
-    """64 MB of rows are in memory; 300 MB wait here."""
+    """64 MB of rows are in memory; 80 MB wait here, 300 MB in the full form."""
     receiver = faulty_receiver()
     receiver.stop()
     rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad", options=BATCHES)
     broker = sluice(rules={"hook.yaml": rule.replace("max_bytes: 64MB", "max_bytes: 1GB")})
-    total = 60_000
+    total = size(16_000, 60_000)
     publisher = client(broker, "p")
     for first in range(0, total, 2000):
         publish(publisher, "h/a", 2000, first=first, pad=b"x" * 5000)
     waiting = broker.sink("http:hook")
-    assert waiting["queuing"] + waiting["inflight"] == total and waiting["queuing_bytes"] > 300_000_000, waiting
+    assert waiting["queuing"] + waiting["inflight"] == total and waiting["queuing_bytes"] > total * 5000, waiting
     assert broker.rss_kb() < 250_000
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= total, 60, lambda: f"{total} rows, have {len(rows(receiver))}")

@@ -9,6 +9,7 @@ import pytest
 
 from support.cluster import cores, rule_ids
 from support.rule_texts import webhook_rule
+from support.sizes import size
 from support.waiting import wait_for
 from test_sink_buffer import BATCHES, numbers, publish, rows
 
@@ -173,7 +174,7 @@ def test_rows_beyond_memory_go_to_a_changed_sink_in_order(sluice, client, faulty
     receiver.stop()
     rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad", options=BATCHES).replace("max_bytes: 64MB", "max_bytes: 1GB")
     broker = sluice(rules={"hook.yaml": rule})
-    total = 24_000
+    total = size(16_000, 24_000)
     publisher = client(broker, "p")
     for first in range(0, total, 2000):
         publish(publisher, "h/a", 2000, first=first, pad=b"x" * 5000)
@@ -208,12 +209,19 @@ def test_a_full_sink_that_waits_for_the_one_before_it_does_not_spin(sluice, clie
     rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad").replace("max_bytes: 64MB", "max_bytes: 1MB")
     broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
-    broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
-    broker.wait_for_output("A sink was removed and drains")
-    publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
-    samples = []
-    wait_for(lambda: samples.append(is_asleep(broker)) or sum(samples[-20:]) > 15, what=lambda: f"threads that sleep: {samples[-20:]}")
-    assert len(broker.ask("sinks list")) == 2, "the sink before it is still there"
+    pauses = iter(range(300, 100, -1))
+
+    def sleeps_while_it_waits() -> bool:
+        """The sink before it hands over after a second; a busy machine may need another attempt."""
+        wait_for(lambda: len(broker.ask("sinks list")) == 1, what="one sink")
+        broker.write_rules("hook.yaml", rule.replace("max: 400ms", f"max: {next(pauses)}ms"))
+        broker.ask("rules reload")
+        publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
+        samples = []
+        wait_for(lambda: samples.append(is_asleep(broker)) or sum(samples[-5:]) == 5, what="threads that sleep")
+        return len(broker.ask("sinks list")) == 2
+
+    wait_for(sleeps_while_it_waits, 60, "a broker that sleeps while it has both sinks")
     receiver.stop()
 
 

@@ -125,6 +125,7 @@ def test_who_has_not_introduced_itself_has_no_room_for_large_frames(sluice):
         assert len(known.message(10).payload) == 900_000
 
 
+@pytest.mark.soak
 def test_clients_that_have_gone_leave_no_memory_behind(sluice):
     """Half a kilobyte each is a gigabyte a day on a busy node."""
     broker = sluice(websocket=True)

@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import itertools
 import json
 import os
 import re
@@ -48,14 +49,14 @@ def clean_environment(**extra) -> dict:
 
 
 _taken: list = []  # lock files of the ports of this process
+_candidates = itertools.count(os.getpid() * 997)
 
 
 def free_port() -> int:
     """A loopback port that no other test process takes: below the kernel's ephemeral range, and held by a lock file."""
     folder = Path(tempfile.gettempdir()) / "sluice-test-ports"
     folder.mkdir(exist_ok=True)
-    first = 20000 + os.getpid() * 37 % 10000
-    for port in (20000 + (first + step) % 12000 for step in range(12000)):
+    for port in (20000 + next(_candidates) % 12000 for _ in range(12000)):
         lock = open(folder / str(port), "w")
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -61,7 +61,7 @@ def join(node: Sluice, first: Sluice, *options) -> None:
 def wait_for_nodes(nodes, voters: int) -> None:
     """Until all of them see all of them."""
     for node in nodes:
-        wait_for(lambda: len(status(node)["running_nodes"]) == len(nodes) and status(node)["voters"] == voters, 20,
+        wait_for(lambda: len((found := status(node))["running_nodes"]) == len(nodes) and found["voters"] == voters, 20,
                  lambda: f"{len(nodes)} nodes, {voters} voters:\n{json.dumps(status(node), indent=1)}\n{node.output[-3000:]}")
 
 
@@ -69,6 +69,6 @@ def cores(cluster, *names, **kwargs) -> list[Sluice]:
     """Starts them and lets them join the first one."""
     nodes = [cluster(name, **kwargs) for name in names]
     for node in nodes[1:]:
-        join(node, nodes[0])
+        node.ask("cluster join", nodes[0].mesh, timeout=60)
     wait_for_nodes(nodes, len(nodes))
     return nodes

@@ -12,9 +12,10 @@ def generous(seconds: float) -> float:
     return max(seconds, HANG_TIMEOUT)
 
 
-def pause(since: float) -> None:
-    """Sleeps between two polls: longer after one that began long ago, such as one that has started a process."""
-    time.sleep(min(max(POLL_SECONDS, 3 * (time.monotonic() - since)), 0.25))
+def pause(polled: float, waiting: float) -> None:
+    """Sleeps between two polls: longer after a costly poll, which began at `polled`, and in a long wait, which began at `waiting`."""
+    now = time.monotonic()
+    time.sleep(max(POLL_SECONDS, min(3 * (now - polled), 0.25), min((now - waiting) / 10, 0.1)))
 
 
 def wait_for(condition, deadline=HANG_TIMEOUT, what="the condition"):
@@ -29,7 +30,7 @@ def wait_for(condition, deadline=HANG_TIMEOUT, what="the condition"):
         if began >= end:
             described = what() if callable(what) else what
             raise AssertionError(f"waited {deadline} s for {described}; last value: {value!r}")
-        pause(began)
+        pause(began, end - deadline)
 
 
 def repeat(step, times: int, what: str) -> None:
@@ -45,4 +46,4 @@ def holds_for(condition, seconds, what="the condition"):
     end = time.monotonic() + seconds
     while (began := time.monotonic()) < end:
         assert condition(), f"{what} stopped holding"
-        pause(began)
+        pause(began, end - seconds)
