@@ -376,7 +376,7 @@ def test_at_twice_the_load_that_it_can_take_the_broker_lives_and_serves_everybod
         client(broker, version=5).close()
         entries.append(time.monotonic() - asked)
         memory.look()
-        bystander.wait_for_round_trips(1)
+        bystander.wait_for_round_trips(size(10, 1))
     under_load = bystander.percentile(99, since=first)
     figures = overload.stop()
     ended = time.monotonic()
