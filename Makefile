@@ -40,7 +40,7 @@ FUZZ_SEED ?=
 ROWS ?=
 BENCH_ARGS ?=
 PYTEST_ARGS ?=
-PYTEST_WORKERS ?= 6
+PYTEST_WORKERS ?= 8
 
 SWIFT_SOURCES := Package.swift Sources Benchmarks Tests
 
@@ -111,7 +111,7 @@ test-unit:
 	$(UNIT_TESTS) --log $(LOGS)/unit.log
 
 test-integration:
-	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
+	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) --dist worksteal -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
 
 test-conformance:
 	timeout 1200 $(PYTHON) scripts/conformance.py Tests/Conformance --minimum 100 --log-dir $(LOGS) \
@@ -145,6 +145,10 @@ bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failov
 	@scripts/setup.sh build
 	$(BUILD) -c release --product sluice
 	python3 scripts/cluster-bench.py $(BENCH_ARGS)
+
+.PHONY: bench-waits
+bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting
+	$(PYTHON) Benchmarks/waits.py $(BENCH_ARGS)
 
 # Rounds of each kind of fault that `make chaos` goes through.
 ROUNDS ?= 20
@@ -252,7 +256,7 @@ ci: ## what CI runs: lint, imports, format, tests, the demo rules, compatibility
 
 .PHONY: soak
 soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, debug assertions, sanitizers (hours)
-	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 2 $(PYTEST_ARGS)
+	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
 	@$(MAKE) chaos
 	@$(MAKE) durability
 	@$(MAKE) fuzz FUZZ_SECONDS=300
