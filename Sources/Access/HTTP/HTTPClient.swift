@@ -20,6 +20,7 @@ final class HTTPClient: @unchecked Sendable {
     struct Answer: Sendable {
         var status: Int
         var body: [UInt8]
+        var contentType: String?
     }
 
     enum Failure: Error, Sendable, CustomStringConvertible {

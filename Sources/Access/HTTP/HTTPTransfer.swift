@@ -88,7 +88,9 @@ final class HTTPTransfer {
     var answer: HTTPClient.Answer {
         var status = 0
         sluice_curl_get_long(easy, CURLINFO_RESPONSE_CODE, &status)
-        return HTTPClient.Answer(status: status, body: received)
+        var type: UnsafeMutablePointer<CChar>?
+        sluice_curl_get_string(easy, CURLINFO_CONTENT_TYPE, &type)
+        return HTTPClient.Answer(status: status, body: received, contentType: type.map { String(cString: $0) })
     }
 
     /// Frees the handle, which must not be in the multi handle any more.
