@@ -92,9 +92,13 @@ extension BrokerConfiguration {
             problems += parsed.problems
             if let tree = parsed.documents.first { root = root.overlaid(by: tree) }
         }
-        root = EnvironmentOverrides.apply(environment.variables.filter { !ignoring.contains($0.key) }, to: root)
+        var variableProblems: [ConfigProblem] = []
+        let variables = environment.variables.filter { !ignoring.contains($0.key) }
+        root = EnvironmentOverrides.apply(variables, to: root, &variableProblems)
         if onlyFinds {
             root.content = .mapping((root.entries ?? []).filter { ["node", "cluster"].contains($0.name) })
+        } else {
+            problems += variableProblems
         }
         root = interpolated(withListener(root), environment, &problems)
         if onlyFinds, ["name", "data_dir"].allSatisfy({ root.at("node", $0)?.isUnresolved != true }) {
@@ -131,7 +135,7 @@ extension BrokerConfiguration {
         else {
             return root
         }
-        return EnvironmentOverrides.setting(root, "listeners", "tcp", to: made)
+        return Override(path: ["listeners", "tcp"], value: made).applied(to: root)
     }
 
     /// References replaced; `${node:…}` means what `node.name` says by then.

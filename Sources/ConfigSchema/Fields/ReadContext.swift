@@ -20,9 +20,8 @@ package struct ReadContext {
 
     package mutating func report(_ problem: ConfigProblem) {
         var problem = problem
-        // EMQX's variables may stand there for EMQX.
-        let isForeign = problem.source.isVariable && problem.source.name.hasPrefix(EnvironmentOverrides.otherPrefix)
-        if isForeign, [.unknownKey, .notSupported].contains(problem.code) { problem.severity = .warning }
+        // A variable's value is one line, and may hold a secret next to the mistake.
+        if problem.source.isVariable { problem.showsSource = false }
         problems.append(problem)
     }
 
