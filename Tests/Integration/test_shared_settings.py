@@ -123,7 +123,7 @@ def test_what_is_no_key_is_wrong_usage_and_changes_nothing(shared_broker, key):
 def test_a_node_whose_file_does_not_go_with_a_setting_says_so_and_goes_on(cluster):
     """Its file has the key under another name: both together are an error there."""
     nodes = cores(cluster, "n1", "n2")
-    odd = cluster("n3", config={"mqtt": {"keepalive_backoff": 2}})
+    odd = cluster("n3", config={"mqtt": {"keepalive_backoff": 1}})
     join(odd, nodes[0])
     nodes[0].ctl("conf", "set", "mqtt.keepalive_multiplier", "3")
     odd.wait_for_output("are not in force here", 10)

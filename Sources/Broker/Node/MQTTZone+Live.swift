@@ -22,6 +22,7 @@ extension MQTTZone {
         "mqtt.upgrade_qos": copy(\.upgradesQoS),
         "mqtt.ignore_loop_deliver": copy(\.ignoresLoopDelivery),
         "mqtt.keepalive_multiplier": copy(\.keepAliveMultiplier),
+        "mqtt.keepalive_backoff": copy(\.keepAliveMultiplier),
         "mqtt.response_information": copy(\.responseInformation),
         "retainer.max_payload_size": copy(\.retainedPayloadLimit),
         "retainer.msg_expiry_interval": copy(\.retainedExpiryInterval),

@@ -75,8 +75,11 @@ extension BrokerFields {
                 return .at(Int(seconds))
             }, default: .infinity, doc: "Seconds; overrides what the client asks for.")
         static let keepAliveMultiplier = Field(
-            "keepalive_multiplier", .number(1...100), default: 1.5, aliases: ["keepalive_backoff"],
+            "keepalive_multiplier", .number(1...100), default: 1.5,
             doc: "Keep alives until a silent client is closed. [MQTT-3.1.2-22]")
+        static let keepAliveBackoff = Field(
+            "keepalive_backoff", .number(0.5...100),
+            doc: "EMQX's older key: sets `keepalive_multiplier` to twice its value.")
         static let responseInformation = Field(
             "response_information", .string, default: "", doc: "What CONNACK says when asked.")
         static let strictMode = Field(
@@ -98,7 +101,8 @@ extension BrokerFields {
                 strategy,
                 ignoreLoop, sessionExpiry, messageExpiry, inflight, awaitingRel, queueLength, queueBytes,
                 totalQueueBytes, queueQoS0,
-                subscriptions, upgradeQoS, serverKeepAlive, keepAliveMultiplier, responseInformation, strictMode,
+                subscriptions, upgradeQoS, serverKeepAlive, keepAliveMultiplier, keepAliveBackoff, responseInformation,
+                strictMode,
                 usernameAsClientID, certificateAsUsername, certificateAsClientID,
                 awaitRelTimeout, retryInterval,
                 exclusive,
@@ -107,6 +111,18 @@ extension BrokerFields {
                 UnsupportedField("keepalive_check_interval", accepts: "30s"), UnsupportedField("client_attrs_init"),
                 UnsupportedField("clientid_override", accepts: "disabled"),
                 UnsupportedField("shared_dispatch_ack_enabled", accepts: "false"),
-            ])
+            ]
+        ).converting { values, context in
+            guard let backoff = values[keepAliveBackoff] else { return }
+            let multiplier = backoff * 2
+            guard !values.isSet(keepAliveMultiplier) || values[keepAliveMultiplier] == multiplier else {
+                return context.report(
+                    values.problem(
+                        .conflict,
+                        "keepalive_backoff sets keepalive_multiplier to \(multiplier), which has another value",
+                        hint: "remove one of the two keys", at: keepAliveBackoff))
+            }
+            values.replace(keepAliveBackoff, with: keepAliveMultiplier, value: multiplier)
+        }
     }
 }

@@ -29,6 +29,8 @@ package struct FieldSet: Sendable {
     private let check: @Sendable (ConfigValues, inout ReadContext) -> Void
     /// Then nobody reads the other values, and none has to be there.
     private var isOff: @Sendable (ConfigValues) -> Bool = { _ in false }
+    /// Turns older keys into current ones, before `check`.
+    private var convert: @Sendable (inout ConfigValues, inout ReadContext) -> Void = { _, _ in }
 
     package init(
         _ name: String, _ fields: [any ConfigField],
@@ -51,6 +53,7 @@ package struct FieldSet: Sendable {
                 readAbsent(field, node, into: &values, &context)
             }
         }
+        if context.errorCount == before { convert(&values, &context) }
         if context.errorCount == before { check(values, &context) }
         return context.errorCount == before ? values : nil
     }
@@ -69,7 +72,14 @@ package struct FieldSet: Sendable {
 
     /// The same set with further fields, for options every object of a kind has.
     package func adding(_ more: [any ConfigField]) -> FieldSet {
-        FieldSet(name, fields + more, check: check).unread(where: isOff)
+        FieldSet(name, fields + more, check: check).unread(where: isOff).converting(convert)
+    }
+
+    /// The same set with a conversion of older keys. A key whose unit differs from the current one's cannot be an alias.
+    func converting(_ convert: @escaping @Sendable (inout ConfigValues, inout ReadContext) -> Void) -> FieldSet {
+        var set = self
+        set.convert = convert
+        return set
     }
 
     /// The same set, for mappings whose other values nobody reads when this is so: none has to be there then.
@@ -168,6 +178,16 @@ package struct ConfigValues: Sendable {
             preconditionFailure("The field \(field.name) belongs to the set that was read.")
         }
         return fallback
+    }
+
+    /// Sets `new` instead of `old`, as if the value had been written in the place of the old one.
+    mutating func replace<Value>(_ old: some ConfigField, with new: Field<Value>, value: Value) {
+        var node = nodes.removeValue(forKey: old.name)
+        node?.content = .scalar("\(value)")
+        node?.style = .plain
+        nodes[new.name] = node
+        storage[old.name] = nil
+        storage[new.name] = value
     }
 
     /// True when the file (or a variable) says something for the field.
