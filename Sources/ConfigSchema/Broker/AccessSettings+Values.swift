@@ -66,6 +66,7 @@ extension TokenSettings {
         publicKey = values[Fields.publicKey]
         keySet = values[Fields.useJWKS] ? values[Fields.endpoint] : nil
         refreshInterval = values[Fields.refresh]
+        headers = values[Fields.headers].map { ($0.name, $0.value) }
         claims = values[Fields.claims].map { ($0.name, $0.value) }
         aclClaim = values[Fields.aclClaim]
         disconnectsAfterExpiry = values[Fields.disconnectAfterExpiry]

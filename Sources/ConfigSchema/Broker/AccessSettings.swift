@@ -72,6 +72,8 @@ package struct TokenSettings: Sendable {
     /// A file or URL with a JWK set; nil without `use_jwks`.
     package var keySet: String?
     package var refreshInterval: Duration
+    /// Of the request for the JWK set.
+    package var headers: [(name: String, value: String)]
     /// Claim → text with placeholders.
     package var claims: [(name: String, value: String)]
     package var aclClaim: String

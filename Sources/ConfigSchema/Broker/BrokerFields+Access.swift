@@ -49,7 +49,23 @@ extension BrokerFields {
         static let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
         static let verify = Field(
             "verify", FieldType<TLSSettings.Verify>.choice, default: .peer, doc: "Whether the server is verified.")
-        static let all = FieldSet("ssl", [enable, ca, certificate, key, verify])
+        static let versions = Field(
+            "versions",
+            FieldType.list(.choice("tlsv1.3", "tlsv1.2", "tlsv1.1", "tlsv1")).limited("a list that includes tlsv1.2") {
+                $0.contains("tlsv1.2")
+            }, default: ["tlsv1.3", "tlsv1.2"], noEffect: "TLS 1.2 and 1.3 are used", doc: "Read for EMQX's files.")
+        static let all = FieldSet(
+            "ssl",
+            [
+                enable, ca, certificate, key, verify, versions, UnsupportedField("ciphers", accepts: ""),
+                UnsupportedField("depth", accepts: "10"), UnsupportedField("password", accepts: ""),
+                UnsupportedField("server_name_indication", accepts: "auto", "", "disable"),
+                UnsupportedField("partial_chain", accepts: "false"), UnsupportedField("verify_peer_ext_key_usage"),
+                UnsupportedField("cacerts", accepts: "false"),
+            ]
+                + ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"].map {
+                    IgnoredField($0, because: "it is about Erlang's TLS")
+                })
     }
 
     enum HTTPAccess {
@@ -57,7 +73,7 @@ extension BrokerFields {
             "method", FieldType<HTTPAccessSettings.Method>.choice, default: .post, doc: "get or post.")
         static let url = Field(
             "url", .url(.nonEmptyString), .required, doc: "http:// or https://; placeholders in the path.")
-        static let headers = Field("headers", .headers, default: [], doc: "Of the request.")
+        static let headers = Field("headers", .headers, default: [], doc: "Of the request; they take placeholders.")
         static let body = Field(
             "body", .headers, default: [], doc: "Fields with placeholders; with get they are the query.")
         static let timeout = Field(
@@ -73,7 +89,8 @@ extension BrokerFields {
             Field(
                 "enable_pipelining", .int, default: 100, noEffect: "pool_size is the bound",
                 doc: "Read for EMQX's files."),
-            UnsupportedField("max_retries"),
+            IgnoredField("max_inactive", because: "connections are replaced after five minutes"),
+            UnsupportedField("max_retries"), UnsupportedField("precondition", accepts: ""),
         ]
     }
 
@@ -128,20 +145,22 @@ extension BrokerFields {
         static let publicKey = Field("public_key", .nonEmptyString, doc: "PEM, or the path of a file with it.")
         static let endpoint = Field("endpoint", .url(.nonEmptyString), doc: "The JWK set: a URL or a file.")
         static let refresh = Field(
-            "refresh_interval", .duration(.seconds(1) ... .seconds(86_400)), default: .seconds(300),
-            doc: "Between two looks at the JWK set.")
+            "refresh_interval", .durationOrSeconds(.seconds(1) ... .seconds(86_400)), default: .seconds(300),
+            doc: "Between two refreshes of the JWK set. An unknown `kid` triggers one at most every 10 s.")
+        static let headers = Field("headers", .headers, default: [], doc: "Of the request for the JWK set.")
         static let claims = Field(
             "verify_claims", Claims.type, default: [], doc: "Claims and what they must be; placeholders are allowed.")
         static let aclClaim = Field("acl_claim_name", .nonEmptyString, default: "acl", doc: "The claim with the rules.")
         static let disconnectAfterExpiry = Field(
-            "disconnect_after_expire", .bool, default: true, doc: "Whether the client is closed when its token ends.")
+            "disconnect_after_expire", .bool, default: true,
+            doc: "Whether the client is disconnected when its token expires; if not, it loses the token's rights.")
         static let tls = Field(group: "ssl", ClientTLS.all, doc: "TLS to the endpoint.")
         static let token = FieldSet(
             "authentication",
             [
                 mechanism, enable, from, algorithm, useJWKS, secret, secretIsBase64, publicKey, endpoint, refresh,
-                claims,
-                aclClaim, disconnectAfterExpiry, tls,
+                headers, claims, aclClaim, disconnectAfterExpiry, tls,
+                IgnoredField("pool_size", because: "one request fetches the JWK set"),
             ]
         ) { values, context in
             if values[useJWKS] {

@@ -5,7 +5,18 @@ extension FieldType where Value == Duration {
     package static func duration(_ range: ClosedRange<Duration>) -> FieldType {
         FieldType.scalar("a duration such as 500ms, 15s, 10m, 2h or 7d", show: Units.show) { text, _ in
             Units.duration(text)
-        }.limited("a duration from \(Units.show(range.lowerBound)) to \(Units.show(range.upperBound))") {
+        }.limited(to: range)
+    }
+
+    /// A duration, or a bare number of seconds, for keys where EMQX takes only that.
+    static func durationOrSeconds(_ range: ClosedRange<Duration>) -> FieldType {
+        FieldType.scalar("a duration such as 15s or 10m, or a number of seconds", show: Units.show) { text, _ in
+            Units.duration(Int(text) == nil ? text : text + "s")
+        }.limited(to: range)
+    }
+
+    private func limited(to range: ClosedRange<Duration>) -> FieldType {
+        limited("a duration from \(Units.show(range.lowerBound)) to \(Units.show(range.upperBound))") {
             range.contains($0)
         }
     }
