@@ -7,7 +7,7 @@ final class HTTPAccessService: Sendable {
         case answer(HTTPClient.Answer)
         /// It could not be reached in time.
         case none
-        /// A value of the client's would lead to another path of the service, or is too long for a request.
+        /// A value of the client's would lead to another path of the service, or cannot be sent unchanged.
         case unaskable
     }
 

@@ -8,7 +8,7 @@ struct HTTPRequestTemplate: Sendable {
     private let origin: String
     private let path: Template
     private let fields: [(name: String, value: Template)]
-    private let headers: [String]
+    private let headers: HTTPHeaderTemplate
     private let isForm: Bool
 
     init(_ settings: HTTPAccessSettings, allowed: Set<Template.Placeholder>) throws(AccessRuleError) {
@@ -26,59 +26,44 @@ struct HTTPRequestTemplate: Sendable {
         var fields: [(name: String, value: Template)] = []
         for (name, value) in settings.body { fields.append((name, try Template(value, allowed: allowed))) }
         self.fields = fields
-        var headers: [String] = []
-        var isForm = false
-        for (name, value) in settings.headers {
-            guard !value.contains("${"), !(name + value).contains(where: \.isNewline) else {
-                throw AccessRuleError("the header \(name) takes no placeholder and is one line")
-            }
-            if name.lowercased() == "content-type" {
-                isForm = value.hasPrefix("application/x-www-form-urlencoded")
-                continue
-            }
-            headers.append("\(name): \(value)")
-        }
-        self.isForm = isForm
-        if method == .post {
-            headers.append("Content-Type: \(isForm ? "application/x-www-form-urlencoded" : "application/json")")
-        }
-        self.headers = headers + ["Accept: application/json"]
+        let type = settings.headers.last { $0.name.lowercased() == "content-type" }?.value ?? ""
+        isForm = FormEncoding.isForm(type)
+        var headers = settings.headers.filter { $0.name.lowercased() != "content-type" }
+        if method == .post { headers.append(("Content-Type", isForm ? FormEncoding.contentType : "application/json")) }
+        self.headers = try HTTPHeaderTemplate(headers, allowed: allowed)
     }
 
     /// - Parameter value: a placeholder's value; nil where the client has none, which is an empty text then.
-    /// - Returns: nil when a value would lead to another path of the service: a client named `..`; and when the values make more than can be
-    ///   sent: control characters take six times their room in JSON.
+    /// - Returns: nil when a value would lead to another path of the service (a client named `..`), when it would not arrive
+    ///   unchanged in a header or in JSON, and when the body is too long: control characters take six bytes each in JSON.
     func render(_ value: (Template.Placeholder) -> [UInt8]?) -> HTTPClient.Request? {
-        func text(_ template: Template, encodes: Bool) -> [UInt8] {
-            template.pieces.flatMap { piece in
-                switch piece {
-                case .text(let text): text
-                case .value(let placeholder):
-                    encodes ? Self.percentEncoded(value(placeholder) ?? []) : value(placeholder) ?? []
-                }
-            }
-        }
-        let path = text(path, encodes: true)
-        guard !Self.leadsElsewhere(path) else { return nil }
+        let path = path.render { value($0).map(FormEncoding.percentEncoded) }
+        guard !Self.leadsElsewhere(path), let headers = headers.render(value) else { return nil }
         var url = origin + String(decoding: path, as: UTF8.self)
-        let form = fields.map { field in
-            String(decoding: Self.percentEncoded(field.name.bytes), as: UTF8.self) + "="
-                + String(decoding: Self.percentEncoded(text(field.value, encodes: false)), as: UTF8.self)
-        }.joined(separator: "&")
         guard method == .post else {
-            if !form.isEmpty { url += (url.contains("?") ? "&" : "?") + form }
+            if !fields.isEmpty { url += (url.contains("?") ? "&" : "?") + String(decoding: form(value), as: UTF8.self) }
             return HTTPClient.Request(url: url, body: nil, headers: headers)
         }
-        if isForm { return request(url, form.bytes) }
-        var members: [String: JSONText] = [:]
-        for field in fields {
-            members[field.name] = .text(String(decoding: text(field.value, encodes: false), as: UTF8.self))
-        }
-        return request(url, JSONText.object(members).encoded())
+        guard let body = isForm ? form(value) : json(value), body.count <= HTTPTransfer.longestBody else { return nil }
+        return HTTPClient.Request(url: url, body: body, headers: headers)
     }
 
-    private func request(_ url: String, _ body: [UInt8]) -> HTTPClient.Request? {
-        body.count <= HTTPTransfer.longestBody ? HTTPClient.Request(url: url, body: body, headers: headers) : nil
+    private func form(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8] {
+        let pairs = fields.map { field in
+            FormEncoding.percentEncoded(field.name.bytes) + "=".bytes
+                + FormEncoding.percentEncoded(field.value.render(value))
+        }
+        return Array(pairs.joined(separator: "&".bytes))
+    }
+
+    /// Nil for a password that is not UTF-8: replacing its bytes with U+FFFD would make different passwords equal.
+    private func json(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8]? {
+        var members: [String: JSONText] = [:]
+        for field in fields {
+            guard let text = String(validating: field.value.render(value), as: UTF8.self) else { return nil }
+            members[field.name] = .text(text)
+        }
+        return JSONText.object(members).encoded()
     }
 
     /// Whether a server may take the path for another one: `.` and `..` are resolved, by some after they have decoded `%2F`.
@@ -87,20 +72,6 @@ struct HTTPRequestTemplate: Sendable {
         let decoded = text.replacing("%2F", with: "/").replacing("%5C", with: "/")
         return decoded.utf8.split(separator: UInt8(ascii: "/")).contains {
             $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8)
-        }
-    }
-
-    /// RFC 3986 §2.3: all but unreserved characters.
-    static func percentEncoded(_ bytes: [UInt8]) -> [UInt8] {
-        let digits = Array("0123456789ABCDEF".utf8)
-        return bytes.flatMap { byte -> [UInt8] in
-            switch byte {
-            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),
-                UInt8(ascii: "~"):
-                [byte]
-            default: [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-            }
         }
     }
 }

@@ -61,6 +61,20 @@ struct Template: Sendable, Equatable {
 
     var beginsWithText: Bool { if case .text? = pieces.first { true } else { false } }
 
+    var placeholders: [Placeholder] {
+        pieces.compactMap { if case .value(let placeholder) = $0 { placeholder } else { nil } }
+    }
+
+    /// The text with the given values; a placeholder without a value is empty.
+    func render(_ value: (Placeholder) -> [UInt8]?) -> [UInt8] {
+        pieces.flatMap { piece in
+            switch piece {
+            case .text(let text): text
+            case .value(let placeholder): value(placeholder) ?? []
+            }
+        }
+    }
+
     /// Nil when the client lacks a value.
     func render(_ client: ClientAccess) -> [UInt8]? {
         var result: [UInt8] = []
