@@ -445,7 +445,7 @@ def test_a_session_that_is_resumed_is_held_to_what_its_client_brings_now(sluice,
     session = {0x11: 100}
 
     def opened(*topics, clean=False):
-        rules = [{"permission": "allow", "topic": name} for name in topics]
+        rules = [{"permission": "allow", "action": "all", "topic": name} for name in topics]
         return client(broker, "c1", version=5, username="ann", password=token({**claims, "acl": rules}),
                       clean=clean, properties=session)
 

@@ -120,6 +120,6 @@ extension ASN1Node {
         var units: [UInt16] = []
         var rest = bytes
         while let high = rest.popFirst(), let low = rest.popFirst() { units.append(UInt16(high) << 8 | UInt16(low)) }
-        return String(decoding: units, as: UTF16.self)
+        return bytes.count.isMultiple(of: 2) ? String(validating: units, as: UTF16.self) : nil
     }
 }

@@ -25,12 +25,36 @@ package enum AccessFile {
         var rules: [AccessRule] = []
         for item in items {
             do throws(AccessRuleError) {
-                guard let json = JSONText(Array(item.json.utf8)) else { throw AccessRuleError("it can't be read") }
+                guard let json = json(ofRule: item) else { throw AccessRuleError("it can't be read") }
                 rules.append(try AccessRule(json))
             } catch {
                 throw AccessFailure("\(item.source.name):\(item.start.line):\(item.start.column): the rule: \(error)")
             }
         }
         return AccessRules(rules)
+    }
+
+    /// A YAML rule as JSON. Names and topics keep their spelling: `username: 007` is not the user `7`.
+    package static func json(ofRule node: YAMLNode) -> JSONText? { JSONText(node.quotingNumbers.json.bytes) }
+}
+
+extension YAMLNode {
+    fileprivate var quotingNumbers: YAMLNode {
+        var node = self
+        switch content {
+        case .scalar:
+            switch scalar {
+            case .int, .bigInteger, .float: node.style = .doubleQuoted
+            default: break
+            }
+        case .sequence(let items): node.content = .sequence(items.map(\.quotingNumbers))
+        case .mapping(let entries):
+            node.content = .mapping(
+                entries.map { entry in
+                    let takesNumbers = entry.name == "qos" || entry.name == "retain"
+                    return takesNumbers ? entry : YAMLEntry(key: entry.key, value: entry.value.quotingNumbers)
+                })
+        }
+        return node
     }
 }

@@ -150,40 +150,17 @@ extension AccessRule {
 extension AccessRules {
     /// A list of rules; what is wrong names the rule by its number, from 1.
     package init(_ json: JSONText) throws(AccessRuleError) {
+        try self.init(json, reading: AccessRule.init(_:))
+    }
+
+    init(_ json: JSONText, reading rule: (JSONText) throws(AccessRuleError) -> AccessRule) throws(AccessRuleError) {
         guard let items = json.items else { throw AccessRuleError("rules are a list") }
         var rules: [AccessRule] = []
         for (index, item) in items.enumerated() {
-            do throws(AccessRuleError) { rules.append(try AccessRule(item)) } catch {
+            do throws(AccessRuleError) { rules.append(try rule(item)) } catch {
                 throw AccessRuleError("rule \(index + 1): \(error)")
             }
         }
-        self.init(rules)
-    }
-
-    /// The `acl` of a token or of an HTTP service: a list of rules, or `{pub: […], sub: […], all: […]}`, which denies what
-    /// it does not name. [EMQX jwt: acl]
-    package init(claim json: JSONText) throws(AccessRuleError) {
-        try self.init(claimed: json)
-        claim = String(decoding: json.encoded(), as: UTF8.self)
-    }
-
-    private init(claimed json: JSONText) throws(AccessRuleError) {
-        guard let members = json.members else {
-            try self.init(json)
-            return
-        }
-        var rules: [AccessRule] = []
-        for (key, action) in [("pub", "publish"), ("sub", "subscribe"), ("all", "all")] {
-            guard let topics = members[key] else { continue }
-            guard topics.items != [] else { continue }
-            rules.append(
-                try AccessRule(
-                    .object(["permission": .text("allow"), "action": .text(action), "topics": topics])))
-        }
-        if let unknown = members.keys.sorted().first(where: { !["pub", "sub", "all"].contains($0) }) {
-            throw AccessRuleError("unknown key \"\(unknown)\"")
-        }
-        rules.append(try AccessRule(.object(["permission": .text("deny")])))
         self.init(rules)
     }
 }

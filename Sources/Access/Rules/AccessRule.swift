@@ -41,7 +41,7 @@ package struct AccessRule: Sendable {
     /// Empty: all topics.
     let topics: [TopicPattern]
 
-    package static let denyingAll = AccessRule(
+    static let denyingAll = AccessRule(
         permission: .deny, who: .all, action: nil, qos: 7, retain: nil, topics: [])
 
     /// Whether QoS or retain make a difference to this rule, so that a decision is not the same for all messages.

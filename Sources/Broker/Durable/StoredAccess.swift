@@ -55,7 +55,7 @@ enum StoredAccess {
             let claim = JSONText(Array(reader.text().utf8))
             // Rules that nobody understands allow nothing.
             do throws(AccessRuleError) { rules = try AccessRules(claim: claim ?? .object([:])) } catch {
-                rules = AccessRules([.denyingAll])
+                rules = .denyingAll
             }
         }
         guard !reader.hasFailed else { return nil }

@@ -182,8 +182,9 @@ extension AdminCommands {
         guard arguments.count == 1 || arguments.count == 2 && ["plain", "hash"].contains(arguments[1]) else {
             throw .usage("usage: sluice ctl users import <File> [plain|hash]")
         }
-        guard let bytes = FileReading.bytes(ofFile: arguments[0]) else {
-            throw .failed("the file \(arguments[0]) can't be read by the node")
+        let bytes: [UInt8]
+        do throws(FileReading.Failure) { bytes = try FileReading.contents(ofFile: arguments[0]) } catch {
+            throw .failed("the file \(arguments[0]) can't be read by the node: \(error)")
         }
         let access = try access
         let content: UserFile.Content =
@@ -227,7 +228,7 @@ extension AdminCommands {
         else { throw .usage(usage) }
         let parsed = YAMLParser.parse(SourceFile(name: "rule", text: text))
         guard let node = parsed.documents.first, !parsed.problems.contains(where: { $0.severity == .error }),
-            let rule = JSONText(Array(node.json.utf8))
+            let rule = AccessFile.json(ofRule: node)
         else { throw .usage("the rule is no YAML; \(usage)") }
         let changes = try changes
         try change { () throws(AccessFailure) in try changes.change(.add(rule, subject)) }

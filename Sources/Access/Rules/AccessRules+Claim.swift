@@ -1,0 +1,45 @@
+extension AccessRules {
+    /// The `acl` of a token or of an HTTP authenticator's answer: a list of rules, or `{pub: […], sub: […], all: […]}`,
+    /// which denies what it does not name. [EMQX jwt: acl]
+    ///
+    /// Programs generate these rules from data, so the shorthands of an access list do not apply: a rule must name its
+    /// action and its topics, and `all` is the topic of that name.
+    package init(claim json: JSONText) throws(AccessRuleError) {
+        if let members = json.members {
+            self.init(try Self.rules(byAction: members))
+        } else {
+            try self.init(json, reading: AccessRule.init(claimed:))
+        }
+        claim = String(decoding: json.encoded(), as: UTF8.self)
+    }
+
+    /// The claim `{}`.
+    package static let denyingAll = {
+        var rules = AccessRules([.denyingAll])
+        rules.claim = "{}"
+        return rules
+    }()
+
+    private static func rules(byAction members: [String: JSONText]) throws(AccessRuleError) -> [AccessRule] {
+        var rules: [AccessRule] = []
+        for (action, topics) in members.sorted(by: { $0.key < $1.key }) {
+            guard ["pub", "sub", "all"].contains(action) else { throw AccessRuleError("unknown key \"\(action)\"") }
+            guard topics != .list([]) else { continue }
+            let rule: JSONText = .object(["permission": .text("allow"), "action": .text(action), "topics": topics])
+            rules.append(try AccessRule(claimed: rule))
+        }
+        return rules + [.denyingAll]
+    }
+}
+
+extension AccessRule {
+    fileprivate init(claimed json: JSONText) throws(AccessRuleError) {
+        guard var members = json.members else { throw AccessRuleError("a rule must be an object") }
+        guard members["action"] != nil else { throw AccessRuleError("\"action\" is missing") }
+        let key = members["topics"] == nil ? "topic" : "topics"
+        guard let topics = members[key], topics != .list([]) else { throw AccessRuleError("\"topic\" is missing") }
+        // Every element of a list is a topic filter, `all` included.
+        members[key] = .list(topics.items ?? [topics])
+        try self.init(.object(members))
+    }
+}
