@@ -66,7 +66,7 @@ final class AuthenticationChain: Sendable {
                         ClientAccess(
                             clientID: request.clientID, username: username, peerHost: request.peerHost,
                             listenerID: request.listenerID, certificate: request.certificate,
-                            isSuperuser: grant.isSuperuser, ownRules: grant.rules, expiresAt: grant.expiresAt,
+                            isSuperuser: grant.isSuperuser, ownRules: grant.rules, expiry: grant.expiry,
                             owner: owner)))
             }
         }

@@ -44,18 +44,6 @@ package struct AuthenticationRequest: Sendable {
     }
 }
 
-/// What an authenticator that lets a client in says of it.
-struct Grant: Sendable {
-    var isSuperuser = false
-    var rules: AccessRules?
-    /// Seconds since 1970.
-    var expiresAt: Int64?
-    /// Who the session belongs to; nil for the user name.
-    var owner: String?
-    /// There was no user name, or it was a secret: the owner stands in its place from here on.
-    var replacesUsername = false
-}
-
 /// Why a client is not let in.
 package enum AuthenticationRefusal: Sendable, Equatable {
     /// Wrong or unknown user name or password, or a token that does not hold.

@@ -15,8 +15,8 @@ package final class ClientAccess: Sendable {
     package let isAnonymous: Bool
     /// Rules that came with the client: a token's claim, an HTTP service's answer. Nil for none.
     package let ownRules: AccessRules?
-    /// Seconds since 1970 at which the credentials end.
-    package let expiresAt: Int64?
+    /// Nil for credentials that do not expire.
+    package let expiry: Expiry?
     /// Who the client's session belongs to; nil for nobody in particular.
     package let owner: String?
     /// What regular expressions say of the client's names, by the patterns' numbers. A name that is made for them takes milliseconds, and
@@ -27,7 +27,7 @@ package final class ClientAccess: Sendable {
     package init(
         clientID: String, username: String? = nil, peerHost: String = "", listenerID: String = "",
         certificate: PeerCertificate? = nil, isSuperuser: Bool = false, isAnonymous: Bool = false,
-        ownRules: AccessRules? = nil, expiresAt: Int64? = nil, owner: String? = nil
+        ownRules: AccessRules? = nil, expiry: Expiry? = nil, owner: String? = nil
     ) {
         self.clientID = clientID
         self.username = username
@@ -37,7 +37,7 @@ package final class ClientAccess: Sendable {
         self.isSuperuser = isSuperuser
         self.isAnonymous = isAnonymous
         self.ownRules = ownRules
-        self.expiresAt = expiresAt
+        self.expiry = expiry
         self.owner = owner
     }
 
@@ -46,7 +46,16 @@ package final class ClientAccess: Sendable {
         ClientAccess(
             clientID: clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isSuperuser: isSuperuser, isAnonymous: isAnonymous, ownRules: ownRules,
-            expiresAt: expiresAt, owner: owner)
+            expiry: expiry, owner: owner)
+    }
+
+    /// The same client after its credentials have expired: it is no superuser, and if it brought rules it is denied
+    /// everything. Dropping the rules instead would lift their restrictions. [EMQX authz: client_info]
+    package var expired: ClientAccess {
+        ClientAccess(
+            clientID: clientID, username: username, peerHost: peerHost, listenerID: listenerID,
+            certificate: certificate, isAnonymous: isAnonymous, ownRules: ownRules == nil ? nil : .denyingAll,
+            owner: owner)
     }
 
     /// - Parameter name: the client's that the pattern is for, always the same.

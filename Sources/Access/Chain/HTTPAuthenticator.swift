@@ -2,8 +2,9 @@ import ConfigSchema
 
 /// Asks an HTTP service who a client is. [EMQX authn: http]
 ///
-/// 204 lets in; 200 with `{"result": "allow" | "deny" | "ignore", "is_superuser": …, "acl": […], "expire_at": …}` says
-/// more. What is neither, and what does not come in time, lets nobody in. Differs from EMQX: there it is "ignore".
+/// 204 accepts the client. The body of a 200, JSON or a form, has `result` (`allow`, `deny` or `ignore`) and may have
+/// `is_superuser`, `acl` and `expire_at`. Any other answer, or a timeout, rejects the client. Differs from EMQX: there it
+/// is "ignore".
 final class HTTPAuthenticator: Authenticator {
     let id = "password_based:http"
     let isRemote = true
@@ -33,31 +34,33 @@ final class HTTPAuthenticator: Authenticator {
     private func step(_ answer: HTTPClient.Answer, _ request: AuthenticationRequest) -> AuthenticationStep {
         if answer.status == 204 { return .allow(Grant()) }
         if answer.status == 401 || answer.status == 403 { return .deny(.badCredentials) }
-        guard answer.status == 200, let json = JSONText(answer.body), let result = json["result"]?.string else {
+        guard answer.status == 200, let json = answer.fields, let result = json["result"]?.string else {
             lines.warning(
                 "The HTTP authenticator's answer can't be understood.",
                 metadata: ["client.id": "\(request.clientID.escaped)", "http.status": "\(answer.status)"])
             return .deny(.unavailable)
         }
         switch result {
-        case "allow": return allow(json)
+        case "allow": return allow(json, request)
         case "ignore": return .ignore(sawCredentials: request.username != nil || request.password != nil)
         default: return .deny(.badCredentials)
         }
     }
 
-    private func allow(_ json: JSONText) -> AuthenticationStep {
-        var grant = Grant(isSuperuser: json["is_superuser"]?.isSet ?? false)
-        if let acl = json["acl"], acl != .null {
-            do throws(AccessRuleError) { grant.rules = try AccessRules(claim: acl) } catch {
-                lines.warning("The HTTP authenticator's rules can't be understood.", metadata: ["error": "\(error)"])
-                return .deny(.notAuthorized)
+    private func allow(_ json: JSONText, _ request: AuthenticationRequest) -> AuthenticationStep {
+        do throws(AccessFailure) {
+            var grant = try Grant(json, aclName: "acl")
+            if let time = json["expire_at"] {
+                let expiry = try Expiry("expire_at", seconds: time.seconds, disconnects: true)
+                guard expiry.seconds > unixSeconds() else { return .deny(.notAuthorized) }
+                grant.expiry = expiry
             }
+            return .allow(grant)
+        } catch {
+            lines.warning(
+                "The HTTP authenticator's answer has an invalid field.",
+                metadata: ["client.id": "\(request.clientID.escaped)", "error": "\(error.description.escaped)"])
+            return .deny(.notAuthorized)
         }
-        if let expiry = json["expire_at"], expiry != .null {
-            guard let seconds = expiry.seconds, seconds > unixSeconds() else { return .deny(.notAuthorized) }
-            grant.expiresAt = seconds
-        }
-        return .allow(grant)
     }
 }

@@ -47,7 +47,7 @@ final class HTTPAuthorizer: Sendable {
         switch answer.status {
         case 204: return .allows
         case 200:
-            switch JSONText(answer.body)?["result"]?.string {
+            switch answer.fields?["result"]?.string {
             case "allow": return .allows
             case "ignore": return .none
             default: return .denies

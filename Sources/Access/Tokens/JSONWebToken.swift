@@ -64,6 +64,18 @@ package struct JSONWebToken {
         return true
     }
 
+    /// The `sub` claim. Some issuers write a number there; taken for absent, it would let all their users share sessions.
+    var subject: String? {
+        get throws(AccessFailure) {
+            switch claims["sub"] {
+            case nil, .null: return nil
+            case .text(let text): return text
+            case .integer(let number): return "\(number)"
+            default: throw AccessFailure("sub must be a string or an integer")
+            }
+        }
+    }
+
     var expiresAt: Int64? { time("exp").flatMap { $0 } }
 
     /// A claim's seconds since 1970, which some issuers write as a text. [EMQX jwt: exp, nbf]

@@ -86,6 +86,13 @@ package struct TokenKeySet: Sendable {
         guard !keys.isEmpty else { throw AccessFailure("no key of the JWK set can be used") }
     }
 
+    /// Whether the token names a `kid` that is not in the set, so that a newer set might verify it.
+    func lacksKey(of token: JSONWebToken) -> Bool {
+        guard let id = token.keyID, !keys.contains(where: { $0.id == id }) else { return false }
+        // A key without an identifier may have signed it.
+        return !verifies(token)
+    }
+
     /// Whether one of the keys that the token may mean has signed it.
     func verifies(_ token: JSONWebToken) -> Bool {
         keys.contains { id, key in

@@ -140,11 +140,42 @@ extension Connection {
         shard.counters.authenticated.add(1)
         if result.isAnonymous { shard.counters.authenticatedAnonymous.add(1) }
         self.access = access
-        if let seconds = access?.expiresAt {
-            let (milliseconds, overflows) = seconds.multipliedReportingOverflow(by: 1000)
-            if !overflows { credentialsEndAt = shard.now + max(0, milliseconds - shard.wall) }
-        }
+        if let expiry = access?.expiry { credentialsEndAt = shard.now + max(0, expiry.seconds * 1000 - shard.wall) }
         admit(packet)
+    }
+
+    /// Closes the connection of a client whose credentials have expired, or takes away the rights that they gave it.
+    /// [EMQX disconnect_after_expire]
+    /// - Returns: whether the client stays connected.
+    func expireCredentials() -> Bool {
+        guard let access, access.expiry?.disconnects == false else {
+            close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
+            return false
+        }
+        credentialsEndAt = .max
+        guard access.isSuperuser || access.ownRules != nil else { return true }
+        shard.lines.info(
+            "A client's token has expired; the rights that it granted have ended.",
+            metadata: ["client.id": "\(access.clientID.escaped)", "client.peer": "\(endpoints.peerName)"])
+        replaceAccess(with: access.expired)
+        // No HTTP authorizer was asked about the subscriptions that the token granted.
+        if let session { shard.reviewSubscriptions(of: session, endsUndecided: true) }
+        return true
+    }
+
+    /// Gives a connected client other rights and drops the cached decisions.
+    func replaceAccess(with client: ClientAccess) {
+        access = client
+        decisions = nil
+        allowedPublishes.forget()
+        if let session {
+            session.access = client
+            shard.saveRecord(of: session)
+        }
+        guard isAwaitingDecision else { return }
+        // The packet that waits for a decision is authorized again.
+        isAwaitingDecision = false
+        shard.resumeReading(self)
     }
 
     private func isBanned(_ packet: ConnectPacket) -> Bool {

@@ -55,9 +55,10 @@ extension Connection {
             }
         case .authenticating, .exchanging: checkAuthenticationDeadline()
         case .awaitingSession, .connected:
+            if shard.now >= credentialsEndAt, !expireCredentials() { return }
             guard nextDeadline != .max else { return }
             if isKeptWaiting { lastReceived = shard.now }
-            if shard.now >= min(credentialsEndAt, authentication?.endsAt ?? .max) {
+            if shard.now >= authentication?.endsAt ?? .max {
                 close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
             } else if shard.now >= nextDeadline {
                 close(reason: "keepalive_timeout", code: .keepAliveTimeout)

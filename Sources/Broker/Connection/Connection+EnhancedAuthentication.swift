@@ -157,18 +157,10 @@ extension Connection {
     /// The client has proved anew who it is: what it may do now is what the exchange says. [MQTT5 §4.12.1]
     private func renew(_ client: ClientAccess, _ data: [UInt8]) {
         guard let session, session.belongs(to: client.owner) else { return refuseRenewal() }
-        access = client
-        session.access = client
-        shard.saveRecord(of: session)
-        let isAwaited = isAwaitingDecision
-        isAwaitingDecision = false
-        decisions = nil
-        allowedPublishes.forget()
+        replaceAccess(with: client)
         shard.counters.authenticated.add(1)
         reportRenewal(.init(reason: .success, isAnonymous: false, isSuperuser: client.isSuperuser))
         writeWithinLimit(.auth, authPacket(.success, data))
-        // The packet that waits for a decision is judged by what holds now.
-        if isAwaited { shard.resumeReading(self) }
     }
 
     private func reportRenewal(_ result: AuthenticationResult) {

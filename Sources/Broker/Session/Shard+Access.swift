@@ -59,20 +59,24 @@ extension Shard {
     }
 
     /// The client has come back to its session: the rules, or what it brings, may be others than when it subscribed.
-    func reviewSubscriptions(of session: Session) {
+    /// - Parameter endsUndecided: whether to end the subscriptions that only an HTTP authorizer could allow.
+    func reviewSubscriptions(of session: Session, endsUndecided: Bool = false) {
         guard let control = node.access, control.authorizes, let access = session.access, !access.isSuperuser,
             !session.subscriptions.isEmpty
         else { return }
-        reviewSubscriptions(of: session, access, control.authorizationChain)
+        reviewSubscriptions(of: session, access, control.authorizationChain, endsUndecided: endsUndecided)
     }
 
-    private func reviewSubscriptions(of session: Session, _ access: ClientAccess, _ chain: AuthorizationChain) {
+    private func reviewSubscriptions(
+        of session: Session, _ access: ClientAccess, _ chain: AuthorizationChain, endsUndecided: Bool = false
+    ) {
         for subscription in Array(session.subscriptions.values) {
             guard let claim = subscription.claim else { continue }
             let step = withBytes(claim) {
                 chain.decide(access, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
             }
-            guard case .decided(let decision) = step, !decision.isAllowed else { continue }
+            let ends = if case .decided(let decision) = step { !decision.isAllowed } else { endsUndecided }
+            guard ends else { continue }
             end(subscription, of: session)
             lines.log(
                 .notice, "A subscription has ended: the client may not have it any more.",

@@ -6,6 +6,7 @@ import hmac
 import http.server
 import json
 import threading
+from typing import NamedTuple
 
 from support.mqtt import CONNACK, Client, unique
 
@@ -15,6 +16,13 @@ BUILT_IN = {"mechanism": "password_based", "backend": "built_in_database", "pass
 
 def acl(topic, *rules, **more):
     return {"authorization": {"sources": [{"type": "file", "rules": list(rules)}], **more}}
+
+
+class Body(NamedTuple):
+    """An answer that is not JSON."""
+
+    content_type: str
+    data: bytes
 
 
 class Service:
@@ -44,9 +52,12 @@ class Service:
                     self.close_connection = True
                     return
                 status, value = result if isinstance(result, tuple) else (result, None)
-                data = b"" if value is None else json.dumps(value).encode()
+                if isinstance(value, Body):
+                    content_type, data = value
+                else:
+                    content_type, data = "application/json", b"" if value is None else json.dumps(value).encode()
                 self.send_response(status)
-                self.send_header("content-type", "application/json")
+                self.send_header("content-type", content_type)
                 self.send_header("content-length", str(len(data)))
                 self.end_headers()
                 self.wfile.write(data)
@@ -87,10 +98,10 @@ def suback(client, *filters, qos=0):
         return json.loads(str(error).removeprefix("SUBACK ").split("\n")[0])
 
 
-def token(claims, secret=b"key", algorithm="HS256"):
+def token(claims, secret=b"key", algorithm="HS256", **header):
     def part(value):
         return base64.urlsafe_b64encode(value).rstrip(b"=")
 
-    signed = part(json.dumps({"alg": algorithm}).encode()) + b"." + part(json.dumps(claims).encode())
+    signed = part(json.dumps({"alg": algorithm, **header}).encode()) + b"." + part(json.dumps(claims).encode())
     digest = {"HS256": hashlib.sha256, "HS384": hashlib.sha384, "HS512": hashlib.sha512}[algorithm]
     return (signed + b"." + part(hmac.new(secret, signed, digest).digest())).decode()
