@@ -145,7 +145,7 @@ extension Connection {
                 guard shard.mayStillPublish(message) else { return }
                 session.retainedBacklog.append(
                     RetainedDelivery(
-                        message: message, qos: min(message.traits.qos, options.qos),
+                        message: message, qos: shard.settings.grantedQoS(message.traits.qos, options.qos),
                         identifier: options.subscriptionIdentifier))
             }
         }
