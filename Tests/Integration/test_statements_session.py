@@ -213,7 +213,10 @@ def test_the_acknowledgement_of_another_qos_is_none(opened, kept, topic, version
     c.subscribe(topic, qos=qos)
     opened().publish(topic, b"stays", qos=qos)
     c.send(packet(answer, 0, number(c.message().identifier)))
-    c.ping()
+    if version == 5:
+        c.ping()
+    else:
+        c.wait_closed()
     c.close()
     again = kept(c.client_id, version=version).message()
     assert (again.payload, again.duplicate) == (b"stays", True)

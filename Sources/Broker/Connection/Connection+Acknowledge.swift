@@ -7,11 +7,13 @@ extension Connection {
     @inline(__always)
     func handleAcknowledgement(_ body: Bytes, header: FrameHeader) throws(ProtocolViolation) {
         let ack = try AckView.parse(body: body, type: header.type, version: version)
-        uncountedSession?._withUnsafeGuaranteedRef { handle(ack, header.type, session: $0) }
+        let isAccepted = uncountedSession?._withUnsafeGuaranteedRef { handle(ack, header.type, session: $0) } ?? true
+        if !isAccepted { throw Self.wrongKind(header.type) }
     }
 
+    /// - Returns: false for an acknowledgement of the wrong kind that must close the connection.
     @inline(__always)
-    private func handle(_ ack: AckView, _ type: PacketType, session: Session) {
+    private func handle(_ ack: AckView, _ type: PacketType, session: Session) -> Bool {
         switch type {
         case .puback:
             if let entry = session.inflight.finish(ack.packetIdentifier, phase: .published, qos: 1) {
@@ -21,15 +23,32 @@ extension Connection {
                 let position = takeUnsent(ack.packetIdentifier, qos: 1, stored)
             {
                 shard.finishStored(position, stored)
+            } else {
+                return toleratesUnmatched(ack, session: session)
             }
-        case .pubrec: handlePubrec(ack, session: session)
+        case .pubrec: return handlePubrec(ack, session: session)
         case .pubrel: handlePubrel(ack, session: session)
         default:
-            if session.inflight.finish(ack.packetIdentifier, phase: .released, qos: 2) != nil {
-                if let stored = session.durable { shard.completeStored(ack.packetIdentifier, stored) }
-                sendWaiting()
+            guard session.inflight.finish(ack.packetIdentifier, phase: .released, qos: 2) != nil else {
+                return toleratesUnmatched(ack, session: session)
             }
+            if let stored = session.durable { shard.completeStored(ack.packetIdentifier, stored) }
+            sendWaiting()
         }
+        return true
+    }
+
+    /// Whether the connection survives an acknowledgement that no message was waiting for. An unknown identifier may be
+    /// a duplicate. One that is in flight needs another kind of packet: a protocol violation that closes the connection
+    /// before MQTT 5. [MQTT3-4.8.0-1]
+    @inline(never)
+    private func toleratesUnmatched(_ ack: AckView, session: Session) -> Bool {
+        isV5 || session.inflight.entry(ack.packetIdentifier) == nil
+    }
+
+    @inline(never)
+    private static func wrongKind(_ type: PacketType) -> ProtocolViolation {
+        .error("MQTT3-4.8.0-1", "The message in flight needs another acknowledgement than \(type).")
     }
 
     @inline(__always)
@@ -46,18 +65,20 @@ extension Connection {
     }
 
     /// [MQTT-4.3.3-4] [MQTT-4.4.0-2] [MQTT-4.3.3-6] [MQTT-4.8.2-6] [MQTT3-4.3.3-1]
-    private func handlePubrec(_ ack: AckView, session: Session) {
+    /// - Returns: false if the message has QoS 1 and the connection must close.
+    private func handlePubrec(_ ack: AckView, session: Session) -> Bool {
         if let stored = session.durable, let position = takeUnsent(ack.packetIdentifier, qos: 2, stored) {
             receiveUnsent(ack, position, stored, session: session)
-            return
+            return true
         }
         if ack.reasonCode.isError {
             let refused = session.inflight.finish(ack.packetIdentifier, phase: .published, qos: 2)
             if let refused, let stored = session.durable { shard.finishStored(refused.position, stored) }
             sendWaiting()
-            return
+            return true
         }
         let known = session.inflight.release(ack.packetIdentifier)
+        guard known != nil || toleratesUnmatched(ack, session: session) else { return false }
         if let stored = session.durable, let known, known.phase == .published {
             shard.releaseStored(ack.packetIdentifier, known.position, stored)
             shard.durable?.hold(self)
@@ -68,6 +89,7 @@ extension Connection {
         }
         let reason: ReasonCode = known != nil || !isV5 ? .success : .packetIdentifierNotFound
         acknowledge(.pubrel, ack.packetIdentifier, reason)
+        return true
     }
 
     /// The client has a message of an earlier connection that this one was not sent yet: it does not come again.
