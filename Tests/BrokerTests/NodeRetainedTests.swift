@@ -24,12 +24,14 @@ import Testing
         return found
     }
 
-    private func awaitRetained(_ cluster: TestCluster, _ expected: [String: String]) throws {
+    private func awaitRetained(_ cluster: TestCluster, _ expected: [String: String], on nodes: [Int]? = nil) throws {
         var round = 0
         let deadline = ContinuousClock.now + .seconds(20)
         while true {
             round += 1
-            let found = try cluster.nodes.indices.map { try retained(cluster, $0, "reader-\($0)-\(round)") }
+            let found = try (nodes ?? Array(cluster.nodes.indices)).map {
+                try retained(cluster, $0, "reader-\($0)-\(round)")
+            }
             if found.allSatisfy({ $0 == expected }) { return }
             guard ContinuousClock.now < deadline else { throw TestFailure("\(found) is not \(expected)") }
         }
@@ -70,6 +72,25 @@ import Testing
             try pump(clients, "taken on the other") { clients[2].pongs == 2 }
             cluster.network.connectAll()
             try awaitRetained(cluster, ["kept": "old", "changed": "second", "here": "1", "there": "2"])
+        }
+    }
+
+    @Test func `survivors agree on what a dead node sent to only one of them, deletions included`() throws {
+        try withCluster(3) { cluster in
+            let publisher = try cluster.client(0, "publisher")
+            retain(publisher, "deleted", "old")
+            retain(publisher, "changed", "old")
+            try pump([publisher], "both are taken") { publisher.pongs == 2 }
+            try awaitRetained(cluster, ["deleted": "old", "changed": "old"])
+            cluster.meshes[2].hold(from: cluster.meshes[0], lane: .state)
+            retain(publisher, "deleted", "")
+            retain(publisher, "changed", "new")
+            retain(publisher, "added", "new")
+            try pump([publisher], "all are taken") { publisher.pongs == 5 }
+            let expected = ["changed": "new", "added": "new"]
+            try awaitRetained(cluster, expected, on: [1])
+            cluster.kill(0)
+            try awaitRetained(cluster, expected, on: [1, 2])
         }
     }
 

@@ -91,6 +91,7 @@ extension NodeLinks {
         // At once for all routes; the entries are taken out afterwards.
         router.setReachable(peer.slot, false)
         endFollowing(peer.slot)
+        compareRetained(afterLossOf: peer.slot)
         guard var gone = peers[peer.slot] else { return }
         peers[peer.slot] = nil
         current.withLock { _ = $0.remove(gone.node.name) }

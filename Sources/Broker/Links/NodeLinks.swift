@@ -82,6 +82,8 @@ final class NodeLinks: @unchecked Sendable {
     private var clockOffset = NodeLinks.wall - MonotonicClock.milliseconds
     /// A retained message of another node could not be stored here.
     let missesRetained = Atomic<Bool>(false)
+    /// A node has gone down since retained topics were last compared with all nodes.
+    private let hasLostPeer = Atomic<Bool>(false)
 
     init(mesh: any MeshLinks, node: BrokerNode, highWaterMark: Int, comparisonInterval: Int64) {
         self.mesh = mesh
@@ -266,6 +268,7 @@ final class NodeLinks: @unchecked Sendable {
     func timerTick(now: Int64) {
         if isPressing { relieve() }
         if missesRetained.load(ordering: .relaxed), now >= nextRetainedRequest { requestRetained(now: now) }
+        if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) { compareRetained() }
         lookAtClock(now: now)
         sessions.timerTick(now: now)
         node.received.timerTick(now: now)
@@ -325,7 +328,18 @@ final class NodeLinks: @unchecked Sendable {
     private func lookAtClock(now: Int64) {
         let offset = Self.wall - now
         defer { clockOffset = offset }
-        guard abs(offset - clockOffset) > Self.clockStep else { return }
+        if abs(offset - clockOffset) > Self.clockStep { compareRetained() }
+    }
+
+    /// A node that went down may have sent its last retained messages and deletions to only some nodes. The survivors
+    /// compare at the next timer tick, which also covers other nodes that went down with it.
+    func compareRetained(afterLossOf slot: Int) {
+        // By way of the shard that stores the node's retained batches, so that the digest includes the last of them.
+        shards[slot % shards.count].execute { $0.links?.hub.hasLostPeer.store(true, ordering: .releasing) }
+    }
+
+    /// Exchanges digests with all nodes; both sides then send the buckets that differ.
+    private func compareRetained() {
         tellRetained()
         let request = OutputBuffer(capacity: 16)
         request.append(StateBatch.retainedDigestRequest.rawValue)
