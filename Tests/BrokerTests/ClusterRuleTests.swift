@@ -80,6 +80,14 @@ import Testing
         }
 
         func alarm(_ name: String) -> Alarm? { node.alarms.activated.first { $0.name == name } }
+
+        /// Waits for a drift alarm whose message contains `text`, or with nil for the alarm's end.
+        func awaitDrift(_ text: String?) throws {
+            try waitFor("\(name) reports the drift \(text ?? "nil")") {
+                guard let text else { return alarm(RuleManager.driftAlarm) == nil }
+                return alarm(RuleManager.driftAlarm)?.message.contains(text) ?? false
+            }
+        }
     }
 
     private let log = SharedLog()
@@ -118,9 +126,9 @@ import Testing
         let two = try Rig("n2@h", log)
         one.load(["a.yaml": rule("r1")])
         let report = two.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\""), "b.yaml": rule("r2")])
-        #expect(!report.isInForce)
-        #expect("\(try #require(report.refusal))".contains("the files of n1@h"))
-        try two.wait { two.running == ["r1@1"] }
+        #expect(report.heldBack?.contains("the files of n1@h") == true)
+        #expect(two.rules.summary.isPartial)
+        try two.wait { two.running == ["r1@1", "r2@2"] }
         let alarm = try #require(two.alarm(RuleManager.driftAlarm))
         #expect(alarm.message.contains("n2@h") && alarm.message.contains("a.yaml:2") && alarm.message.contains("n1@h"))
         guard case .text(let hash)? = alarm.details["hash"] else {
@@ -128,11 +136,119 @@ import Testing
             return
         }
         #expect(hash.count == 16)
-        // The owner follows: no drift any more; the rest comes with the next load.
+        try one.awaitDrift("the files of n2@h have another version")
+        // The owner makes the same change, which ends the drift without a load on the other node.
         one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
-        #expect(two.load().isInForce)
+        try one.wait { one.running == ["r1@3", "r2@2"] }
+        for node in [one, two] { try node.awaitDrift(nil) }
+        try two.wait { two.rules.summary.lastFailure == nil }
+    }
+
+    /// Three nodes with the same file; n1 owns its rule.
+    private func nodesWithOneFile() throws -> (Rig, Rig, Rig) {
+        let nodes = (try Rig("n1@h", log), try Rig("n2@h", log), try Rig("n3@h", log))
+        for node in [nodes.0, nodes.1, nodes.2] { node.load(["a.yaml": rule("r1")]) }
+        for node in [nodes.0, nodes.1, nodes.2] { #expect(node.alarm(RuleManager.driftAlarm) == nil) }
+        return nodes
+    }
+
+    @Test func `An edit of the owner's copy is reported on all nodes and holds back nothing else`() throws {
+        let (one, two, three) = try nodesWithOneFile()
+        let edited = rule("r1", "SELECT qos FROM \"t/#\"")
+        one.load(["a.yaml": edited])
+        three.load(["b.yaml": rule("r2")])
         try one.wait { one.running == ["r1@2", "r2@3"] }
-        try two.wait { two.alarm(RuleManager.driftAlarm) == nil }
+        try one.awaitDrift("Next: copy the file to n2@h, n3@h")
+        for node in [two, three] { try node.awaitDrift("Next: copy the file from n1@h") }
+        three.load(["b.yaml": nil])
+        try one.wait { one.running == ["r1@2"] }
+        for node in [two, three] { node.load(["a.yaml": edited]) }
+        for node in [one, two, three] { try node.awaitDrift(nil) }
+    }
+
+    @Test func `A deleted copy is reported on all nodes until the rule is gone everywhere`() throws {
+        let (one, two, three) = try nodesWithOneFile()
+        one.load(["a.yaml": nil])
+        try one.awaitDrift("Next: remove it on n2@h, n3@h too")
+        for node in [two, three] { try node.awaitDrift("was removed on n1@h") }
+        #expect(one.running == ["r1@1"] && one.rules.summary.files.allSatisfy { $0.hasSuffix("a.yaml") })
+        for node in [two, three] { node.load(["a.yaml": nil]) }
+        for node in [one, two, three] { try node.awaitDrift(nil) }
+        // The removals are forgotten, so the name can be used again on one node.
+        try one.wait { one.running.isEmpty && one.store.state.rules.bundles.isEmpty }
+    }
+
+    @Test func `A removal survives other changes, and ends when it is undone or accepted`() throws {
+        let (one, two, three) = try nodesWithOneFile()
+        for node in [two, three] { node.load(["a.yaml": nil]) }
+        two.load(["b.yaml": rule("r2")])
+        try one.awaitDrift("was removed on n2@h, n3@h")
+        three.load(["a.yaml": rule("r1")])
+        try two.rules.acceptRemovals()
+        two.load(["b.yaml": nil])
+        for node in [one, two, three] { try node.awaitDrift(nil) }
+        try one.wait { one.running == ["r1@1"] }
+    }
+
+    @Test func `A node that never had a file is not concerned by its drift`() throws {
+        let (one, two, other) = (try Rig("n1@h", log), try Rig("n2@h", log), try Rig("n3@h", log))
+        one.load(["a.yaml": rule("r1")])
+        two.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
+        other.load(["b.yaml": rule("r2")])
+        #expect(other.alarm(RuleManager.driftAlarm) == nil)
+    }
+
+    @Test func `Outdated copies do not bring back a rule that its owner has changed and removed`() throws {
+        let (one, two, three) = try nodesWithOneFile()
+        one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
+        two.load(["b.yaml": rule("r2")])
+        one.load(["a.yaml": nil])
+        three.load(["c.yaml": rule("r3")])
+        two.load()
+        #expect(two.running == ["r2@3", "r3@5"])
+        for node in [two, three] { try node.awaitDrift("sluice ctl rules reload") }
+        #expect(two.rules.load(again: true).added == ["r1"])
+    }
+
+    @Test func `A new rule keeps its action when the owner changes and removes that`() throws {
+        let (one, two) = (try Rig("n1@h", log), try Rig("n2@h", log))
+        let action = "actions: {http: {hook: {connector: c, parameters: {path: /a}}}}\n"
+        let connector = "connectors: {http: {c: {url: \"http://127.0.0.1:1\"}}}\n"
+        for node in [one, two] { #expect(node.load(["a.yaml": connector + action]).isInForce) }
+        one.load(["a.yaml": connector + action.replacing("/a", with: "/b")])
+        two.load(["b.yaml": "rules: {r1: {sql: SELECT * FROM \"t\", actions: [\"http:hook\"]}}\n"])
+        one.load(["a.yaml": nil])
+        try two.wait { two.store.state.rules.objects["action:http:hook"]?.owner == "n2@h" }
+    }
+
+    @Test(arguments: [0, 1]) func `Removing either of two conflicting versions ends the drift`(loser: Int) throws {
+        let nodes = [try Rig("n1@h", log), try Rig("n2@h", log)]
+        let statements = ["SELECT topic FROM \"t\"", "SELECT qos FROM \"t\""]
+        for (node, sql) in zip(nodes, statements) { node.load(["a.yaml": rule("r1", sql)]) }
+        nodes[loser].load(["a.yaml": nil])
+        for node in nodes {
+            try node.wait { node.rules.ruleStatuses.map(\.sql) == [statements[1 - loser]] }
+            try node.awaitDrift(nil)
+        }
+    }
+
+    @Test func `An outdated copy does not replace the rule of an owner that leaves`() throws {
+        let (one, two, _) = try nodesWithOneFile()
+        one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
+        two.load(["b.yaml": rule("r2")])
+        try two.store.change(.removeMember(name: "n1@h", id: metaHash("n1@h".utf8), time: 2))
+        try two.awaitDrift("sluice ctl rules reload")
+        #expect(two.running == ["r1@2", "r2@3"])
+        #expect(two.rules.load(again: true).changed == ["r1"])
+    }
+
+    @Test func `The copies of a node that stops reading files no longer count`() throws {
+        let one = try Rig("n1@h", log)
+        one.load(["a.yaml": rule("r1")])
+        try Rig("n2@h", log).load(["a.yaml": rule("r1"), "b.yaml": rule("r2")])
+        #expect(try Rig("n2@h", log, readsFiles: false).load().isInForce)
+        one.load(["a.yaml": nil])
+        #expect(one.running == ["r2@2"] && one.alarm(RuleManager.driftAlarm) == nil)
     }
 
     @Test func `A secret that one node lacks is its alarm, and the other rules run`() throws {

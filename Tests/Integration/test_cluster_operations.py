@@ -565,8 +565,9 @@ def test_files_that_were_in_conflict_are_taken_when_the_conflict_is_gone(cluster
     wait_for(lambda: rule_ids(nodes[1]) == ["shared"], 15, "the first node's rule")
     nodes[1].write_rules("b.yaml", republish_rule("shared", "c", "d") + republish_rule("own", "e", "f").split("rules:\n")[1])
     wait_for(lambda: "rules_drift" in nodes[1].ctl("alarms", "activated").stdout, 15, lambda: f"the conflict:\n{nodes[1].output}")
-    assert rule_ids(nodes[1]) == ["shared"]
+    assert rule_ids(nodes[1]) == ["own", "shared"]
     nodes[0].write_rules("a.yaml", "version: 1\n")
+    wait_for(lambda: "rules_drift" not in nodes[1].ctl("alarms", "activated").stdout, 15, "the end of the conflict")
     for node in nodes:
         wait_for(lambda: rule_ids(node) == ["own", "shared"], 15, lambda: f"both rules: {rule_ids(node)}\n{node.output}")
     assert "rules_drift" not in nodes[1].ctl("alarms", "activated").stdout

@@ -38,7 +38,7 @@ extension RuleManager {
     func readCommitted(_ cluster: MetaState) -> CommittedRules {
         let sets = cluster.rules.bundles.sorted { $0.key < $1.key }.map { owner, bundle in
             RuleFileSet(
-                sources: bundle.files.map { SourceFile(name: $0.path, bytes: cluster.bytes(of: $0) ?? []) },
+                sources: SubmittedRuleFiles.sources(of: bundle, in: cluster),
                 accepted: cluster.rules.accepted(of: owner))
         }
         let (known, held) = state.withLock { ($0.incomplete.failures, $0.referencedFiles) }

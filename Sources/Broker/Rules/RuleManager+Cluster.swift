@@ -7,9 +7,10 @@ import Sinks
 
 /// Rules by way of the cluster: this node's files are handed in, and what is committed is compiled and put in force.
 extension RuleManager {
-    package static let driftAlarm = "rules_drift"
     package static let incompleteAlarm = "rules_incomplete"
     private static let retrySeconds = 2
+    /// The offer of a node that no longer reads files; it matches no files.
+    private static let withdrawnOffer: UInt64 = 1
 
     /// Puts in force whatever the cluster has committed, from now on.
     package func followCluster() {
@@ -29,11 +30,10 @@ extension RuleManager {
             options.readsFiles && cluster.isMember(options.nodeName) && cluster.offers[options.nodeName] == nil
             && state.withLock { !$0.own.isEmpty && $0.lastFailure == nil }
         if isNew, load(through: store, again: false, installsFirst: false).isInForce { return }
-        // What spoke against this node's files may be gone. Without success nothing changes, so this ends.
-        let wasRefused = options.readsFiles && change.contains(.rules) && state.withLock { $0.isInConflict }
-        if wasRefused {
-            // That has put in force what is newest, whatever became of the files.
-            if !load(through: store, again: true).isInForce { reviewDrift(store.state) }
+        // A failed load commits nothing, so this does not loop.
+        if state.withLock({ $0.hasAcceptedFiles && !$0.isOfferPending }), compareFiles(cluster).needsResubmission {
+            // The load installs the newest rules, even if it refuses the files.
+            if !load(through: store, again: false).isInForce { reviewDrift(store.state) }
             return
         }
         if change.contains(.rules) { install(cluster) }
@@ -61,11 +61,7 @@ extension RuleManager {
         // What was committed last runs first: it needs nobody's consent.
         if installsFirst { install(store.state) }
         report.generation = state.withLock { $0.generation }
-        guard options.readsFiles else {
-            report.isInForce = true
-            state.withLock { $0.noteSuccess() }
-            return report
-        }
+        guard options.readsFiles else { return withdrawCopies(store, report) }
         let (sources, _, examined) = examineFiles()
         report = examined
         if report.isRefused {
@@ -77,37 +73,34 @@ extension RuleManager {
         return offer(sources, store, again, report)
     }
 
+    /// Submits the files. Objects that differ from another owner's active version are held back.
     private func offer(_ sources: [SourceFile], _ store: MetaStore, _ again: Bool, _ before: Report) -> Report {
         var report = before
-        let objects = RuleIndex.entries(sources).map {
-            RuleObject(id: $0.id, hash: $0.hash, file: $0.file, line: UInt32($0.line))
-        }
+        let objects = SubmittedRuleFiles.index(sources)
         state.withLock { state in
             state.own = objects
             state.hasAcceptedFiles = true
         }
         let cluster = store.state
-        let offer = Self.hash(sources)
-        let isKnown = cluster.offers[options.nodeName] == offer
+        let comparison = compareFiles(cluster)
+        let hash = SubmittedRuleFiles.hash(sources)
+        let isKnown = cluster.offers[options.nodeName] == hash
+        let occasion: RuleFileComparison.Occasion = again ? .reloadCommand : isKnown ? .resubmission : .filesChanged
         let hasNothing = sources.isEmpty && cluster.rules.bundles[options.nodeName] == nil
-        if !hasNothing, again || !isKnown {
+        if !hasNothing, occasion != .resubmission || comparison.needsResubmission {
             do throws(MetaFailure) {
-                _ = try store.applyRules(
-                    owner: options.nodeName, files: sources.map { RuleFileContent(path: $0.name, bytes: $0.bytes) },
-                    objects: objects, offer: offer, time: Self.now, by: options.nodeName, note: "rule files")
-            } catch {
-                report.refusal = error
-                refused(error, report)
-                return report
-            }
+                try submit(sources, comparison.submission(of: objects, on: occasion), hash: hash, to: store)
+            } catch { return refused(error, report) }
         }
+        let heldBack = describeHeldBack(store.state)
         state.withLock { state in
             state.noteSuccess()
             state.isOfferPending = false
-            state.isInConflict = false
+            state.heldBack = heldBack
         }
         let installed = install(store.state)
         report.isInForce = true
+        report.heldBack = heldBack
         report.generation = installed.generation
         report.added = installed.added
         report.changed = installed.changed
@@ -117,16 +110,54 @@ extension RuleManager {
         return report
     }
 
-    /// A conflict stays until the cluster's rules or the files change; anything else is tried again.
-    private func refused(_ failure: MetaFailure, _ report: Report) {
-        if case .conflict(let reason, _) = failure {
-            state.withLock { state in
-                state.lastFailure = reason
-                state.isInConflict = true
-            }
-            reviewDrift(store?.state ?? MetaState())
-            return
+    /// Nil if the cluster has taken all objects of this node's files.
+    private func describeHeldBack(_ cluster: MetaState) -> String? {
+        let comparison = compareFiles(cluster)
+        let heldBack = comparison.heldBack
+        guard let first = heldBack.first.map(comparison.difference) else { return nil }
+        logger.warning(
+            "Objects in the rule files were held back because they differ from the active version.",
+            metadata: ["rules.held_back": "\(heldBack.map(\.id).joined(separator: ","))"])
+        return "\(first.reason). Next: \(first.nextStep)"
+    }
+
+    /// For a node that has changed to `rules.source: cluster`: the objects that it owns stay active, and its copies of
+    /// other objects stop counting.
+    private func withdrawCopies(_ store: MetaStore, _ before: Report) -> Report {
+        var report = before
+        let cluster = store.state
+        if let bundle = cluster.rules.bundles[options.nodeName], compareFiles(cluster).current != nil {
+            let owned = bundle.objects.filter { cluster.rules.objects[$0.id]?.owner == options.nodeName }
+            let sources = owned.isEmpty ? [] : SubmittedRuleFiles.sources(of: bundle, in: cluster)
+            do throws(MetaFailure) {
+                try submit(sources, .init(objects: owned), hash: Self.withdrawnOffer, to: store)
+            } catch { return refused(error, report) }
         }
+        report.isInForce = true
+        state.withLock { state in
+            state.noteSuccess()
+            state.isOfferPending = false
+        }
+        raiseAlarm(report, nil)
+        return report
+    }
+
+    /// Replaces this node's bundle. Blocks.
+    func submit(
+        _ sources: [SourceFile], _ submission: RuleFileComparison.Submission, hash: UInt64, to store: MetaStore
+    ) throws(MetaFailure) {
+        var files = sources.map { RuleFileContent(path: $0.name, bytes: $0.bytes) }
+        // The notes must not cause a refusal of files that are within the limit.
+        if let notes = submission.notes.file, files.count < MetaLimits.files { files.append(notes) }
+        _ = try store.applyRules(
+            owner: options.nodeName, files: files, objects: submission.objects, offer: hash, time: Self.now,
+            by: options.nodeName, note: "rule files")
+    }
+
+    /// Raises the alarm and retries. A conflict is retried too: it means that this node had not seen the newest rules.
+    private func refused(_ failure: MetaFailure, _ before: Report) -> Report {
+        var report = before
+        report.refusal = failure
         let isFirst = state.withLock { state -> Bool in
             state.lastFailure = failure.description
             defer { state.isOfferPending = true }
@@ -138,6 +169,7 @@ extension RuleManager {
                 "the cluster has not taken this node's rule files; what was committed before stays in force: \(failure)"
         )
         if isFirst { retryLater() }
+        return report
     }
 
     private func retryLater() {
@@ -151,14 +183,6 @@ extension RuleManager {
                     metadata: ["rules.generation": "\(report.generation)"])
             }
         }
-    }
-
-    /// Changes with each byte of the files and their names. Never 0.
-    private static func hash(_ sources: [SourceFile]) -> UInt64 {
-        let hash = sources.reduce(metaHash([])) {
-            metaHash($1.bytes, metaHash("\($1.name)\u{0}\($1.bytes.count)\u{0}".utf8, $0))
-        }
-        return max(1, hash)
     }
 
     private static var now: UInt64 { UInt64(max(0, time(nil))) }
@@ -235,35 +259,5 @@ extension RuleManager {
                 "Some of the cluster's rules \(what) on this node.",
                 metadata: ["rules.broken": "\(lines.joined(separator: "; "))"])
         }
-    }
-
-    /// An alarm as long as this node's files say something else than what is in force.
-    func reviewDrift(_ cluster: MetaState) {
-        let (own, isPending) = state.withLock { ($0.own, $0.isOfferPending) }
-        guard !isPending else { return }
-        let differing = own.filter { cluster.rules.objects[$0.id]?.object.hash != $0.hash }
-        guard let first = differing.first else {
-            node.alarms.deactivate(Self.driftAlarm)
-            return
-        }
-        let present = cluster.rules.objects[first.id]
-        let handInAgain = "change the file, or hand it in again with sluice ctl rules reload"
-        let (whose, next) =
-            switch present?.owner {
-            case nil: ("nothing of that name", handInAgain)
-            case "": ("the cluster's own text", "take it out of the file, or change it with sluice rules apply")
-            case options.nodeName: ("an earlier version of it, of generation \(cluster.rules.number)", handInAgain)
-            case let owner?: ("that of \(owner) (\(present?.object.origin ?? ""))", "let both files say the same")
-            }
-        node.alarms.activate(
-            Self.driftAlarm,
-            details: [
-                "node": .text(options.nodeName), "file": .text(first.origin), "hash": .text(metaHex(first.hash)),
-                "in_force": .text(present.map { metaHex($0.object.hash) } ?? "none"),
-                "objects": .list(Array(differing.map(\.id).prefix(10))),
-            ],
-            message:
-                "\(first.id) in \(first.origin) on \(options.nodeName) is not what is in force: \(whose). Next: \(next)"
-        )
     }
 }

@@ -116,13 +116,12 @@ extension RuleManager {
             throw .files(problems, failedTests: failed)
         }
         // Files that were applied earlier bring nothing back that has been removed since.
-        let objects = RuleIndex.entries(sources).filter { entry in
+        let objects = SubmittedRuleFiles.index(sources).filter { entry in
             guard !given.contains(entry.file) else { return true }
             guard let known = cluster.rules.objects[entry.id] else { return false }
             // What the cluster owns may say something else by the variables and defaults of the new files.
             return known.owner.isEmpty || known.object.hash == entry.hash
         }
-        .map { RuleObject(id: $0.id, hash: $0.hash, file: $0.file, line: UInt32($0.line)) }
         let before = cluster.rules.objects.mapValues(\.object.hash)
         // The cluster's own rules decide; tried out on a copy.
         var trial = cluster

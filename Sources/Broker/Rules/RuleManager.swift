@@ -46,6 +46,8 @@ package final class RuleManager: Sendable {
         var isRefused = false
         /// Why the cluster did not take the files; nil when it did, or when there is none.
         package var refusal: MetaFailure?
+        /// Why some objects were not applied although the others were, with the next step.
+        package var heldBack: String?
         package var problems: [ConfigProblem]
         /// What the inline tests expected and did not get; errors where the configuration demands that they pass.
         package var failedTests: [ConfigProblem]
@@ -89,8 +91,10 @@ package final class RuleManager: Sendable {
         /// Whether there were files without errors, if only none at all, as in a new cluster.
         var hasAcceptedFiles = false
         var isOfferPending = false
-        /// Another owner's rule spoke against them.
-        var isInConflict = false
+        /// As in the last report of files that the cluster took.
+        var heldBack: String?
+        /// The members' committed bundles, indexed.
+        var submitted: [RuleBundle: SubmittedRuleFiles] = [:]
         var sinks: [String: RunningSink] = [:]
         /// Sinks that nobody uses any more and that may still have something to deliver.
         var retired: [(id: String, sink: RunningSink)] = []
@@ -260,8 +264,12 @@ package final class RuleManager: Sendable {
     // MARK: Figures
 
     /// What is in force, why the last load failed if it did, and when one last went well: in seconds since 1970, or 0.
-    package var summary: (generation: Int, files: [String], lastFailure: String?, lastSuccess: Int) {
-        state.withLock { ($0.generation, $0.files, $0.lastFailure, $0.lastSuccess) }
+    /// `isPartial` means that the load failed only for objects that were held back.
+    package var summary: (generation: Int, files: [String], lastFailure: String?, isPartial: Bool, lastSuccess: Int) {
+        state.withLock { state in
+            let isPartial = state.lastFailure == nil && state.heldBack != nil
+            return (state.generation, state.files, state.lastFailure ?? state.heldBack, isPartial, state.lastSuccess)
+        }
     }
 
     /// Whether the node has to have right files to be ready, and has had none since its start. Files that go wrong

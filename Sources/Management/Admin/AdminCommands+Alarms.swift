@@ -1,4 +1,5 @@
 import Broker
+import Cluster
 
 extension AdminCommands {
     func alarmList(_ alarms: [Alarm]) -> Result {
@@ -11,6 +12,9 @@ extension AdminCommands {
     func deactivateAlarm(_ name: String) throws(AdminError) -> Result {
         guard node.alarms.deactivate(name) else {
             throw .notFound("no alarm \"\(name)\" is active; sluice ctl alarms activated lists those that are")
+        }
+        if name == RuleManager.driftAlarm {
+            do throws(MetaFailure) { try rules.acceptRemovals() } catch { throw AdminError(error) }
         }
         return Result(text: "ok\n", data: .object(["result": .string("ok")]))
     }

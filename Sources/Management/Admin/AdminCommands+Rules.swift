@@ -106,6 +106,9 @@ extension AdminCommands {
         let text =
             "Rules of generation \(report.generation) are in force: \(report.added.count) added, "
             + "\(report.changed.count) changed, \(report.removed.count) removed.\n"
+        if let heldBack = report.heldBack {
+            throw .conflict("the rule files were applied only in part: \(heldBack)\n\(text.dropLast())")
+        }
         return Result(
             text: text,
             data: .object([

@@ -146,7 +146,8 @@ package struct AdminCommands: Sendable {
         let rules = self.rules.summary
         var text = "Node '\(node.name)' \(node.version) is started\n"
         if let failure = rules.lastFailure {
-            text += "The last rule files were refused, the ones before are in force: \(failure)\n"
+            let outcome = rules.isPartial ? "applied only in part" : "refused, the ones before are in force"
+            text += "The last rule files were \(outcome): \(failure)\n"
         }
         if !readiness.isReady {
             text += "It is not ready for clients: \(readiness.problems.joined(separator: "; "))\n"
