@@ -22,6 +22,7 @@ final class RunningCluster: Sendable {
     /// Nil without `cluster.tls`.
     let certificate: LinkCertificate?
     private let mesh: Mesh
+    private let alarms: ClusterAlarms
 
     /// - Throws: ``Failure`` for a cookie that is none, and for files that can't be read or written.
     init(_ configuration: BrokerConfiguration, for broker: BrokerNode, logger: Logger) throws {
@@ -51,6 +52,7 @@ final class RunningCluster: Sendable {
             mesh = try Mesh(options, logger: logger)
         } catch { throw Failure("the cluster: \(error)") }
         broker.attach(mesh: mesh)
+        alarms = ClusterAlarms(broker.alarms, node: name)
         var clusterOptions = ClusterOptions(
             name: name, role: role, clusterName: settings.name, address: address, version: sluiceVersion)
         clusterOptions.featureLevel = featureLevel
@@ -162,6 +164,7 @@ final class RunningCluster: Sendable {
             stop()
             throw Failure("\(error); change cluster.listen")
         }
+        node.watchHealth { [alarms] in alarms.update($0) }
         guard node.options.role == .core else { return }
         let founded = DispatchSemaphore(value: 0)
         node.store.machine.observe { state, _ in if state.clusterID != 0 { founded.signal() } }

@@ -214,10 +214,15 @@ extension ClusterNode {
         var answers: [String: ClusterNodeStatus] = [:]
         for (name, result) in mesh.callAll(.status, timeoutMilliseconds: 1000) {
             guard case .success(let body) = result else { continue }
-            do throws(MetaFormatError) { answers[name.text] = try ClusterNodeStatus(decoding: body) } catch {
-                logger.debug("A node's status can't be read.", metadata: ["error": "\(error)"])
-            }
+            answers[name.text] = decodeStatus(body)
         }
         return answers
+    }
+
+    func decodeStatus(_ body: [UInt8]) -> ClusterNodeStatus? {
+        do throws(MetaFormatError) { return try ClusterNodeStatus(decoding: body) } catch {
+            logger.debug("A node's status can't be read.", metadata: ["error": "\(error)"])
+            return nil
+        }
     }
 }

@@ -1,0 +1,34 @@
+/// The failures in its cluster that a node can see.
+package struct ClusterHealth: Sendable, Equatable {
+    /// Names of the members that cannot be reached.
+    package var downNodes: Set<String>
+    package var hasQuorum: Bool
+
+    package init(downNodes: Set<String> = [], hasQuorum: Bool = true) {
+        self.downNodes = downNodes
+        self.hasQuorum = hasQuorum
+    }
+}
+
+/// Ignores failures that are as short as an election or a restart. A recovery counts at once. Pure.
+package struct HealthDebouncer: Sendable {
+    package static let delayMilliseconds: Int64 = 5000
+
+    private var downSince: [String: Int64] = [:]
+    private var noQuorumSince: Int64?
+    private var reported = ClusterHealth()
+
+    package init() {}
+
+    /// - Parameter now: monotonic milliseconds.
+    /// - Returns: the failures that have lasted for the delay; nil if they are the same as at the last call.
+    package mutating func update(_ observed: ClusterHealth, now: Int64) -> ClusterHealth? {
+        downSince = Dictionary(uniqueKeysWithValues: observed.downNodes.map { ($0, downSince[$0] ?? now) })
+        noQuorumSince = observed.hasQuorum ? nil : noQuorumSince ?? now
+        let health = ClusterHealth(
+            downNodes: Set(downSince.filter { now - $0.value >= Self.delayMilliseconds }.keys),
+            hasQuorum: now - (noQuorumSince ?? now) < Self.delayMilliseconds)
+        defer { reported = health }
+        return health == reported ? nil : health
+    }
+}

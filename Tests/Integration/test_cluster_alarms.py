@@ -1,0 +1,55 @@
+"""Alarms for nodes that are down, for lost quorum, and for rule files that differ between nodes."""
+
+from support.cluster import cores, join, name, rule_ids, wait_for_nodes
+from support.rule_texts import republish_rule
+from support.waiting import wait_for
+
+
+def alarms(node) -> dict[str, str]:
+    return {alarm["name"]: alarm["message"] for alarm in node.ask("alarms activated")}
+
+
+def wait_for_alarms(nodes, *expected: str) -> None:
+    wait_for(lambda: all(set(alarms(node)) == set(expected) for node in nodes), 60,
+             lambda: f"the alarms {expected}: {[alarms(node) for node in nodes]}")
+
+
+def test_down_nodes_and_lost_quorum_raise_alarms_that_end_again(cluster):
+    n1, n2, n3 = cores(cluster, "n1", "n2", "n3")
+    r4, r5 = (cluster(node, role="replicant") for node in ("r4", "r5"))
+    for replicant in (r4, r5):
+        join(replicant, n1)
+    wait_for_nodes([n1, n2, n3, r4, r5], 3)
+    for node in (n2, n3, r5):
+        node.kill()
+    down = {node: f"node_down:{name(node)}" for node in (n2, n3, r5)}
+    wait_for_alarms([n1, r4], "cluster_no_quorum", *down.values())
+    assert all("Next:" in message for message in alarms(n1).values())
+
+    n2.start(60)
+    wait_for_alarms([n1, r4], down[n3], down[r5])
+    wait_for(lambda: n1.ctl("cluster", "force-leave", name(r5), check=False).returncode == 0, 30, "the removal")
+    n3.start(60)
+    wait_for_alarms([n1, n2, n3, r4])
+
+
+def test_a_deleted_copy_is_reported_across_a_restart_until_it_is_accepted(cluster):
+    n1, n2 = nodes = cores(cluster, "n1", "n2", rules={"a.yaml": republish_rule("shared", "a", "b")})
+    n2.ctl("rules", "reload")
+    n1.write_rules("a.yaml", "version: 1\n")
+    wait_for_alarms(nodes, "rules_drift")
+    n1.terminate()
+    n1.start(60)
+    wait_for_alarms(nodes, "rules_drift")
+    assert f"remove it on {name(n2)} too" in alarms(n1)["rules_drift"]
+    wait_for(lambda: n1.ask("cluster status")["quorum"], 30, "a quorum")
+    n1.ctl("alarms", "deactivate", "rules_drift")
+    wait_for_alarms(nodes)
+    assert rule_ids(n1) == ["shared"]
+
+    n1.write_rules("b.yaml", republish_rule("other", "c", "d"))
+    n1.write_rules("a.yaml", republish_rule("shared", "a", "changed"))
+    reload = n1.ctl("rules", "reload", check=False)
+    assert reload.returncode == 5 and "rule:shared" in reload.stderr, reload.stdout + reload.stderr
+    assert rule_ids(n1) == ["other", "shared"]
+    wait_for_alarms(nodes, "rules_drift")
