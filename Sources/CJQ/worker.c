@@ -92,9 +92,11 @@ static void limit_processor_time(long microseconds) {
 
 // ---- the runner
 
+// The runner has one thread. The process's clock would not do: once a process timer has been set, Linux advances that clock only
+// at ticks and context switches, so a short run would take no time.
 static long processor_time(void) {
     struct timespec time;
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
     return time.tv_sec * 1000000 + time.tv_nsec / 1000;
 }
 

@@ -36,8 +36,8 @@ package final class EvaluationFrame {
     private var stepsLeft = 0
     /// The clock is looked at when fewer steps are left.
     private var nextLook = 0
-    /// When the evaluation has taken too long; 0 before the first look at the clock.
-    private var deadline = 0
+    /// When the evaluation has taken too long; `Int.max` until the clock is first read.
+    private var deadline = Int.max
     private var clock: ProcessorClock
     private var outputLeft = 0
     let payload = PayloadCache()
@@ -87,7 +87,7 @@ package final class EvaluationFrame {
     func beginCounting() {
         stepsLeft = EvaluationLimits.steps
         nextLook = EvaluationLimits.steps - EvaluationLimits.stepsPerLook
-        deadline = 0
+        deadline = .max
         outputLeft = EvaluationLimits.outputBytes
     }
 
@@ -113,7 +113,7 @@ package final class EvaluationFrame {
     /// - Throws: ``EvaluationError/timeLimit``.
     func timeLeft() throws(EvaluationError) -> Int { try lookAtClock() }
 
-    /// Counts processor time that was not this thread's, in nanoseconds.
+    /// Counts processor time that was not this thread's, in nanoseconds. Call it after ``timeLeft()``.
     func takeTime(_ nanoseconds: Int) { deadline &-= nanoseconds }
 
     @inline(never) @discardableResult
@@ -121,7 +121,7 @@ package final class EvaluationFrame {
         guard stepsLeft >= 0 else { throw .stepLimit }
         nextLook = max(0, stepsLeft - EvaluationLimits.stepsPerLook)
         let now = clock.read()
-        if deadline == 0 { deadline = now + EvaluationLimits.nanoseconds }
+        if deadline == .max { deadline = now + EvaluationLimits.nanoseconds }
         guard now < deadline else { throw .timeLimit }
         return deadline - now
     }
