@@ -9,26 +9,33 @@ extension FunctionTable {
             doc: """
                 All results of a jq program over JSON text or a value, as an array. Errors raise, as does a run of \
                 more than `timeout` milliseconds or of what is left of the rule's 50. Needs Debian's package libjq1. \
-                Differs from EMQX: programs see no environment and no modules.
+                An integer beyond 2^53 stays exact where the program copies it; a result that depends on rounding it \
+                raises. Differs from EMQX: programs see no environment and no modules.
                 """,
             examples: [
                 .init("jq('.a + 1, .b[]', '{\"a\":1,\"b\":[3]}')", "[2, 3]"),
+                .init("jq('.id', '{\"id\":1234567890123456789}')", "[1234567890123456789]"),
+                .init("jq('.id + 1', '{\"id\":1234567890123456789}')", nil),
                 .init("jq('.a |', '{}')", nil),
             ],
             body: { arguments, context throws(EvaluationError) in
                 let program = try arguments.text(0, of: "jq")
-                var nanoseconds = try context.frame.timeLeft()
+                var timeout = Int.max
                 if arguments.count > 2 {
                     guard arguments[2].kind == .integer, 1...86_400_000 ~= arguments[2].integer else {
                         throw .badArgument(function: "jq", reason: "the timeout is from 1 ms to a day")
                     }
-                    nanoseconds = min(nanoseconds, arguments[2].integer * 1_000_000)
+                    timeout = arguments[2].integer * 1_000_000
                 }
-                let (results, microseconds) = try context.jqPrograms.run(
-                    program, over: try json(arguments[1], in: context.arena),
-                    microseconds: max(1000, nanoseconds / 1000), in: context.arena)
-                context.frame.takeTime(microseconds * 1000)
-                return results
+                let input = try json(arguments[1], in: context.arena)
+                let results = try JQIntegers.results(over: input, in: context.arena) { input throws(EvaluationError) in
+                    let nanoseconds = min(timeout, try context.frame.timeLeft())
+                    let (results, microseconds) = try context.jqPrograms.run(
+                        program, over: input, microseconds: max(1000, nanoseconds / 1000), in: context.arena)
+                    context.frame.takeTime(microseconds * 1000)
+                    return results
+                }
+                return try JQPrograms.value(results, in: context.arena)
             })
     ]
 

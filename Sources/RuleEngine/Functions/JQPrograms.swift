@@ -25,13 +25,13 @@ final class JQPrograms {
     /// The results of a program over JSON text.
     ///
     /// - Parameter microseconds: what the run may take of the processor's time.
-    /// - Returns: an array of them, and the microseconds that the run took.
+    /// - Returns: a JSON array of them in the arena, and the microseconds that the run took.
     /// - Throws: ``EvaluationError/timeLimit``; ``EvaluationError/memoryLimit`` for more than 100,000 results or
     ///   what the arena does not hold; ``EvaluationError/badArgument(function:reason:)`` with what jq says otherwise,
     ///   also where the program ended jq.
     func run(
         _ text: Bytes, over json: Bytes, microseconds: Int, in arena: Arena
-    ) throws(EvaluationError) -> (results: Value, microseconds: Int) {
+    ) throws(EvaluationError) -> (results: Bytes, microseconds: Int) {
         guard text.count <= Self.programLimit, !text.contains(0) else {
             throw Self.failure("a program is of at most 64 KiB and without NUL")
         }
@@ -45,7 +45,7 @@ final class JQPrograms {
             throw explain(error)
         }
         switch Int(reply.head.status) {
-        case SLUICE_JQ_DONE: return (try Self.value(reply.body, in: arena), Int(reply.head.microseconds))
+        case SLUICE_JQ_DONE: return (reply.body, Int(reply.head.microseconds))
         case SLUICE_JQ_TOO_MUCH: throw .memoryLimit
         case SLUICE_JQ_TOO_LONG: throw .timeLimit
         default: throw Self.failure(String(decoding: reply.body, as: UTF8.self))
@@ -109,8 +109,8 @@ final class JQPrograms {
         }
     }
 
-    /// The array that a reply's body is.
-    private static func value(_ json: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
+    /// The array that the results of a run are.
+    static func value(_ json: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
         do throws(EvaluationError) {
             return try JSON.decode(json, in: arena)
         } catch .decodeJSON {
