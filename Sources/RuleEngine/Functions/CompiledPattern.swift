@@ -14,6 +14,7 @@ final class CompiledPattern: Sendable {
     let groupCount: Int
     /// The subject is read as UTF-8, not as bytes.
     let isUTF: Bool
+    private let compileOptions: UInt32
     /// Steps for each character of a text, at most; nil where they may be more with each character.
     private let steps: Int?
     var isLinear: Bool { steps != nil }
@@ -28,11 +29,15 @@ final class CompiledPattern: Sendable {
             throw .badArgument(function: function, reason: "the pattern is longer than \(Self.maximumLength) bytes")
         }
         source = Array(pattern)
-        let (text, isUTF) = Self.withCurrentName(source)
-        self.isUTF = isUTF
+        let (text, asksForUTF) = Self.withCurrentName(source)
+        // Differs from EMQX, where `[投诉]` is a class of six bytes. Binary subjects can still be searched.
+        let impliesUTF =
+            !asksForUTF && text.contains { $0 >= 0x80 } && String(validating: text, as: UTF8.self) != nil
+        isUTF = asksForUTF || impliesUTF
+        compileOptions = impliesUTF ? UInt32(PCRE2_UTF) | UInt32(PCRE2_MATCH_INVALID_UTF) : 0
         var error: CInt = 0
         var offset = 0
-        guard let code = pcre2_compile_8(text, text.count, 0, &error, &offset, nil) else {
+        guard let code = pcre2_compile_8(text, text.count, compileOptions, &error, &offset, nil) else {
             throw .badArgument(function: function, reason: Self.message(error, offset))
         }
         self.code = code
@@ -71,7 +76,8 @@ final class CompiledPattern: Sendable {
                 let (text, _) = Self.withCurrentName(source)
                 var error: CInt = 0
                 var offset = 0
-                let code = pcre2_compile_8(text, text.count, UInt32(PCRE2_AUTO_CALLOUT), &error, &offset, nil)
+                let code = pcre2_compile_8(
+                    text, text.count, compileOptions | UInt32(PCRE2_AUTO_CALLOUT), &error, &offset, nil)
                 if let code { _ = pcre2_jit_compile_8(code, PCRE2_JIT_COMPLETE) }
                 observed = UInt(bitPattern: code)
             }

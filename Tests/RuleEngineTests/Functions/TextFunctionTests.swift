@@ -48,6 +48,8 @@ import Testing
 
     static let expressions: [(String, String)] = [
         ("regex_match('中文', '(*UTF8)^..$')", "true"), ("regex_match('中文', '^.{6}$')", "true"),
+        ("regex_match('我的订单', '^我.{3}$')", "true"), ("regex_match('É', '(?i)é')", "true"),
+        ("regex_match(hexstr2bin('FFE8AEA2FF'), '[订单]')", "true"), ("regex_replace('日本', '本?', '-')", #""-日--""#),
         ("regex_match('É', '(*UCP)(*UTF8)^\\w$')", "true"),
         ("regex_match(hexstr2bin('ff'), '(*UTF8).')", "bad_argument"),
         ("regex_replace('baac', 'a*', '-')", #""-b--c-""#), ("regex_replace('', '', '-')", #""-""#),
