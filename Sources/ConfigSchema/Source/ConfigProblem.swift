@@ -14,6 +14,9 @@ package struct ConfigProblem: Sendable {
         }
     }
 
+    /// How many problems of one severity a report lists.
+    package static let maxReported = 100
+
     package var severity: Severity
     package var code: ProblemCode
     /// A sentence's beginning without a full stop; holds no secret.
@@ -54,6 +57,25 @@ package struct ConfigProblem: Sendable {
 
 extension Sequence where Element == ConfigProblem {
     package var hasErrors: Bool { contains { $0.severity == .error } }
+
+    /// The first ``ConfigProblem/maxReported`` of each severity, and one problem that counts the rest. For output only; applying
+    /// it again changes nothing.
+    package func truncated() -> [ConfigProblem] {
+        let totals = Dictionary(map { ($0.severity, 1) }, uniquingKeysWith: +)
+        var seen: [ConfigProblem.Severity: Int] = [:]
+        return compactMap { problem in
+            let index = seen[problem.severity, default: 0]
+            seen[problem.severity] = index + 1
+            let omitted = totals[problem.severity, default: 0] - ConfigProblem.maxReported
+            if index < ConfigProblem.maxReported || omitted == 1 { return problem }
+            guard index == ConfigProblem.maxReported else { return nil }
+            return ConfigProblem(
+                .tooManyProblems,
+                "\(omitted) more \(problem.severity.rawValue) messages are not shown, the first one here",
+                severity: problem.severity, hint: "fix those above and check again", in: problem.source,
+                at: problem.position, showsSource: false)
+        }
+    }
 
     /// By file in order of first mention, then by place.
     package func sortedByPlace() -> [ConfigProblem] {

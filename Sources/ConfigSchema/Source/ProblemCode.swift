@@ -22,6 +22,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let limit = ProblemCode("YAML007")
     /// A tag that means nothing here.
     package static let tag = ProblemCode("YAML008")
+    /// More problems than a report lists.
+    package static let tooManyProblems = ProblemCode("YAML009")
 
     /// A required key is missing.
     package static let missingKey = ProblemCode("KEY001")
@@ -90,6 +92,7 @@ extension ProblemCode {
         (.encoding, "Bytes that are not UTF-8, or characters YAML does not allow."),
         (.limit, "The text is larger or deeper than what is read."),
         (.tag, "A tag that means nothing here."),
+        (.tooManyProblems, "There are more problems than a report lists."),
         (.missingKey, "A required key is missing."),
         (.unknownKey, "A key that means nothing here."),
         (.badValue, "A value that is not what the key takes."),

@@ -13,8 +13,9 @@ package struct ProblemRenderer: Sendable {
 
     package init(colours: Bool = false) { self.colours = colours }
 
+    /// At most ``ConfigProblem/maxReported`` problems of each severity.
     package func render(_ problems: [ConfigProblem]) -> String {
-        problems.map { render($0) + "\n" }.joined()
+        problems.truncated().map { render($0) + "\n" }.joined()
     }
 
     /// Without a final line break.
@@ -37,7 +38,7 @@ package struct ProblemRenderer: Sendable {
     private func excerpt(_ problem: ConfigProblem) -> [String] {
         let number = String(problem.line)
         let gutter = String(repeating: " ", count: max(5 - number.count, 0))
-        let (line, column) = window(Array(problem.source.text(ofLine: problem.line).unicodeScalars), problem.column)
+        let (line, column) = window(problem)
         let text = Self.printable(String(String.UnicodeScalarView(line)))
         let padding = line.prefix(column - 1).map(Self.blank).joined()
         let marked = line.dropFirst(column - 1).prefix(problem.length)
@@ -48,13 +49,18 @@ package struct ProblemRenderer: Sendable {
     }
 
     /// The part of a long line around the column, and the column in it.
-    private func window(_ line: [Unicode.Scalar], _ column: Int) -> ([Unicode.Scalar], Int) {
-        guard line.count > maximumLineLength else { return (line, column) }
-        let start = max(0, min(column - 1, line.count) - maximumLineLength / 3)
-        let end = min(line.count, start + maximumLineLength)
+    private func window(_ problem: ConfigProblem) -> ([Unicode.Scalar], Int) {
+        let source = problem.source
+        func offset(_ column: Int) -> Int { source.byteOffset(of: SourcePosition(line: problem.line, column: column)) }
+        let length = source.position(ofByte: offset(.max)).column - 1
+        let start = length > maximumLineLength ? max(0, min(problem.column - 1, length) - maximumLineLength / 3) : 0
+        let end = min(length, start + maximumLineLength)
+        let shown = source.bytes[offset(start + 1)..<offset(end < length ? end + 1 : .max)]
         let head: [Unicode.Scalar] = start > 0 ? ["…"] : []
-        let tail: [Unicode.Scalar] = end < line.count ? ["…"] : []
-        return (head + line[start..<end] + tail, column - start + head.count)
+        let tail: [Unicode.Scalar] = end < length ? ["…"] : []
+        return (
+            head + String(decoding: shown, as: UTF8.self).unicodeScalars + tail, problem.column - start + head.count
+        )
     }
 
     /// What takes the same room as the scalar without showing: tabs stay tabs.

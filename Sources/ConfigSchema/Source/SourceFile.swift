@@ -36,6 +36,9 @@ package final class SourceFile: Sendable {
     private let lineStarts: [Int]
     /// Unicode scalars in front of each line.
     private let scalarsBefore: [Int]
+    /// Unicode scalars before each block of bytes, so that a lookup does not scan a long line.
+    private let scalarsBeforeBlock: [Int]
+    private static let blockSize = 128
 
     package init(name: String, bytes: [UInt8], isVariable: Bool = false) {
         self.name = name
@@ -44,9 +47,11 @@ package final class SourceFile: Sendable {
         self.bytes = text
         var starts = [0]
         var scalars = [0]
+        var blocks = [0]
         var count = 0
         for (offset, byte) in text.enumerated() {
             if byte & 0xC0 != 0x80 { count += 1 }
+            if (offset + 1) % Self.blockSize == 0 { blocks.append(count) }
             let endsLine = byte == 0x0A || (byte == 0x0D && (offset + 1 == text.count || text[offset + 1] != 0x0A))
             if endsLine {
                 starts.append(offset + 1)
@@ -55,6 +60,7 @@ package final class SourceFile: Sendable {
         }
         lineStarts = starts
         scalarsBefore = scalars
+        scalarsBeforeBlock = blocks
     }
 
     package convenience init(name: String, text: String, isVariable: Bool = false) {
@@ -67,9 +73,9 @@ package final class SourceFile: Sendable {
     package func position(ofByte offset: Int) -> SourcePosition {
         let end = min(max(offset, 0), bytes.count)
         let line = Self.lastIndex(in: lineStarts, notAbove: end)
-        var column = 1
-        for byte in bytes[lineStarts[line]..<end] where byte & 0xC0 != 0x80 { column += 1 }
-        return SourcePosition(line: line + 1, column: column)
+        let block = end / Self.blockSize
+        let scalars = scalarsBeforeBlock[block] + bytes[block * Self.blockSize..<end].count { $0 & 0xC0 != 0x80 }
+        return SourcePosition(line: line + 1, column: scalars - scalarsBefore[line] + 1)
     }
 
     /// Where the Unicode scalar number `index` (from 0) stands; libyaml's marks count so.
@@ -82,15 +88,19 @@ package final class SourceFile: Sendable {
     package func byteOffset(of position: SourcePosition) -> Int {
         guard position.line >= 1 else { return 0 }
         guard position.line <= lineStarts.count else { return bytes.count }
-        var offset = lineStarts[position.line - 1]
+        guard position.column > 1 else { return lineStarts[position.line - 1] }
+        let wanted = scalarsBefore[position.line - 1] + min(position.column - 1, bytes.count)
+        let block = Self.lastIndex(in: scalarsBeforeBlock, notAbove: wanted)
+        var (offset, scalars) = (block * Self.blockSize, scalarsBeforeBlock[block])
         let end = lineEnd(position.line)
-        var column = 1
-        while offset < end, column < position.column {
+        while offset < end {
+            if bytes[offset] & 0xC0 != 0x80 {
+                if scalars == wanted { return offset }
+                scalars += 1
+            }
             offset += 1
-            while offset < end, bytes[offset] & 0xC0 == 0x80 { offset += 1 }
-            column += 1
         }
-        return offset
+        return end
     }
 
     /// The line `number` (from 1) without its line break; bytes that are not UTF-8 become U+FFFD.

@@ -12,7 +12,8 @@ enum ProblemReport: String, CaseIterable, ExpressibleByArgument {
 
     /// Ends without a line break; empty when there is nothing to say. Text is for people and goes its own way.
     func rendered(_ problems: [ConfigProblem]) throws -> String {
-        switch self {
+        let problems = problems.truncated()
+        return switch self {
         case .text: ProblemRenderer().render(problems)
         case .json: try prettyJSON(problems.map { ProblemRecord($0) })
         case .github: problems.map(Self.annotation).joined(separator: "\n")

@@ -16,7 +16,7 @@ package struct RuleTestReport: Sendable {
         results: [RuleTestResult], problems: [ConfigProblem] = [], coverage: [RuleCoverageReport]? = nil
     ) {
         self.results = results
-        self.problems = problems.filter { $0.severity == .error }
+        self.problems = problems.filter { $0.severity == .error }.truncated()
         self.coverage = coverage
     }
 
