@@ -10,6 +10,9 @@ package struct Interpolator: Sendable {
     package var node: [String: String]
     /// Told of each text that a variable or file has brought something into.
     package var secrets: SecretValues?
+    /// Shared by all copies, like the next.
+    package let expansion = ExpansionBudget()
+    private let suggestions = SuggestionBudget()
 
     package init(environment: Environment, variables: [String: String] = [:], node: [String: String] = [:]) {
         self.environment = environment
@@ -21,6 +24,8 @@ package struct Interpolator: Sendable {
     /// Prefixes that mean something at run time.
     private static let runTimeKinds = ["json", "url", "base64", "hex", "date"]
     private static let maximumDepth = 8
+    /// Of one text, for errors and for warnings: finding a place takes time in proportion to the text.
+    private static let maxProblems = 20
 
     /// The tree with all references replaced in its values (keys are left alone).
     package func resolve(_ root: YAMLNode, _ problems: inout [ConfigProblem]) -> YAMLNode {
@@ -40,13 +45,13 @@ package struct Interpolator: Sendable {
         // A text is replaced once: what stands in a variable's value is not looked at.
         guard text.contains("${"), node.uninterpolated == nil else { return }
         var output = Output()
-        let before = problems.count
-        replace(Array(text.utf8), base: 0, depth: 0, node, &output, &problems)
+        replace(Array(text.utf8), base: 0, depth: 0, node, &output)
+        problems += output.errors + output.warnings
         guard !output.replacements.isEmpty else { return }
         node.content = .scalar(String(decoding: output.bytes, as: UTF8.self))
         node.uninterpolated = text
         node.replacements = output.replacements
-        node.isUnresolved = problems[before...].hasErrors
+        node.isUnresolved = !output.errors.isEmpty
         node.holdsSecret = node.holdsSecret || output.isSecret
         if output.isSecret {
             secrets?.add(root, output.replacements.map { String(decoding: output.bytes[$0.value], as: UTF8.self) })
@@ -57,23 +62,27 @@ package struct Interpolator: Sendable {
         var bytes: [UInt8] = []
         var replacements: [YAMLNode.Replacement] = []
         var isSecret = false
+        var errors: [ConfigProblem] = []
+        var warnings: [ConfigProblem] = []
     }
 
     /// Appends `text` with its references replaced; `base` is the text's offset in the node's value.
     private func replace(
-        _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output,
-        _ problems: inout [ConfigProblem]
+        _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output
     ) {
+        let closing = Self.closingBraces(text)
         var index = 0
         while index < text.count {
-            guard text[index] == UInt8(ascii: "$"), let reference = Self.reference(text, index) else {
+            guard text[index] == UInt8(ascii: "$"),
+                let reference = closing[index + 1].flatMap({ Self.reference(text, index, $0) })
+            else {
                 output.bytes.append(text[index])
                 index += 1
                 continue
             }
             if Self.kinds.contains(reference.kind) {
                 let start = output.bytes.count
-                substitute(reference, text, base: base, depth: depth, node, &output, &problems)
+                substitute(reference, text, base: base, depth: depth, node, &output)
                 // One inside of another's fallback is a part of that.
                 if depth == 0 {
                     output.replacements.append(
@@ -81,7 +90,7 @@ package struct Interpolator: Sendable {
                             value: start..<output.bytes.count, reference: reference.start..<reference.end))
                 }
             } else {
-                warnIfMisspelt(reference, base: base, node, &problems)
+                warnIfMisspelt(reference, base: base, node, &output.warnings)
                 output.bytes += text[index..<reference.end]
             }
             index = reference.end
@@ -97,22 +106,23 @@ package struct Interpolator: Sendable {
         var end: Int
     }
 
-    /// `${kind:…}` at an offset; nil when there is no such thing.
-    private static func reference(_ text: [UInt8], _ start: Int) -> Reference? {
-        guard start + 1 < text.count, text[start + 1] == UInt8(ascii: "{") else { return nil }
-        var depth = 0
-        var end = start + 1
-        while end < text.count {
-            if text[end] == UInt8(ascii: "{") { depth += 1 }
-            if text[end] == UInt8(ascii: "}") { depth -= 1 }
-            if depth == 0 { break }
-            end += 1
+    /// The offset of the matching `}` for each `{` that follows a `$`.
+    private static func closingBraces(_ text: [UInt8]) -> [Int: Int] {
+        var closing: [Int: Int] = [:]
+        var open: [Int] = []
+        for (offset, byte) in text.enumerated() {
+            if byte == UInt8(ascii: "{") { open.append(offset) }
+            guard byte == UInt8(ascii: "}"), let start = open.popLast() else { continue }
+            if start > 0, text[start - 1] == UInt8(ascii: "$") { closing[start] = offset }
         }
-        guard end < text.count, let colon = text[start..<end].firstIndex(of: UInt8(ascii: ":")) else { return nil }
-        let kind = text[start + 2..<colon]
-        guard !kind.isEmpty, kind.allSatisfy({ (0x61...0x7A).contains($0) || (0x30...0x39).contains($0) }) else {
-            return nil
-        }
+        return closing
+    }
+
+    /// `${kind:…}` from its `$` to its `}`; nil when that is something else.
+    private static func reference(_ text: [UInt8], _ start: Int, _ end: Int) -> Reference? {
+        let kind = text[start + 2..<end].prefix { (0x61...0x7A).contains($0) || (0x30...0x39).contains($0) }
+        let colon = kind.endIndex
+        guard !kind.isEmpty, text[colon] == UInt8(ascii: ":") else { return nil }
         let body = text[colon + 1..<end]
         let dash = body.indices.first {
             body[$0] == UInt8(ascii: ":") && $0 + 1 < end && body[$0 + 1] == UInt8(ascii: "-")
@@ -123,11 +133,15 @@ package struct Interpolator: Sendable {
     }
 
     private func substitute(
-        _ reference: Reference, _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output,
-        _ problems: inout [ConfigProblem]
+        _ reference: Reference, _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output
     ) {
-        if let value = value(reference) {
-            output.bytes += Array(value.utf8)
+        let value = expansion.isExceeded ? "" : value(reference)
+        if let value {
+            guard expansion.take(bytes: value.utf8.count) else {
+                if output.errors.isEmpty { output.errors.append(ExpansionBudget.problem(at: node)) }
+                return
+            }
+            output.bytes += value.utf8
             switch reference.kind {
             case "env", "file": output.isSecret = true
             case "var" where secretVariables.contains(reference.name): output.isSecret = true
@@ -137,10 +151,10 @@ package struct Interpolator: Sendable {
         }
         if let fallback = reference.fallback, depth < Self.maximumDepth {
             replace(
-                Array(text[fallback]), base: base + fallback.lowerBound, depth: depth + 1, node, &output, &problems)
+                Array(text[fallback]), base: base + fallback.lowerBound, depth: depth + 1, node, &output)
             return
         }
-        problems.append(missing(reference, base: base, node))
+        if output.errors.count < Self.maxProblems { output.errors.append(missing(reference, base: base, node)) }
     }
 
     /// The value; nil when there is none, or an empty one and a fallback.
@@ -165,8 +179,8 @@ package struct Interpolator: Sendable {
     private func missing(_ reference: Reference, base: Int, _ node: YAMLNode) -> ConfigProblem {
         let near: String?
         switch reference.kind {
-        case "env": near = didYouMean(reference.name, environment.variables.keys.sorted())
-        case "var": near = didYouMean(reference.name, variables.keys.sorted())
+        case "env": near = suggestions.nearest(to: reference.name, among: environment.variables.keys)
+        case "var": near = suggestions.nearest(to: reference.name, among: variables.keys)
         case "node": near = didYouMean(reference.name, self.node.keys.sorted())
         default: near = nil
         }
@@ -184,7 +198,8 @@ package struct Interpolator: Sendable {
 
     private func warnIfMisspelt(_ reference: Reference, base: Int, _ node: YAMLNode, _ problems: inout [ConfigProblem])
     {
-        guard !Self.runTimeKinds.contains(reference.kind), !reference.name.hasPrefix("-"),
+        guard problems.count < Self.maxProblems, !Self.runTimeKinds.contains(reference.kind),
+            !reference.name.hasPrefix("-"),
             let near = didYouMean(reference.kind, Self.kinds + Self.runTimeKinds)
         else { return }
         var problem = place(

@@ -5,6 +5,8 @@ package struct YAMLLimits: Sendable {
     package var nodes = 1_000_000
     /// Nodes that aliases and merges may add, over all documents of a file.
     package var expandedNodes = 100_000
+    /// Bytes of text that they may add.
+    package var expandedBytes = 16 * 1024 * 1024
 
     package init() {}
 }
@@ -22,17 +24,34 @@ package struct YAMLParser {
     private let limits: YAMLLimits
     private let stream: YAMLEventStream
     private var problems: [ConfigProblem] = []
-    private var anchors: [String: (node: YAMLNode, count: Int)] = [:]
+    private var anchors: [String: (node: YAMLNode, size: Size)] = [:]
+    private let suggestions = SuggestionBudget()
     private var nodeCount = 0
-    private var expandedCount = 0
+    /// All that aliases have added.
+    private var expanded = Size()
+
+    /// The size of a tree with its aliases expanded.
+    private struct Size {
+        var nodes = 0
+        var bytes = 0
+        var height = 0
+
+        mutating func add(_ sibling: Size) {
+            nodes += sibling.nodes
+            bytes += sibling.bytes
+            height = max(height, sibling.height)
+        }
+    }
 
     /// Ends the reading of a text; the problem is recorded already.
     private enum Stop: Error { case syntax(YAMLSyntaxError), recorded }
 
+    private static let splitHint = "split it into several files"
+
     package static func parse(_ source: SourceFile, limits: YAMLLimits = YAMLLimits()) -> YAMLParseResult {
         if source.bytes.count > limits.bytes {
             let problem = ConfigProblem(
-                .limit, "the file has more than \(limits.bytes) bytes", in: source,
+                .limit, "the file has more than \(limits.bytes) bytes", hint: Self.splitHint, in: source,
                 at: SourcePosition(line: 1, column: 1), showsSource: false)
             return YAMLParseResult(documents: [], problems: [problem])
         }
@@ -70,82 +89,100 @@ package struct YAMLParser {
         do { return try stream.next() } catch { throw .syntax(error) }
     }
 
-    /// The node that begins with an event, and how many nodes it holds.
-    private mutating func node(_ event: YAMLEvent, depth: Int) throws(Stop) -> (node: YAMLNode, count: Int) {
+    /// The node that begins with an event, and its size.
+    private mutating func node(_ event: YAMLEvent, depth: Int) throws(Stop) -> (node: YAMLNode, size: Size) {
         nodeCount += 1
-        if nodeCount > limits.nodes { throw stop(.limit, "the file has more than \(limits.nodes) values", event) }
-        if depth > limits.depth { throw stop(.limit, "values are nested deeper than \(limits.depth) levels", event) }
-        if case .alias(let name) = event.kind { return try alias(name, event) }
+        if nodeCount > limits.nodes {
+            throw stop(.limit, "the file has more than \(limits.nodes) values", event, Self.splitHint)
+        }
+        try check(depth: depth, event)
+        if case .alias(let name) = event.kind { return try alias(name, event, depth: depth) }
         var made = YAMLNode(
             .scalar(""), style: .plain, source: source, start: contentStart(event),
             end: source.position(ofScalar: event.end), tag: event.tag, anchor: event.anchor)
-        var count = 1
+        var size = Size()
         switch event.kind {
         case .scalar(let text, let style):
             made.content = .scalar(text)
+            size.bytes = text.utf8.count
             made.style = style
         case .sequenceStart(let style):
             made.style = style
-            let (items, nodes) = try sequence(depth, &made)
-            made.content = .sequence(items)
-            count += nodes
+            size = try sequence(depth, &made)
         case .mappingStart(let style):
             made.style = style
-            let (entries, nodes) = try mapping(depth, &made)
-            made.content = .mapping(entries)
-            count += nodes
+            size = try mapping(depth, &made)
         default: throw stop(.syntax, "a value is expected here", event)
         }
         checkTag(made)
-        if let anchor = event.anchor { anchors[anchor] = (made, count) }
-        return (made, count)
+        size.nodes += 1
+        size.height += 1
+        if let anchor = event.anchor { anchors[anchor] = (made, size) }
+        return (made, size)
     }
 
-    private mutating func sequence(_ depth: Int, _ owner: inout YAMLNode) throws(Stop) -> ([YAMLNode], Int) {
+    /// Reads the items of `owner` and returns their size.
+    private mutating func sequence(_ depth: Int, _ owner: inout YAMLNode) throws(Stop) -> Size {
         var items: [YAMLNode] = []
-        var count = 0
+        var size = Size()
         while true {
             let event = try next()
             if case .sequenceEnd = event.kind {
                 owner.end = source.position(ofScalar: event.end)
-                return (items, count)
+                owner.content = .sequence(items)
+                return size
             }
-            let (item, nodes) = try node(event, depth: depth + 1)
-            items.append(item)
-            count += nodes
+            let item = try node(event, depth: depth + 1)
+            items.append(item.node)
+            size.add(item.size)
         }
     }
 
-    private mutating func mapping(_ depth: Int, _ owner: inout YAMLNode) throws(Stop) -> ([YAMLEntry], Int) {
+    /// Reads the entries of `owner` and returns their size.
+    private mutating func mapping(_ depth: Int, _ owner: inout YAMLNode) throws(Stop) -> Size {
         var builder = YAMLMappingBuilder()
-        var count = 0
+        var size = Size()
         while true {
             let event = try next()
             if case .mappingEnd = event.kind {
                 owner.end = source.position(ofScalar: event.end)
-                let entries = builder.finish()
+                owner.content = .mapping(builder.finish())
                 problems += builder.problems
-                return (entries, count)
+                return size
             }
-            let (key, keyNodes) = try node(event, depth: depth + 1)
-            let (value, valueNodes) = try node(try next(), depth: depth + 1)
-            count += keyNodes + valueNodes
-            builder.add(key, value)
+            let key = try node(event, depth: depth + 1)
+            let value = try node(try next(), depth: depth + 1)
+            size.add(key.size)
+            size.add(value.size)
+            builder.add(key.node, value.node)
         }
     }
 
-    private mutating func alias(_ name: String, _ event: YAMLEvent) throws(Stop) -> (node: YAMLNode, count: Int) {
-        guard let (node, count) = anchors[name] else {
-            let near = didYouMean(name, anchors.keys.sorted()).map { "did you mean \"*\($0)\"?" }
+    private mutating func alias(
+        _ name: String, _ event: YAMLEvent, depth: Int
+    ) throws(Stop) -> (node: YAMLNode, size: Size) {
+        guard let (node, size) = anchors[name] else {
+            let near = suggestions.nearest(to: name, among: anchors.keys).map { "did you mean \"*\($0)\"?" }
             problems.append(problem(.alias, "the alias \"*\(name)\" names no anchor in front of it", event, hint: near))
             let place = source.position(ofScalar: event.start)
-            return (YAMLNode(.scalar(""), style: .plain, source: source, start: place, end: place), 1)
+            let empty = YAMLNode(.scalar(""), style: .plain, source: source, start: place, end: place)
+            return (empty, Size(nodes: 1, height: 1))
         }
-        expandedCount += count
-        if expandedCount > limits.expandedNodes {
-            throw stop(.alias, "aliases expand to more than \(limits.expandedNodes) values", event)
+        try check(depth: depth + size.height - 1, event)
+        expanded.add(size)
+        let hint = "use fewer aliases, or anchor a smaller value"
+        if expanded.nodes > limits.expandedNodes {
+            throw stop(.alias, "aliases expand to more than \(limits.expandedNodes) values", event, hint)
         }
-        return (node, count)
+        if expanded.bytes > limits.expandedBytes {
+            throw stop(.alias, "aliases expand to more than \(limits.expandedBytes) bytes", event, hint)
+        }
+        return (node, size)
+    }
+
+    private mutating func check(depth: Int, _ event: YAMLEvent) throws(Stop) {
+        guard depth > limits.depth else { return }
+        throw stop(.limit, "values are nested deeper than \(limits.depth) levels", event, "flatten them")
     }
 
     private mutating func checkTag(_ node: YAMLNode) {
@@ -188,8 +225,10 @@ package struct YAMLParser {
         ConfigProblem(code, message, hint: hint, in: source, at: source.position(ofScalar: event.start))
     }
 
-    private mutating func stop(_ code: ProblemCode, _ message: String, _ event: YAMLEvent) -> Stop {
-        problems.append(problem(code, message, event))
+    private mutating func stop(_ code: ProblemCode, _ message: String, _ event: YAMLEvent, _ hint: String? = nil)
+        -> Stop
+    {
+        problems.append(problem(code, message, event, hint: hint))
         return .recorded
     }
 }

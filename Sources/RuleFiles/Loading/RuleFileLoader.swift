@@ -124,7 +124,12 @@ package struct RuleFileLoader {
         default: root = "rules"
         }
         let node = object.node.isNull ? object.key.made(.mapping([]), style: .block) : object.node
-        let (rest, tests) = node.merged(over: documents.defaults[root]).removing("tests")
+        var defaults = documents.defaults[root]
+        if let copied = defaults, !interpolator.expansion.take(copyOf: copied) {
+            problems.append(ExpansionBudget.problem(at: object.key))
+            defaults = nil
+        }
+        let (rest, tests) = node.merged(over: defaults).removing("tests")
         let resolved = interpolator.resolve(rest, &problems)
         return tests.map { resolved.adding("tests", $0) } ?? resolved
     }
