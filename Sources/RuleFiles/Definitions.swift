@@ -117,15 +117,32 @@ package struct RuleDefinition: Sendable {
 /// All objects of a set of rule files, each checked and complete.
 package struct RuleSetDefinition: Sendable {
     /// In the order of the files.
-    package internal(set) var rules: [RuleDefinition] = []
-    package internal(set) var connectors: [ConnectorDefinition] = []
-    package internal(set) var actions: [ActionDefinition] = []
+    package private(set) var rules: [RuleDefinition] = []
+    package private(set) var connectors: [ConnectorDefinition] = []
+    package private(set) var actions: [ActionDefinition] = []
+    /// By id, the index of the first object that has it.
+    private var ruleIndex: [String: Int] = [:]
+    private var connectorIndex: [String: Int] = [:]
+    private var actionIndex: [String: Int] = [:]
 
     package init() {}
 
-    package func rule(_ id: String) -> RuleDefinition? { rules.first { $0.id == id } }
-    package func action(_ id: String) -> ActionDefinition? { actions.first { $0.id == id } }
-    package func connector(_ id: String) -> ConnectorDefinition? { connectors.first { $0.id == id } }
+    package func rule(_ id: String) -> RuleDefinition? { ruleIndex[id].map { rules[$0] } }
+    package func action(_ id: String) -> ActionDefinition? { actionIndex[id].map { actions[$0] } }
+    package func connector(_ id: String) -> ConnectorDefinition? { connectorIndex[id].map { connectors[$0] } }
+
+    mutating func add(_ rule: RuleDefinition) { Self.add(rule, rule.id, &rules, &ruleIndex) }
+    mutating func add(_ action: ActionDefinition) { Self.add(action, action.id, &actions, &actionIndex) }
+    mutating func add(_ connector: ConnectorDefinition) {
+        Self.add(connector, connector.id, &connectors, &connectorIndex)
+    }
+
+    private static func add<Object>(
+        _ object: Object, _ id: String, _ list: inout [Object], _ index: inout [String: Int]
+    ) {
+        if index[id] == nil { index[id] = list.count }
+        list.append(object)
+    }
 
     /// The same for the same objects, wherever they stand.
     package var hash: String {

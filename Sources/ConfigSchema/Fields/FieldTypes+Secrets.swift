@@ -94,14 +94,6 @@ extension [ConfigProblem] {
     /// The same problems; one on a line that holds a secret is told without its line.
     /// - Parameter others: where else it may have been said that there is a secret.
     package func withoutSecretLines(_ others: [ConfigProblem] = []) -> [ConfigProblem] {
-        let secret = (self + others).filter { $0.code == .literalSecret }
-        guard !secret.isEmpty else { return self }
-        return map { problem in
-            var problem = problem
-            if secret.contains(where: { $0.file == problem.file && $0.line == problem.line }) {
-                problem.showsSource = false
-            }
-            return problem
-        }
+        SecretLines(reportedBy: self + others).hidden(in: self)
     }
 }

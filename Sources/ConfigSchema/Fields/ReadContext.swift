@@ -1,11 +1,11 @@
 /// Collects problems while fields are read. A value passed along, no shared state.
 package struct ReadContext {
-    package var problems: [ConfigProblem] = []
+    package internal(set) var problems: [ConfigProblem] = []
     /// The keys from the document's root to what is being read.
     package private(set) var path: [String] = []
 
-    /// Errors that are reported elsewhere and make a value unusable all the same.
-    private var silentErrors = 0
+    /// Includes errors that are reported elsewhere and make a value unusable all the same.
+    package private(set) var errorCount = 0
 
     package init(path: [String] = []) { self.path = path }
 
@@ -22,10 +22,15 @@ package struct ReadContext {
         var problem = problem
         // A variable's value is one line, and may hold a secret next to the mistake.
         if problem.source.isVariable { problem.showsSource = false }
+        if problem.severity == .error { errorCount += 1 }
         problems.append(problem)
     }
 
-    package var errorCount: Int { problems.reduce(silentErrors) { $0 + ($1.severity == .error ? 1 : 0) } }
+    /// Turns the warnings about literal secrets into errors.
+    package mutating func refuseLiteralSecrets() {
+        errorCount += problems.count { $0.code == .literalSecret && $0.severity != .error }
+        problems = problems.refusingLiteralSecrets()
+    }
 
-    mutating func countSilentError() { silentErrors += 1 }
+    mutating func countSilentError() { errorCount += 1 }
 }

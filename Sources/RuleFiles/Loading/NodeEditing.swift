@@ -5,10 +5,11 @@ extension YAMLNode {
     func merged(over defaults: YAMLNode?) -> YAMLNode {
         guard let defaults, let base = defaults.entries, let own = entries else { return self }
         var result = self
+        let (ownNames, baseValues) = (Set(own.map(\.name)), Dictionary(base.map { ($0.name, $0.value) }) { $1 })
         var merged = own.map { entry in
-            YAMLEntry(key: entry.key, value: entry.value.merged(over: defaults[entry.name]))
+            YAMLEntry(key: entry.key, value: entry.value.merged(over: baseValues[entry.name]))
         }
-        for entry in base where self[entry.name] == nil && !entry.name.hasPrefix("x-") { merged.append(entry) }
+        for entry in base where !ownNames.contains(entry.name) && !entry.name.hasPrefix("x-") { merged.append(entry) }
         result.content = .mapping(merged)
         return result
     }

@@ -53,24 +53,18 @@ package struct RuleFileLoader {
 
     private mutating func run() {
         readVariables()
-        var rules: [RawObject] = []
+        let rules = allRules()
         var actions = documents.objects.filter { $0.kind == .action }
         var connectors = documents.objects.filter { $0.kind == .connector }
-        for object in documents.objects {
-            switch object.kind {
-            case .rule: rules.append(object)
-            case .webhook, .archive: expandRoot(object, &rules)
-            case .connector, .action: break
-            }
-        }
         let prepared = rules.map { PreparedRule($0, &problems, interpolator, interpolated: interpolated) }
         for rule in prepared {
             actions += rule.actions
             connectors += rule.connectors
         }
         connectors.forEach { readConnector($0) }
-        actions.forEach { readAction($0, connectors) }
-        let declared = Set(actions.map(\.id))
+        let declaredConnectors = DeclaredNames(connectors)
+        actions.forEach { readAction($0, declaredConnectors) }
+        let declared = DeclaredNames(actions)
         prepared.forEach { readRule($0, declared) }
         documents.refused.forEach { lookAt($0, declared) }
         warnAboutUnused(connectors, actions, prepared)
@@ -82,7 +76,8 @@ package struct RuleFileLoader {
         }
         problems += RepublishCycle.problems(result.definition)
         result.problems = secrets.hidden(in: unique(problems.sortedByPlace())).withoutSecretLines()
-        result.broken = result.broken.mapValues { secrets.hidden(in: $0).withoutSecretLines(problems) }
+        let secretLines = SecretLines(reportedBy: problems)
+        result.broken = result.broken.mapValues { secretLines.hidden(in: secrets.hidden(in: $0)) }
     }
 
     /// A template of a default is found once for each object under which it lies.
@@ -100,19 +95,25 @@ package struct RuleFileLoader {
         }
     }
 
-    private mutating func expandRoot(_ object: RawObject, _ rules: inout [RawObject]) {
-        var context = ReadContext(path: object.path)
-        if let rule = RootSugar.rule(object, &context) {
-            if let taken = rules.first(where: { $0.name == rule.name }) {
+    /// The rules as written, and those that the short forms `webhooks` and `archive` make.
+    private mutating func allRules() -> [RawObject] {
+        var rules: [RawObject] = []
+        var keys: [String: YAMLNode] = [:]
+        for object in documents.objects where object.kind != .connector && object.kind != .action {
+            var context = ReadContext(path: object.path)
+            defer { problems += context.problems }
+            guard let rule = object.kind == .rule ? object : RootSugar.rule(object, &context) else { continue }
+            if object.kind != .rule, let taken = keys[rule.name] {
                 context.report(
                     object.key.problem(
                         .conflict, "it makes the rule \"\(rule.name)\", which is defined already",
-                        hint: "at \(taken.key.source.name):\(taken.key.start)"))
+                        hint: "at \(taken.source.name):\(taken.start)"))
             } else {
+                keys[rule.name] = rule.key
                 rules.append(rule)
             }
         }
-        problems += context.problems
+        return rules
     }
 
     /// The object's node with its type's defaults under it and its references replaced; a rule's tests are left as they are.
@@ -150,13 +151,13 @@ package struct RuleFileLoader {
             result.broken["connector:\(object.id)"] = errors
             return
         }
-        result.definition.connectors.append(
+        result.definition.add(
             ConnectorDefinition(
                 type: object.type, name: object.name, values: values, origin: DefinitionOrigin(object.key),
                 content: DefinitionContent(object.type, node.canonicalJSON)))
     }
 
-    private mutating func readAction(_ object: RawObject, _ connectors: [RawObject]) {
+    private mutating func readAction(_ object: RawObject, _ connectors: DeclaredNames) {
         guard let type = SinkType.named(object.type) else { return }
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
@@ -193,7 +194,7 @@ package struct RuleFileLoader {
                 "\(object.extensions)"))
         do {
             _ = try action.sinkDefinition(dataDirectory: options.dataDirectory)
-            result.definition.actions.append(action)
+            result.definition.add(action)
         } catch {
             let problem = values.node.problem(.badValue, "\(object.path.joined(separator: ".")): \(error.reason)")
             problems.append(problem)
@@ -202,12 +203,12 @@ package struct RuleFileLoader {
     }
 
     private func judgeSecrets(_ context: inout ReadContext) {
-        if !options.acceptsLiteralSecrets { context.problems = context.problems.refusingLiteralSecrets() }
+        if !options.acceptsLiteralSecrets { context.refuseLiteralSecrets() }
     }
 
     /// The connector an action names; a report when nobody defines it, nil as well when it has errors of its own.
     private func connector(
-        _ values: ConfigValues, _ field: Field<String>, _ type: SinkType, _ connectors: [RawObject],
+        _ values: ConfigValues, _ field: Field<String>, _ type: SinkType, _ connectors: DeclaredNames,
         _ context: inout ReadContext
     ) -> ConnectorDefinition? {
         let name = values[field]
@@ -220,23 +221,22 @@ package struct RuleFileLoader {
     /// - Returns: whether nobody defines the connector.
     @discardableResult
     private func reportMissing(
-        _ name: String, _ type: SinkType, _ connectors: [RawObject], at node: YAMLNode, _ context: inout ReadContext
+        _ name: String, _ type: SinkType, _ connectors: DeclaredNames, at node: YAMLNode, _ context: inout ReadContext
     ) -> Bool {
-        let names = connectors.filter { $0.type == type.name }.map(\.name)
-        guard !names.contains(name) else { return false }
-        let near = didYouMean(name, names.filter { !$0.contains("~") }).map { "did you mean \"\($0)\"?" }
+        guard !connectors.contains("\(type.name):\(name)") else { return false }
+        let near = connectors.nearest(toName: name, type: type.name).map { "did you mean \"\($0)\"?" }
         context.report(
             node.problem(.unknownReference, "the connector \"\(type.name):\(name)\" is not defined", hint: near))
         return true
     }
 
-    private mutating func readRule(_ rule: PreparedRule, _ declared: Set<String>) {
+    private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
         var reader = RuleReader(rule, declared: declared, elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
         let errors = (reader.context.problems + rule.problems).filter { $0.severity == .error }
         if let definition, errors.isEmpty {
-            result.definition.rules.append(definition)
+            result.definition.add(definition)
         } else {
             result.broken[rule.object.id] = errors
             if let definition { incomplete.append(definition) }
@@ -244,12 +244,12 @@ package struct RuleFileLoader {
     }
 
     /// Says what is wrong with an object that has no name of its own, besides that.
-    private mutating func lookAt(_ object: RawObject, _ declared: Set<String>) {
+    private mutating func lookAt(_ object: RawObject, _ declared: DeclaredNames) {
         var context = ReadContext(path: object.path)
         switch object.kind {
         case .rule:
             let rule = PreparedRule(object, &problems, interpolator, interpolated: interpolated)
-            var reader = RuleReader(rule, declared: declared.union(rule.actions.map(\.id)))
+            var reader = RuleReader(rule, declared: declared)
             _ = reader.read()
             problems += reader.context.problems
         case .connector: _ = SinkType.named(object.type)?.connector?.read(interpolated(object, &problems), &context)

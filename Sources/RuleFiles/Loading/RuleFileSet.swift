@@ -93,9 +93,12 @@ extension RuleFileLoader {
         var result = LoadedRules()
         for set in sets {
             let loaded = load(set.sources, options)
-            result.definition.rules += loaded.definition.rules.filter { set.accepted.contains("rule:\($0.id)") }
-            result.definition.actions += loaded.definition.actions.filter { set.accepts(action: $0) }
-            result.definition.connectors += loaded.definition.connectors.filter { set.accepts(connector: $0) }
+            let definition = loaded.definition
+            for rule in definition.rules where set.accepted.contains("rule:\(rule.id)") { result.definition.add(rule) }
+            for action in definition.actions where set.accepts(action: action) { result.definition.add(action) }
+            for connector in definition.connectors where set.accepts(connector: connector) {
+                result.definition.add(connector)
+            }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
             result.problems += loaded.problems
             result.files += loaded.files

@@ -4,13 +4,13 @@ import RuleEngine
 /// Reads one rule: its keys, its statement, its actions.
 struct RuleReader {
     private let rule: PreparedRule
-    private let declared: Set<String>
+    private let declared: DeclaredNames
     private let elsewhere: [String: String]
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
     private var outputs: Set<String>?
 
-    init(_ rule: PreparedRule, declared: Set<String>, elsewhere: [String: String] = [:]) {
+    init(_ rule: PreparedRule, declared: DeclaredNames, elsewhere: [String: String] = [:]) {
         self.rule = rule
         self.declared = declared
         self.elsewhere = elsewhere
@@ -116,12 +116,11 @@ struct RuleReader {
     }
 
     private mutating func reportUndefined(_ id: String, _ node: YAMLNode) {
-        let known = declared.filter { !$0.contains("~") }.sorted()
         let other = elsewhere[id].map { "\($0) has one, and its files stand on their own: define it in these as well" }
         context.report(
             node.problem(
                 .unknownReference, "the action \"\(id)\" is not defined",
-                hint: other ?? didYouMean(id, known).map { "did you mean \"\($0)\"?" }))
+                hint: other ?? declared.nearest(toID: id).map { "did you mean \"\($0)\"?" }))
     }
 
     /// Nil after a report.
