@@ -51,10 +51,11 @@ struct Checker {
 
     private mutating func checkTopics(_ statement: Statement) -> [RuleTopic] {
         var topics: [RuleTopic] = []
+        var seen: Set<RuleTopic> = []
         for topic in statement.topics {
             let (resolved, diagnostic) = RuleTopic.resolve(topic)
             if let diagnostic { diagnostics.append(diagnostic) }
-            for one in resolved where !topics.contains(one) { topics.append(one) }
+            for one in resolved where seen.insert(one).inserted { topics.append(one) }
             if ["#", "+/#"].contains(topic.text), statement.condition == nil {
                 diagnostics.append(
                     Diagnostic(

@@ -95,6 +95,14 @@ package final class Template: Sendable {
         return Template(parser, missing)
     }
 
+    /// Whether the byte may stand in a placeholder's path.
+    package static func isPathByte(_ byte: UInt8) -> Bool {
+        switch byte {
+        case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "_"), UInt8(ascii: "."): true
+        default: false
+        }
+    }
+
     /// The body of an action without a body template.
     package static let wholeRow = compile("${.}")
 

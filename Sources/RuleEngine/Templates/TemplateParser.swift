@@ -17,9 +17,12 @@ struct TemplateParser {
 
     mutating func parse() {
         var position = 0
+        // The next `}`, kept so that many `${` before it do not each search for it.
+        var end = -1
         while position < text.count {
+            if end < position { end = text[position...].firstIndex(of: UInt8(ascii: "}")) ?? text.count }
             if text[position] == UInt8(ascii: "$"), position + 1 < text.count, text[position + 1] == UInt8(ascii: "{"),
-                let end = text[(position + 2)...].firstIndex(of: UInt8(ascii: "}")),
+                end < text.count,
                 placeholder(text[(position + 2)..<end], span: position..<end + 1)
             {
                 position = end + 1
@@ -64,14 +67,7 @@ struct TemplateParser {
         return extensions && extended(inside, span)
     }
 
-    private func isPath(_ name: ArraySlice<UInt8>) -> Bool {
-        name.allSatisfy { byte in
-            switch byte {
-            case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "_"), UInt8(ascii: "."): true
-            default: false
-            }
-        }
-    }
+    private func isPath(_ name: ArraySlice<UInt8>) -> Bool { name.allSatisfy(Template.isPathByte) }
 
     private mutating func path(
         _ name: ArraySlice<UInt8>, _ filter: Template.Filter, fallback: ArraySlice<UInt8>?, _ span: Range<Int>
@@ -106,7 +102,8 @@ struct TemplateParser {
 
     /// `date:pattern`, or `[filter:]path[:-default]`.
     private mutating func extended(_ inside: ArraySlice<UInt8>, _ span: Range<Int>) -> Bool {
-        guard let colon = inside.firstIndex(of: UInt8(ascii: ":")) else { return false }
+        guard let colon = inside.firstIndex(where: { !Template.isPathByte($0) }), inside[colon] == UInt8(ascii: ":")
+        else { return false }
         var rest = inside
         var filter = Template.Filter.text
         if colon + 1 >= inside.endIndex || inside[colon + 1] != UInt8(ascii: "-") {

@@ -125,10 +125,10 @@ package struct TypedJSONTemplate: Sendable {
     }
 
     private mutating func add(_ bytes: [UInt8]) {
-        if case .literal(let before) = parts.last {
-            parts[parts.count - 1] = .literal(before + bytes)
-        } else {
-            parts.append(.literal(bytes))
-        }
+        guard case .literal(var literal) = parts.last else { return parts.append(.literal(bytes)) }
+        // Removed first, so that the array has one owner and grows in place.
+        parts.removeLast()
+        literal += bytes
+        parts.append(.literal(literal))
     }
 }

@@ -31,30 +31,33 @@ struct FilterTree {
         nodes[node].ends.append(place)
     }
 
-    /// Filters that a topic of this pattern can match.
-    func matches(_ pattern: TopicPattern) -> Set<Place> {
+    /// Filters that a topic of this pattern can match; only some of them when `steps` runs out.
+    func matches(_ pattern: TopicPattern, steps: inout Int) -> Set<Place> {
         var found: Set<Place> = []
-        collect(pattern.levels[...], from: 0, &found)
-        return found
-    }
-
-    private func collect(_ levels: ArraySlice<TopicPattern.Level>, from node: Int, _ found: inout Set<Place>) {
-        found.formUnion(nodes[node].rests)
-        guard let level = levels.first else { return found.formUnion(nodes[node].ends) }
-        let rest = levels.dropFirst()
-        switch level {
-        case .text(let text):
-            for name in text == "+" ? [text] : [text, "+"] {
-                if let child = nodes[node].children[name] { collect(rest, from: child, &found) }
+        var pending = [(index: 0, level: 0)]
+        while steps > 0, let (index, level) = pending.popLast() {
+            let node = nodes[index]
+            found.formUnion(node.rests)
+            steps -= 1 + node.rests.count
+            switch pattern.levels.dropFirst(level).first {
+            case nil:
+                found.formUnion(node.ends)
+                steps -= node.ends.count
+            case .text(let text):
+                for name in text == "+" ? [text] : [text, "+"] {
+                    if let child = node.children[name] { pending.append((child, level + 1)) }
+                }
+            case .part(let prefix, let suffix):
+                for (name, child) in node.children where name == "+" || name.hasPrefix(prefix) && name.hasSuffix(suffix)
+                {
+                    pending.append((child, level + 1))
+                }
+                steps -= node.children.count
+            case .any:
+                pending.append((index, level + 1))
+                pending += node.children.values.map { ($0, level) }
             }
-        case .part(let prefix, let suffix):
-            for (name, child) in nodes[node].children
-            where name == "+" || name.hasPrefix(prefix) && name.hasSuffix(suffix) {
-                collect(rest, from: child, &found)
-            }
-        case .any:
-            collect(rest, from: node, &found)
-            for child in nodes[node].children.values { collect(levels, from: child, &found) }
         }
+        return found
     }
 }

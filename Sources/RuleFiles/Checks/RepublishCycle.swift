@@ -17,13 +17,17 @@ struct RepublishCycle {
 
     private let rules: [RuleDefinition]
     private var edges: [[Edge]] = []
+    /// The search is quadratic where many rules feed each other, so its work is bounded.
+    private var steps: Int
 
     static func problems(_ definition: RuleSetDefinition) -> [ConfigProblem] {
-        RepublishCycle(definition.rules.filter(\.isEnabled)).problems()
+        var search = RepublishCycle(definition.rules.filter(\.isEnabled))
+        return search.problems()
     }
 
     private init(_ rules: [RuleDefinition]) {
         self.rules = rules
+        steps = 250_000 + 50 * rules.count
         let filters = rules.map(Self.filters)
         var tree = FilterTree()
         for (rule, filters) in filters.enumerated() {
@@ -31,14 +35,17 @@ struct RepublishCycle {
                 tree.add(filter, FilterTree.Place(rule: rule, filter: number))
             }
         }
-        edges = rules.map { edges(of: $0, filters, tree) }
+        for rule in rules {
+            let found = edges(of: rule, filters, tree)
+            edges.append(found)
+        }
     }
 
     private static func filters(_ rule: RuleDefinition) -> [String] {
         rule.compiled.topics.compactMap { if case .filter(let filter) = $0 { filter } else { nil } }
     }
 
-    private func edges(of rule: RuleDefinition, _ filters: [[String]], _ tree: FilterTree) -> [Edge] {
+    private mutating func edges(of rule: RuleDefinition, _ filters: [[String]], _ tree: FilterTree) -> [Edge] {
         rule.actions.flatMap { use -> [Edge] in
             guard case .republish(let arguments) = use.kind,
                 let node = (use.node["args"] ?? use.node["republish"])?["topic"]
@@ -49,7 +56,7 @@ struct RepublishCycle {
             // Of each rule the first filter that takes it.
             var taken: [Int: Int] = [:]
             for pattern in patterns where !pattern.isUnknown {
-                for place in tree.matches(pattern) {
+                for place in tree.matches(pattern, steps: &steps) {
                     taken[place.rule] = min(place.filter, taken[place.rule] ?? .max)
                 }
             }
@@ -64,27 +71,36 @@ struct RepublishCycle {
         CompiledRule.selectsTopic(ofSQL: rule.sql) ? Self.filters(rule) : []
     }
 
-    private func problems() -> [ConfigProblem] {
+    private mutating func problems() -> [ConfigProblem] {
         var told: Set<Set<Int>> = []
-        return rules.indices.compactMap { start in
-            guard let cycle = shortestCycle(from: start), told.insert(Set(cycle.map(\.to))).inserted else { return nil }
-            return problem(start, cycle)
+        var problems: [ConfigProblem] = []
+        for start in rules.indices {
+            if let cycle = shortestCycle(from: start), told.insert(Set(cycle.map(\.to))).inserted {
+                problems.append(problem(start, cycle))
+            }
+            if steps <= 0, let action = rules[start].actions.first {
+                let message = "too many rules feed each other to search them all for cycles"
+                return problems + [
+                    action.node.problem(.republishCycle, message, severity: .info, hint: "max_hops ends any cycle")
+                ]
+            }
         }
+        return problems
     }
 
     /// The edges of a shortest way back to the rule; nil where there is none.
-    private func shortestCycle(from start: Int) -> [Edge]? {
-        var ways: [[Edge]] = [[]]
-        var seen: Set<Int> = []
-        while !ways.isEmpty {
-            var next: [[Edge]] = []
-            for way in ways {
-                for edge in edges[way.last?.to ?? start] {
-                    if edge.to == start { return way + [edge] }
-                    if seen.insert(edge.to).inserted { next.append(way + [edge]) }
-                }
+    private mutating func shortestCycle(from start: Int) -> [Edge]? {
+        var arrivals: [Int: (from: Int, edge: Edge)] = [:]
+        var queue = [start][...]
+        while let rule = queue.popFirst() {
+            steps -= edges[rule].count
+            for edge in edges[rule] where arrivals[edge.to] == nil {
+                arrivals[edge.to] = (rule, edge)
+                queue.append(edge.to)
+                guard edge.to == start else { continue }
+                let way = sequence(first: (from: rule, edge: edge)) { $0.from == start ? nil : arrivals[$0.from] }
+                return way.map(\.edge).reversed()
             }
-            ways = next
         }
         return nil
     }

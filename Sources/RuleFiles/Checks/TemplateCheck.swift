@@ -57,6 +57,9 @@ private struct Check {
         self.extensions = extensions
     }
 
+    /// Each problem takes time in proportion to its template, so one rule reports only so many.
+    private var isFull: Bool { problems.count >= 20 }
+
     private var names: String { outputs.sorted().joined(separator: ", ") }
 
     /// Keys are read as well: names of headers and of JSON members may have placeholders.
@@ -87,7 +90,7 @@ private struct Check {
 
     /// A plain name of a member, or a path into one.
     mutating func readMember(_ node: YAMLNode) {
-        guard let text = node.text, let name = text.split(separator: ".").first.map(String.init),
+        guard !isFull, let text = node.text, let name = text.split(separator: ".").first.map(String.init),
             !outputs.contains(text), !outputs.contains(name)
         else { return }
         problems.append(
@@ -97,10 +100,10 @@ private struct Check {
     }
 
     private mutating func readText(_ text: String, _ node: YAMLNode) {
-        guard text.contains("${") else { return }
+        guard !isFull, text.contains("${") else { return }
         let placeholders = Template.compile(text, extensions: extensions).placeholders
         for placeholder in placeholders where placeholder.kind == .value && !placeholder.hasDefault {
-            guard let name = placeholder.path.first else { continue }
+            guard !isFull, let name = placeholder.path.first else { continue }
             if let known = members[name], placeholder.path.count > 1, !known.contains(placeholder.path[1]) {
                 let near = didYouMean(placeholder.path[1], known.sorted()).map { "did you mean \"${\(name).\($0)}\"?" }
                 let made = known.sorted().map { "\(name).\($0)" }.joined(separator: ", ")
@@ -123,15 +126,17 @@ private struct Check {
 
     private mutating func readStrays(_ text: [UInt8], _ node: YAMLNode, _ placeholders: [Range<Int>]) {
         var position = 0
-        while let start = text[position...].firstIndex(of: UInt8(ascii: "$")) {
+        var placeholders = placeholders[...]
+        while !isFull, let start = text[position...].firstIndex(of: UInt8(ascii: "$")) {
             position = start + 1
+            placeholders = placeholders.drop { $0.upperBound <= start }
             guard position < text.count, text[position] == UInt8(ascii: "{"),
-                !placeholders.contains(where: { $0.contains(start) }),
-                let end = text[position...].firstIndex(of: UInt8(ascii: "}"))
+                placeholders.first?.contains(start) != true,
+                let end = text[position...].prefix(82).firstIndex(of: UInt8(ascii: "}"))
             else { continue }
             let inside = text[(position + 1)..<end]
             // `${$}` is a dollar sign; what has another beginning in it, or lines, is hardly meant as one.
-            guard inside.count <= 80, !inside.contains(UInt8(ascii: "$")), !inside.contains(UInt8(ascii: "\n")) else {
+            guard !inside.contains(UInt8(ascii: "$")), !inside.contains(UInt8(ascii: "\n")) else {
                 continue
             }
             reportStray(String(decoding: inside, as: UTF8.self), node, start..<end + 1)
