@@ -24,6 +24,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let tag = ProblemCode("YAML008")
     /// More problems than a report lists.
     package static let tooManyProblems = ProblemCode("YAML009")
+    /// An SQL comment in a value whose lines YAML joins.
+    package static let foldedComment = ProblemCode("YAML010")
 
     /// A required key is missing.
     package static let missingKey = ProblemCode("KEY001")
@@ -93,6 +95,7 @@ extension ProblemCode {
         (.limit, "The text is larger or deeper than what is read."),
         (.tag, "A tag that means nothing here."),
         (.tooManyProblems, "There are more problems than a report lists."),
+        (.foldedComment, "A `--` comment stands in SQL whose lines YAML joins; write a literal block instead."),
         (.missingKey, "A required key is missing."),
         (.unknownKey, "A key that means nothing here."),
         (.badValue, "A value that is not what the key takes."),

@@ -22,6 +22,15 @@ extension YAMLNode {
         return (rest, removed)
     }
 
+    /// The mapping with another value for a key that it has.
+    func changing(_ key: String, _ change: (YAMLNode) -> YAMLNode) -> YAMLNode {
+        guard var entries, let index = entries.firstIndex(where: { $0.name == key }) else { return self }
+        entries[index].value = change(entries[index].value)
+        var result = self
+        result.content = .mapping(entries)
+        return result
+    }
+
     /// The mapping with one more key.
     func adding(_ key: String, _ value: YAMLNode) -> YAMLNode {
         var result = self

@@ -19,7 +19,10 @@ struct RuleReader {
 
     /// What could be read of the rule, to be looked at further; nil when it is too little. It is the rule if no error has been reported.
     mutating func read() -> RuleDefinition? {
-        let (node, tests) = rule.node.removing("tests")
+        let (written, tests) = rule.node.removing("tests")
+        let node = written.changing("sql") { sql in
+            FoldedComments.ended(in: sql, &context) { CompiledRule.compile(sql: $0, id: "").diagnostics }
+        }
         let values = RuleFields.all.read(node, &context)
         let compiled = (node["sql"]).flatMap { compile($0) }
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
@@ -124,7 +127,10 @@ struct RuleReader {
     }
 
     /// Nil after a report.
-    private mutating func condition(_ node: YAMLNode) -> RowCondition? {
+    private mutating func condition(_ written: YAMLNode) -> RowCondition? {
+        let node = FoldedComments.ended(in: written, &context) { [outputs] in
+            RowCondition.compile($0, ruleID: "", outputs: outputs).diagnostics
+        }
         guard let text = node.text else {
             context.reportWrongType(node, "a condition such as \"temp > 40\"")
             return nil
