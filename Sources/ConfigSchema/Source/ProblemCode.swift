@@ -27,6 +27,11 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     /// An SQL comment in a value whose lines YAML joins.
     package static let foldedComment = ProblemCode("YAML010")
 
+    /// A file in a rule folder that is not read.
+    package static let skippedFile = ProblemCode("FILE001")
+    /// No rule file where one is needed.
+    package static let noRuleFiles = ProblemCode("FILE002")
+
     /// A required key is missing.
     package static let missingKey = ProblemCode("KEY001")
     /// A key that means nothing here.
@@ -96,6 +101,8 @@ extension ProblemCode {
         (.tag, "A tag that means nothing here."),
         (.tooManyProblems, "There are more problems than a report lists."),
         (.foldedComment, "A `--` comment stands in SQL whose lines YAML joins; write a literal block instead."),
+        (.skippedFile, "A file or subfolder of a rule folder is not read."),
+        (.noRuleFiles, "There is no rule file to test."),
         (.missingKey, "A required key is missing."),
         (.unknownKey, "A key that means nothing here."),
         (.badValue, "A value that is not what the key takes."),

@@ -25,6 +25,8 @@ package final class SourceFile: Sendable {
     /// True when the text is the value of an environment variable rather than a file.
     package let isVariable: Bool
 
+    package var isJSON: Bool { name.lowercased().hasSuffix(".json") }
+
     /// What helps when it is no YAML, if its name tells: EMQX's own files are HOCON, or Erlang's terms.
     package var formatHint: String? {
         name.hasSuffix(".conf") || name.hasSuffix(".hocon")

@@ -33,7 +33,7 @@ final class YAMLEventStream {
     private let pairs: SurrogatePairs?
 
     init(_ source: SourceFile) {
-        pairs = source.name.hasSuffix(".json") ? SurrogatePairs(json: source.bytes) : nil
+        pairs = source.isJSON ? SurrogatePairs(json: source.bytes) : nil
         let bytes = pairs?.bytes ?? source.bytes
         parser = .allocate(capacity: 1)
         // It fails only when memory is exhausted.

@@ -3,7 +3,8 @@ import Glibc
 
 /// Finds and reads rule files. Blocks on the file system.
 package enum RuleFileFinder {
-    /// The files that `paths` name, directories' in name order, read; what cannot be read is a problem.
+    /// The files that `paths` name, directories' in name order, read. What cannot be read is an error; skipped files that
+    /// may be meant as rule files are named.
     ///
     /// - Parameter missingIsError: false lets a path that is not there pass in silence: the default directory.
     package static func sources(_ paths: [String], missingIsError: Bool = true) -> (
@@ -11,6 +12,7 @@ package enum RuleFileFinder {
     ) {
         var sources: [SourceFile] = []
         var problems: [ConfigProblem] = []
+        var seen: Set<String> = []
         func report(_ path: String, _ message: String) {
             problems.append(
                 ConfigProblem(
@@ -18,7 +20,7 @@ package enum RuleFileFinder {
                     at: SourcePosition(line: 1, column: 1)))
         }
         func read(_ path: String) {
-            guard !sources.contains(where: { $0.name == path }) else { return }
+            guard seen.insert(path).inserted else { return }
             do throws(FileReading.Failure) {
                 sources.append(SourceFile(name: path, bytes: try FileReading.contents(ofFile: path)))
             } catch {
@@ -28,6 +30,7 @@ package enum RuleFileFinder {
         for path in paths {
             if let files = files(inDirectory: path) {
                 files.forEach(read)
+                problems += skipped(inDirectory: path, of: paths, namesAll: files.isEmpty)
             } else if access(path, F_OK) == 0 {
                 read(path)
             } else if missingIsError {
@@ -76,12 +79,30 @@ package enum RuleFileFinder {
 
     /// In name order; nil when the path is no directory.
     private static func files(inDirectory path: String) -> [String]? {
-        directory(path)?.filter(isRuleFile).sorted().map { path.hasSuffix("/") ? path + $0 : "\(path)/\($0)" }
+        directory(path)?.filter(isRuleFile).sorted().map { joined(path, $0) }
     }
 
-    /// Hidden files (editors' swap files, Kubernetes' `..data`) are none.
+    private static func joined(_ path: String, _ name: String) -> String {
+        path.hasSuffix("/") ? path + name : "\(path)/\(name)"
+    }
+
+    /// - Parameter namesAll: whether files that look nothing like a rule file are named too.
+    private static func skipped(inDirectory path: String, of paths: [String], namesAll: Bool) -> [ConfigProblem] {
+        (directory(path) ?? []).filter { !$0.hasPrefix(".") && !isRuleFile($0) }.sorted().compactMap { name in
+            let entry = joined(path, name)
+            if let below = files(inDirectory: entry) {
+                return below.isEmpty || paths.contains(entry) || paths.contains(entry + "/")
+                    ? nil : SkippedFile.folder(entry)
+            }
+            return SkippedFile.file(entry, name: name, namesAll: namesAll)
+        }
+    }
+
+    static let extensions = ["yaml", "yml", "json"]
+
+    /// The extension may be in any letter case. Hidden files (editors' swap files, Kubernetes' `..data`) are none.
     package static func isRuleFile(_ name: String) -> Bool {
-        !name.hasPrefix(".") && [".yaml", ".yml", ".json"].contains { name.hasSuffix($0) }
+        !name.hasPrefix(".") && extensions.contains { name.lowercased().hasSuffix(".\($0)") }
     }
 
     /// The names in a directory; nil when it is none.

@@ -10,8 +10,8 @@ extension Rules {
         static let configuration = CommandConfiguration(
             abstract: "Run the tests that stand in rule files.",
             discussion: """
-                Exit codes: 0 all passed, 1 a test failed, a file has problems, --filter takes no test, or fewer \
-                branches than wanted were taken.
+                Exit codes: 0 all passed, 1 a test failed, a file has problems, there is no rule file, --filter takes no \
+                test, or fewer branches than wanted were taken.
 
                 A branch is a WHERE or INCASE that is true, the same that is false, a WHEN, an ELSE (one that is not \
                 written, too), and the rule itself.
@@ -40,9 +40,13 @@ extension Rules {
         }
 
         func run() throws {
-            if update { return try rewrite(try files.sources()) }
-            let (sources, unreadable) = RuleFileFinder.sources(files.paths)
-            var report = RuleTestReport(results: [], problems: unreadable + load(sources).problems)
+            let (sources, found) = findSources()
+            Problems.print(found.filter { update || $0.severity != .error })
+            if update {
+                if found.hasErrors { throw ExitCode(1) }
+                return try rewrite(sources)
+            }
+            var report = RuleTestReport(results: [], problems: found + load(sources).problems)
             if coverage || coverageMinimum != nil {
                 let run = RuleTestRunner.runWithCoverage(sources, filter: filter)
                 (report.results, report.coverage) = (run.results, run.coverage)
@@ -56,6 +60,18 @@ extension Rules {
             }
             let isCovered = try meetsMinimum(report)
             if !report.isSuccess || !isCovered { throw ExitCode(1) }
+        }
+
+        /// Finding no file is an error: a wrong path must not pass in CI.
+        private func findSources() -> ([SourceFile], [ConfigProblem]) {
+            let (sources, problems) = RuleFileFinder.sources(files.paths)
+            guard sources.isEmpty, !problems.hasErrors else { return (sources, problems) }
+            let none = ConfigProblem(
+                .noRuleFiles, "there is no rule file to test",
+                hint: "name the folder that has the .yaml, .yml or .json files",
+                in: SourceFile(name: files.paths.joined(separator: ", "), bytes: []),
+                at: SourcePosition(line: 1, column: 1))
+            return (sources, problems + [none])
         }
 
         private func load(_ sources: [SourceFile]) -> LoadedRules {

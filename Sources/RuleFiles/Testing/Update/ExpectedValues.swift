@@ -14,7 +14,7 @@ struct ExpectedValues {
 
     init(_ expect: RuleExpectation, _ seen: RuleTrialResult, source: SourceFile, label: String) {
         edits = YAMLEdits(source)
-        text = YAMLValueText(isJSON: source.name.hasSuffix(".json"))
+        text = YAMLValueText(isJSON: source.isJSON)
         self.label = label
         self.seen = seen
         run(expect)

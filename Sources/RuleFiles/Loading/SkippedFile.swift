@@ -1,0 +1,41 @@
+import ConfigSchema
+
+/// What is reported about an entry of a rule folder that is not read.
+enum SkippedFile {
+    /// Suffixes that people, editors and package managers add to keep a file from being read.
+    private static let deliberateSuffixes = [
+        "bak", "backup", "old", "orig", "save", "swp", "tmp", "new", "off", "disabled", "example", "sample", "dist",
+        "dpkg-", "ucf-", "rpm",
+    ]
+
+    /// A warning for a name that looks like a slip (`a.yaml.txt`, `a.ymal`), a note for a backup (`a.yaml.bak`).
+    ///
+    /// - Parameter namesAll: whether any other file gets a note too.
+    static func file(_ path: String, name: String, namesAll: Bool) -> ConfigProblem? {
+        let suffixes = name.lowercased().split(separator: ".").dropFirst().map(String.init)
+        let hasExtension = suffixes.contains { suffix in RuleFileFinder.extensions.contains { suffix.hasPrefix($0) } }
+        let isMisspelt = suffixes.last.map { $0 != "xml" && didYouMean($0, RuleFileFinder.extensions) != nil } ?? false
+        guard hasExtension || isMisspelt || namesAll else { return nil }
+        let isDeliberate =
+            name.hasSuffix("~") || name.hasSuffix("#")
+            || deliberateSuffixes.contains { suffixes.last?.hasPrefix($0) == true }
+        return problem(
+            path, "the file is skipped: its name does not end in .yaml, .yml or .json",
+            (hasExtension || isMisspelt) && !isDeliberate ? .warning : .info, "rename it if it holds rules")
+    }
+
+    /// A note for a subfolder that has rule files.
+    static func folder(_ path: String) -> ConfigProblem {
+        problem(
+            path, "the rule files in this subfolder are skipped", .info,
+            "move them up, or name the subfolder as a rule path too")
+    }
+
+    private static func problem(
+        _ path: String, _ message: String, _ severity: ConfigProblem.Severity, _ hint: String
+    ) -> ConfigProblem {
+        ConfigProblem(
+            .skippedFile, message, severity: severity, hint: hint, in: SourceFile(name: path, bytes: []),
+            at: SourcePosition(line: 1, column: 1))
+    }
+}
