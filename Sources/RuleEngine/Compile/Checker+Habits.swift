@@ -46,6 +46,11 @@ extension Checker {
 
     mutating func checkComparison(_ operation: ComparisonOperator, _ left: Expression, _ right: Expression) {
         checkTextLikeColumn(left)
+        if operation == .matchesTopic, case .literal(.string(let bytes)) = right.kind,
+            let lookalike = LookalikeFilter.diagnostic(String(decoding: bytes, as: UTF8.self), right.span, quote: "'")
+        {
+            diagnostics.append(lookalike)
+        }
         guard operation == .equal || operation == .notEqual else { return }
         for (one, other) in [(left, right), (right, left)] {
             guard case .reference(let reference) = one.kind, reference.name == "topic", reference.steps.isEmpty,

@@ -25,6 +25,9 @@ extension RuleTopic {
             let problem = "`\(text)` is how a client subscribes, not a topic of messages"
             return ([.filter(text)], Diagnostic(.neverMatches, topic.span, problem, hint: "FROM \"\(inner)\""))
         }
+        if let lookalike = LookalikeFilter.diagnostic(text, topic.span, quote: "\"") {
+            return ([.filter(text)], lookalike)
+        }
         guard bytes(of: text, TopicSyntax.isFilter) else {
             let hint = "`#` stands alone at the end, `+` stands for a whole level"
             let problem = "`\(text)` is no valid topic filter and matches nothing"

@@ -182,6 +182,11 @@ extension Diagnostic.Code {
                 "Alias that `*` replaces",
                 "`*` copies all columns into the row, also over what a field before it has named like one.",
                 "Write `*` first.", example: "star-behind-alias")
+        case .lookalikeFilter:
+            Reference(
+                "Filter with another system's syntax",
+                "MQTT takes `*`, commas, placeholders, full-width characters and spaces in a filter literally.",
+                "Use `+` and `#`, and put each filter in its own quotes.", example: "filter-lookalike")
         }
     }
 }

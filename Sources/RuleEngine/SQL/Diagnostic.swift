@@ -45,6 +45,7 @@ package struct Diagnostic: Sendable, Equatable {
         case dashInName = "SQL213"
         case wordInList = "SQL214"
         case starBehindAlias = "SQL215"
+        case lookalikeFilter = "SQL216"
     }
 
     package let code: Code

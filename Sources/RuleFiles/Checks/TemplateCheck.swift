@@ -69,9 +69,13 @@ private struct Check {
         case .mapping(let entries):
             for entry in entries {
                 readText(entry.name, entry.key)
+                // Keys such as `$id` are common in JSON.
+                if !entry.name.hasPrefix("$") { readLookalikes(entry.name, entry.key) }
                 read(entry.value)
             }
-        case .scalar(let text): readText(text, node)
+        case .scalar(let text):
+            readText(text, node)
+            readLookalikes(text, node)
         }
     }
 
@@ -123,6 +127,22 @@ private struct Check {
     }
 
     // MARK: text that looks like a placeholder
+
+    private mutating func readLookalikes(_ text: String, _ node: YAMLNode) {
+        guard !isFull else { return }
+        let bytes = Array(text.utf8)
+        if node.style == .plain, text.first == "“" && text.last == "”" || text.first == "‘" && text.last == "’" {
+            report(
+                .templateSyntax, "typographic quotes are no quotes in YAML and become part of the text",
+                "write \"…\", around them if they are meant", node, 0..<bytes.count)
+        }
+        for lookalike in LookalikePlaceholder.all(in: bytes, outputs: outputs) where !isFull {
+            let written = String(decoding: bytes[lookalike.span], as: UTF8.self)
+            report(
+                .templateSyntax, "\(written) is no placeholder and stays as it is", "write ${\(lookalike.path)}", node,
+                lookalike.span)
+        }
+    }
 
     private mutating func readStrays(_ text: [UInt8], _ node: YAMLNode, _ placeholders: [Range<Int>]) {
         var position = 0
