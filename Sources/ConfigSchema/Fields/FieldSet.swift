@@ -120,7 +120,8 @@ package struct FieldSet: Sendable {
             context.report(
                 ConfigProblem(
                     .missingKey, "\(context.pathText) needs the key \"\(field.name)\"",
-                    hint: "it takes \(field.expectation)", in: node.source, at: node.start))
+                    hint: node[field.name]?.commentCause ?? "it takes \(field.expectation)", in: node.source,
+                    at: node.start))
             return
         }
         values.storage[field.name] = context.under(field.name) { field.readAbsent(at: node, &$0) }

@@ -7,7 +7,9 @@ struct YAMLMappingBuilder {
 
     mutating func add(_ key: YAMLNode, _ value: YAMLNode) {
         guard let name = key.text else {
-            problems.append(key.problem(.wrongType, "a key must be a text, not \(key.kindInWords)"))
+            let hint =
+                key.kind == .mapping && key.style == .flow ? "write the placeholder {{name}} as \"${name}\"" : nil
+            problems.append(key.problem(.wrongType, "a key must be a text, not \(key.kindInWords)", hint: hint))
             return
         }
         let names: [YAMLNode]? = name == "<<" && key.style == .plain ? value.items ?? [value] : nil

@@ -94,8 +94,11 @@ package struct YAMLNode: Sendable {
         _ code: ProblemCode, _ message: String, severity: ConfigProblem.Severity = .error, hint: String? = nil,
         showsSource: Bool = true
     ) -> ConfigProblem {
-        ConfigProblem(
-            code, message, severity: severity, hint: hint, in: source, at: start, length: markedLength,
+        let isMisread = [.wrongType, .badValue, .unknownKey, .unknownReference].contains(code)
+        let hints = [isMisread && showsSource ? likelyCause : nil, hint].compactMap { $0 }
+        return ConfigProblem(
+            code, message, severity: severity, hint: hints.isEmpty ? nil : hints.joined(separator: "; "), in: source,
+            at: start, length: markedLength,
             showsSource: showsSource)
     }
 }

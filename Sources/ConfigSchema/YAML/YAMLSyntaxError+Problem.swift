@@ -14,8 +14,10 @@ extension YAMLSyntaxError {
                 hint: "write \"${…}\"", in: source, at: source.position(ofByte: dollar), length: 2)
         }
         let words = clearWords(opened)
+        let hint = likelyCause(in: source).map { $0 + (words.hint.map { "; otherwise \($0)" } ?? "") } ?? words.hint
         return ConfigProblem(
-            .syntax, words.message, hint: words.hint, in: source, at: words.atContext ? opened : place)
+            .syntax, words.message, hint: hint, in: source,
+            at: words.atContext ? opened : place)
     }
 
     /// The offset of a `${` that stands unquoted where libyaml stumbled.

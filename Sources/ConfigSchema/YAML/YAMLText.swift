@@ -12,7 +12,8 @@ enum YAMLText {
                     continue
                 }
                 return problem(
-                    source, index, "the control character 0x\(hex(byte)) is not allowed", "write it as an escape")
+                    source, index, "the control character 0x\(hex(byte)) is not allowed",
+                    byte == 0 && index < 2 ? "the file may be UTF-16: save it as UTF-8" : "write it as an escape")
             }
             guard let scalar = scalar(bytes, index) else {
                 let looksLike16 = index == 0 && (bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]))

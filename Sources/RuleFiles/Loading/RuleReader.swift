@@ -170,8 +170,11 @@ extension Diagnostic {
                 shown += " (at \(line):\(column) of the statement: \(lines[line - 1].prefix(80)))"
             }
         }
+        let isCutShort =
+            code == .unterminated || code == .unclosedBracket || span.lowerBound >= node.text?.utf8.count ?? 0
         return ConfigProblem(
-            ProblemCode(code.rawValue), shown, severity: severity == .error ? .error : .warning, hint: hint,
+            ProblemCode(code.rawValue), shown, severity: severity == .error ? .error : .warning,
+            hint: (isCutShort ? node.commentCause : nil) ?? hint,
             in: node.source, at: place.start, length: node.hasExactPositions ? place.length : 0)
     }
 }
