@@ -178,7 +178,7 @@ extension BrokerFields {
 
         /// Which keys an authenticator has depends on its mechanism and backend.
         static let authenticator = FieldType<Authenticator>("an authenticator") { node, context in
-            let (mechanism, backend) = (node["mechanism"]?.text, node["backend"]?.text)
+            let (mechanism, backend) = (node["mechanism"]?.text?.lowercased(), node["backend"]?.text?.lowercased())
             let kind =
                 kinds.first { $0.mechanism == mechanism && ($0.backend == nil || $0.backend == backend) }
                 ?? kinds.first { $0.backend != nil && $0.backend == backend }
@@ -255,7 +255,7 @@ extension BrokerFields {
 
         static let source = FieldType<Authenticator>("a source") { node, context in
             let set =
-                switch node["type"]?.text {
+                switch node["type"]?.text?.lowercased() {
                 case "file": file
                 case "http": http
                 default: builtIn

@@ -26,7 +26,8 @@ package struct FieldType<Value: Sendable>: Sendable {
         self.takesNull = takesNull
     }
 
-    /// A type whose values are single scalars; `parse` returns nil for what does not fit.
+    /// A type whose values are single scalars; `parse` returns nil for what does not fit. A quoted number and a word in another
+    /// letter case are tried in their plain form too.
     package static func scalar(
         _ expectation: String, show: @escaping @Sendable (Value) -> String = { "\($0)" },
         parse: @escaping @Sendable (String, YAMLScalar) -> Value?
@@ -37,6 +38,8 @@ package struct FieldType<Value: Sendable>: Sendable {
                 return nil
             }
             if let value = parse(text, scalar) { return value }
+            let plain = text.allSatisfy(\.isLetter) ? text.lowercased() : text
+            if let value = parse(plain, YAMLScalar(plain: plain)) { return value }
             context.report(
                 node.problem(.badValue, "\(context.pathText) takes \(expectation), not \(node.kindInWords)"))
             return nil

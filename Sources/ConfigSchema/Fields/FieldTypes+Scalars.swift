@@ -63,7 +63,7 @@ extension FieldType where Value == String {
                 context.reportWrongType(node, "one of \(words.joined(separator: ", "))")
                 return nil
             }
-            if words.contains(text) { return text }
+            if let word = word(text, among: words) { return word }
             context.reportUnknownWord(node, text, words)
             return nil
         }
@@ -81,11 +81,16 @@ extension FieldType where Value: RawRepresentable & CaseIterable, Value.RawValue
                 context.reportWrongType(node, "one of \(words.joined(separator: ", "))")
                 return nil
             }
-            if let value = Value(rawValue: text) { return value }
+            if let value = word(text, among: words).flatMap(Value.init(rawValue:)) { return value }
             context.reportUnknownWord(node, text, words)
             return nil
         }
     }
+}
+
+/// The word that `text` spells, in any letter case.
+private func word(_ text: String, among words: [String]) -> String? {
+    words.first { $0 == text } ?? words.first { $0.lowercased() == text.lowercased() }
 }
 
 extension ReadContext {

@@ -70,7 +70,7 @@ struct RuleDocuments {
     private mutating func add(_ entry: YAMLEntry, _ extensions: Bool) {
         switch entry.name {
         case "version":
-            if entry.value.scalar != .int(1) {
+            if !entry.value.isVersionOne {
                 problems.append(entry.value.problem(.badValue, "the only version of the format is 1"))
             }
         case "vars": addVariables(entry.value)
@@ -240,7 +240,8 @@ struct RuleDocuments {
 }
 
 extension YAMLNode {
-    fileprivate var saysVersion: Bool { self["version"]?.scalar == .int(1) }
+    fileprivate var saysVersion: Bool { self["version"]?.isVersionOne == true }
+    fileprivate var isVersionOne: Bool { text.map(YAMLScalar.init(plain:)) == .int(1) }
 }
 
 extension SourceFile {

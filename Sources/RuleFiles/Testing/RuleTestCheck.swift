@@ -48,16 +48,23 @@ struct RuleTestCheck {
     }
 
     private mutating func checkMatched(_ node: YAMLNode) {
-        guard case .bool(let wanted) = node.scalar else {
-            return fail(node, "matched is true or false, not \(node.kindInWords)")
-        }
+        guard let wanted = boolean(node, "matched") else { return }
         let matched = seen.passes.contains(true)
         if matched != wanted { fail(node, matched ? "it matched: \(rows)" : "it did not match") }
     }
 
     private mutating func checkPasses(_ node: YAMLNode) {
-        let wanted = (node.items ?? []).map { $0.scalar == .bool(true) }
+        let items = node.items ?? []
+        let wanted = items.compactMap { boolean($0, "an entry of passes") }
+        guard wanted.count == items.count else { return }
         if wanted != seen.passes { fail(node, "the inputs passed as \(seen.passes), expected \(wanted)") }
+    }
+
+    /// Nil after a failure.
+    private mutating func boolean(_ node: YAMLNode, _ name: String) -> Bool? {
+        if case .bool(let value) = node.text.map(YAMLScalar.init(plain:)) { return value }
+        fail(node, "\(name) is true or false, not \(node.kindInWords)")
+        return nil
     }
 
     private var rows: String { ValueMatcher.show(.array(seen.rows)) }

@@ -32,7 +32,7 @@ enum RuleTestInput {
                 entry.name == "payload"
                 ? payload(entry.value, &context) : value(entry.value, isWord: isWord(entry.name, of: event))
         }
-        addExtras(node, &columns)
+        addExtras(node, &columns, &context)
         guard context.errorCount == before else { return nil }
         return RuleTestCase.Input(at: at, event: event, columns: columns.map { ($0.key, $0.value) })
     }
@@ -116,9 +116,14 @@ enum RuleTestInput {
     }
 
     /// `retain`, `dup` and `user_properties` go where the event has them.
-    private static func addExtras(_ node: YAMLNode, _ columns: inout [String: StoredValue]) {
+    private static func addExtras(
+        _ node: YAMLNode, _ columns: inout [String: StoredValue], _ context: inout ReadContext
+    ) {
         for flag in ["retain", "dup"] {
-            guard case .bool(let value) = node[flag]?.scalar, case .object(let flags) = columns["flags"] else {
+            guard let given = node[flag], !given.isNull,
+                let value = context.under(flag, { FieldType<Bool>.bool.read(given, &$0) }),
+                case .object(let flags) = columns["flags"]
+            else {
                 continue
             }
             columns["flags"] = .object(
