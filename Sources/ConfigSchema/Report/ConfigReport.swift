@@ -78,7 +78,8 @@ extension ConfigReport.Item {
         default: break
         }
         if let node = values.nodes[field.name] {
-            return .value(field.isSecret ? node.hidden : node.withoutSecrets, origin: node.origin)
+            let shown = node.withoutSecrets.spelled(as: values.storage[field.name])
+            return .value(field.isSecret ? node.hidden : shown, origin: node.origin)
         }
         guard field.noEffect == nil, let text = field.defaultText else { return nil }
         let written = YAMLParser.parse(SourceFile(name: "default", text: text.isEmpty ? "\"\"" : text)).documents.first
@@ -94,6 +95,18 @@ extension YAMLNode {
     private func replaced(by text: String) -> YAMLNode {
         var node = self
         (node.content, node.style) = (.scalar(text), .doubleQuoted)
+        return node
+    }
+
+    /// A quoted number or a keyword in another letter case, in the form that it was read as.
+    fileprivate func spelled(as value: (any Sendable)?) -> YAMLNode {
+        guard let text, let value else { return self }
+        let read = (value as? any RawRepresentable).map { "\($0.rawValue)" } ?? "\(value)"
+        let isPlain = value is Bool || value is Int || value is Double || value is Limit<Int>
+        guard isPlain || read != text && read.lowercased() == text.lowercased() else { return self }
+        var node = self
+        if read.lowercased() == text.lowercased() { node.content = .scalar(read) }
+        if isPlain { node.style = .plain }
         return node
     }
 
