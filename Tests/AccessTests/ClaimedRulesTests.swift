@@ -23,6 +23,12 @@ struct ClaimedRulesTests {
         #expect(["all", "other", "$SYS/x"].map { mayPublish($0, by: rules) } == [true, false, false])
     }
 
+    @Test func `a denial of all covers every topic`() throws {
+        let rules = try rules(
+            #"[{"permission":"deny","action":"all","topic":"all"},{"permission":"allow","action":"all","topic":"t"}]"#)
+        #expect(!mayPublish("t", by: rules))
+    }
+
     @Test(arguments: [
         #"[{"permission":"allow","action":"publish"}]"#, #"[{"permission":"deny","action":"all"}]"#,
         #"[{"permission":"allow","topic":"t"}]"#, #"[{"permission":"allow","action":null,"topic":"t"}]"#,

@@ -38,8 +38,11 @@ def test_malformed_rights_refuse_the_login_and_are_logged(sluice, client, servic
         broker, password, expiry = sluice(http(asked)), json.dumps, "expire_at"
     later = int(time.time()) + 3600
     rule = {"permission": "allow", "action": "publish"}
-    for claims in ({"acl": [rule]}, {"acl": None}, {expiry: later * 1000}, {expiry: None}):
+    for claims in ({"acl": [rule]}, {expiry: later * 1000}):
         assert connack(broker.port, username="ann", password=password(claims)) != ACCEPTED, claims
+    for claims in ({"acl": None}, {expiry: None}):
+        is_accepted = connack(broker.port, username="ann", password=password(claims)) == ACCEPTED
+        assert is_accepted == (source == "http"), claims
     broker.wait_for_output("topic.* is missing")
     broker.wait_for_output("not milliseconds")
     claims = {"acl": [{**rule, "topic": "all"}], expiry: later}

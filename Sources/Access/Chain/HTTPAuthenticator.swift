@@ -48,6 +48,8 @@ final class HTTPAuthenticator: Authenticator {
     }
 
     private func allow(_ json: JSONText, _ request: AuthenticationRequest) -> AuthenticationStep {
+        // Many frameworks write an unset field as null.
+        let json = JSONText.object((json.members ?? [:]).filter { $0.value != .null })
         do throws(AccessFailure) {
             var grant = try Grant(json, aclName: "acl")
             if let time = json["expire_at"] {

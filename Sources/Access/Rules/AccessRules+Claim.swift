@@ -3,7 +3,7 @@ extension AccessRules {
     /// which denies what it does not name. [EMQX jwt: acl]
     ///
     /// Programs generate these rules from data, so the shorthands of an access list do not apply: a rule must name its
-    /// action and its topics, and `all` is the topic of that name.
+    /// action and its topics, and allowing `all` allows the topic of that name.
     package init(claim json: JSONText) throws(AccessRuleError) {
         if let members = json.members {
             self.init(try Self.rules(byAction: members))
@@ -38,8 +38,8 @@ extension AccessRule {
         guard members["action"] != nil else { throw AccessRuleError("\"action\" is missing") }
         let key = members["topics"] == nil ? "topic" : "topics"
         guard let topics = members[key], topics != .list([]) else { throw AccessRuleError("\"topic\" is missing") }
-        // Every element of a list is a topic filter, `all` included.
-        members[key] = .list(topics.items ?? [topics])
+        // Every element of a list is a topic filter, `all` included. A denial keeps the wider meaning.
+        if members["permission"]?.string != "deny" { members[key] = .list(topics.items ?? [topics]) }
         try self.init(.object(members))
     }
 }
