@@ -14,7 +14,12 @@ struct EMQXCompatibilityTests {
         #expect(loaded.configuration?.access.authenticators.count == 2)
     }
 
-    @Test func `a mapping is merged into the file's`() throws {
+    @Test func `a mapping below a root replaces the file's`() throws {
+        let file = "listeners: {tcp: {a: {bind: '127.0.0.1:1'}}, ws: {b: {bind: '127.0.0.1:2'}}}"
+        #expect(try #require(load(file, ["EMQX_LISTENERS__TCP": "{}"]).configuration).listeners.count == 1)
+    }
+
+    @Test func `a mapping for a root is merged into the file's`() throws {
         let file = "authorization: {sources: [{type: built_in_database}]}"
         let configuration = try #require(
             load(file, ["EMQX_AUTHORIZATION": "{no_match: allow, cache: {}}"]).configuration)
@@ -35,7 +40,7 @@ struct EMQXCompatibilityTests {
         ("EMQX_LISTENERS__TCP__DEFAULT__MOUNTPOINT", "tenant/"), ("EMQX_MQTT__CLIENTID_OVERRIDE", "username"),
         ("EMQX_LISTENERS__TCP__DEFAULT", "{enable_authn = quick_deny_anonymous}"),
         ("EMQX_LISTENERS", "{tcp: {default: {access_rules: [deny all]}}}"),
-        ("EMQX_ZONES__A__MQTT__PEER_CERT_AS_USERNAME", "cn"),
+        ("EMQX_ZONES__A__MQTT__PEER_CERT_AS_USERNAME", "cn"), ("EMQX_EXHOOK__SERVERS", "[]"),
     ])
     func `a variable about access that cannot be obeyed is an error that shows no secret`(name: String, value: String) {
         let loaded = load("listeners: {tcp: {default: {bind: \"127.0.0.1:1\"}}}\nauthorization: {}", [name: value])

@@ -3,7 +3,7 @@
 /// It goes by words instead of the schema, because it has to recognize keys that Sluice lacks: those of other backends,
 /// of EMQX 4, and misspelled ones.
 enum AccessKeys {
-    private static let roots = ["auth", "authn", "authz", "acl", "allow_anonymous", "flapping_detect"]
+    private static let roots = ["auth", "authn", "authz", "acl", "allow_anonymous", "flapping_detect", "exhook"]
     private static let rootPrefixes = ["authent", "authori", "acl_", "psk_"]
     /// Parts of key names in listeners, zones and `mqtt`.
     private static let words = [

@@ -32,7 +32,12 @@ struct EMQXVariables {
         if let problem = Self.unreadable(variable, text) ?? variable.erasesAccessSetting(in: root) {
             return problems.append(problem)
         }
-        // EMQX merges a mapping into the configuration. Replacing would drop keys such as `authorization.sources`.
+        // A mapping replaces the key that it names, except a root: that would drop `authorization.sources`, say.
+        if path.count > 1, variable.value.kind == .mapping, variable.current(in: root) != nil {
+            var empty = variable.value
+            empty.content = .mapping([])
+            root = Override(path: path, value: empty).applied(to: root)
+        }
         let leaves = variable.leaves
         keyCount += leaves.count
         guard keyCount <= Self.maxKeys else {
