@@ -50,7 +50,7 @@ struct JQIntegers {
 
     private func exact(_ results: Bytes, _ run: Run) throws(EvaluationError) -> Bytes {
         if integers.isEmpty { return try restored(results, results) }
-        if let nearby = try rerun(with: nearbyDoubles, run), nearby.elementsEqual(results) {
+        if let nearby = try rerun(with: nearbyDoubles, run), Self.agree(results, nearby) {
             return try restored(results, results)
         }
         guard let second = try rerun(with: placeholders.map { "\($0)" }, run) else { throw Self.rounding }
@@ -95,7 +95,7 @@ struct JQIntegers {
     }
 
     /// `results` with the exact integer wherever `second` has its placeholder. Any other difference raises, and so does a wide
-    /// integer that jq computed.
+    /// integer that jq computed, unless it is round.
     private func restored(_ results: Bytes, _ second: Bytes) throws(EvaluationError) -> Bytes {
         let originals = Dictionary(zip(placeholders.map { Double($0) }, integers)) { first, _ in first }
         // jq prints a float such as 1.2345678901234568e17 as an integer.
@@ -108,7 +108,10 @@ struct JQIntegers {
             guard between.elementsEqual(second[secondEnd..<secondRange.lowerBound]) else { throw Self.rounding }
             output += between
             let (number, secondNumber) = (Double(Self.text(results, range)), Double(Self.text(second, secondRange)))
-            if number == secondNumber, !Self.isWide(results.part(range)) || floats.contains(number) {
+            let text = results.part(range)
+            if Self.agree(number: text, second.part(secondRange)),
+                !Self.isWide(text) || Self.isRound(text) || floats.contains(number)
+            {
                 output += results[range]
             } else if let original = secondNumber.flatMap({ originals[$0] }), original.rounded == number {
                 output += original.digits.utf8
@@ -128,6 +131,31 @@ struct JQIntegers {
     private static let rounding = EvaluationError.badArgument(
         function: "jq",
         reason: "the result depends on an integer beyond 2^53, which jq rounds; compute with it in SQL instead")
+
+    /// Whether two JSON texts differ only in the last digits of fractions.
+    private static func agree(_ first: Bytes, _ second: Bytes) -> Bool {
+        var (end, secondEnd) = (0, 0)
+        for (range, secondRange) in zip(JSONNumbers(first), JSONNumbers(second)) {
+            guard first[end..<range.lowerBound].elementsEqual(second[secondEnd..<secondRange.lowerBound]),
+                agree(number: first.part(range), second.part(secondRange))
+            else { return false }
+            (end, secondEnd) = (range.upperBound, secondRange.upperBound)
+        }
+        return first[end...].elementsEqual(second[secondEnd...])
+    }
+
+    /// A fraction is an approximation anyway. The tolerance also covers `now`, which advances between two runs.
+    private static func agree(number first: Bytes, _ second: Bytes) -> Bool {
+        guard let a = Double(text(first, first.indices)), let b = Double(text(second, second.indices)) else {
+            return false
+        }
+        return a == b || (a != a.rounded() || b != b.rounded()) && abs(a - b) <= abs(a) * 1e-9
+    }
+
+    /// A double holds 15 digits exactly, as in milliseconds multiplied to nanoseconds.
+    private static func isRound(_ integer: Bytes) -> Bool {
+        integer.drop { $0 == UInt8(ascii: "-") }.dropFirst(15).allSatisfy { $0 == UInt8(ascii: "0") }
+    }
 
     private static func hasWideInteger(_ json: Bytes) -> Bool { JSONNumbers(json).contains { isWide(json.part($0)) } }
 

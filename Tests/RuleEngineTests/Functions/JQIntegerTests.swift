@@ -15,6 +15,7 @@ struct JQIntegerTests {
             ("{min, n}", #"{"min":-9223372036854775808,"n":7}"#), (".round", "1000000000000000000"),
             (".edge", "9007199254740992"), (".float", "123456789012345680"), (".n + 1", "8"),
             (".text", #""1234567890123456789 \" 1""#), (".a / 1e9 | floor", "1234567890"),
+            ("1700000000123 * 1000000", "1700000000123000000"), (".a / 1e9", "1234567890.1234567"),
         ] {
             let result = try bench.run("SELECT jq('\(program)', payload) AS r FROM t", payload: Self.payload)
             #expect(result == .rows([#"{"r":[\#(results)]}"#]), "\(program)")
