@@ -58,7 +58,8 @@ run: build ## build and start a broker on port 1883 with the rules in rules/
 	@exec $(BIN) start --config $(CONFIG)
 
 .PHONY: install uninstall
-install: build ## install bin/sluice and a sample configuration under PREFIX (default /usr/local)
+# Under sudo an existing binary is used: root may not find Swift, and would leave its files in .build.
+install: $(if $(and $(SUDO_USER),$(wildcard $(BIN))),,build) ## install bin/sluice and a sample configuration under PREFIX (default /usr/local)
 	@scripts/setup.sh install
 	@scripts/install.sh $(BIN) "$(DESTDIR)$(PREFIX)"
 	@install -D -m 644 -t "$(DESTDIR)$(PREFIX)/share/sluice" sluice.yaml

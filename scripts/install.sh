@@ -9,7 +9,7 @@ folder=$prefix/lib/sluice
 
 umask 022
 if ! mkdir -p "$prefix/bin" "$folder" || [[ ! -w $prefix/bin || ! -w $folder ]]; then
-    echo "install: cannot write to $prefix. Run it as root, or choose a folder: make install PREFIX=\$HOME/.local" >&2
+    echo "install: cannot write to $prefix. Run \"sudo make install\", or choose a folder: make install PREFIX=\$HOME/.local" >&2
     exit 1
 fi
 

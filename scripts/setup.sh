@@ -15,7 +15,7 @@ wanted() {  # the packages of the groups in "$@" whose command (if the list name
     done <packages.apt
 }
 
-command -v swift >/dev/null || {
+[[ " $* " != *" build "* ]] || command -v swift >/dev/null || {
     echo "setup: the Swift 6.3 toolchain is missing (\`swift\` is not in PATH): https://www.swift.org/install/linux/" >&2
     exit 1
 }
