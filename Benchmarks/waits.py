@@ -8,6 +8,7 @@ Prints one line for each row. Everything stays on the loopback interface. SLUICE
 
 import argparse
 import contextlib
+import os
 import signal
 import statistics
 import sys
@@ -109,7 +110,7 @@ def stop_together(start: Start) -> str:
         for node in nodes * 10:
             clients.enter_context(Client(node.port, unique(), clean=False))
         for node in nodes:
-            node.process.send_signal(signal.SIGTERM)
+            os.kill(node.pid, signal.SIGTERM)
         return median(lambda: [node.exit_code() for node in nodes])
 
 
