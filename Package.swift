@@ -74,6 +74,7 @@ let package = Package(
 
         .target(name: "Buffers", dependencies: ["CBytes"], swiftSettings: settings),
         .target(name: "Cryptography", dependencies: ["CCrypto"], swiftSettings: settings),
+        .target(name: "HTTPClient", dependencies: ["Buffers", "CCurl", "CLinux"], swiftSettings: settings),
         .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
         .target(name: "Topics", dependencies: ["Buffers"], swiftSettings: settings),
         .target(name: "Consensus", dependencies: ["CRaft", "Buffers", log], swiftSettings: settings),
@@ -98,12 +99,15 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "Sinks",
-            dependencies: ["RuleEngine", "ConfigSchema", "Storage", "Buffers", "CCurl", "CLinux", deque, heap, log],
+            dependencies: [
+                "RuleEngine", "ConfigSchema", "Storage", "Buffers", "HTTPClient", "Cryptography", "CLinux", "CZlib",
+                deque, heap, log,
+            ],
             swiftSettings: settings),
         .target(
             name: "Access",
             dependencies: [
-                "ConfigSchema", "Cryptography", "Topics", "Buffers", "CCrypt", "CCurl", "CPCRE2", log,
+                "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "CCrypt", "CPCRE2", log,
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
@@ -177,13 +181,14 @@ let package = Package(
         .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: testSettings),
         .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: testSettings),
         .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: testSettings),
-        .testTarget(name: "RuleEngineTests", dependencies: ["RuleEngine", "CZlib"], swiftSettings: testSettings),
-        .testTarget(name: "SinksTests", dependencies: ["Sinks", "Storage"], swiftSettings: testSettings),
+        .testTarget(
+            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "CZlib"], swiftSettings: testSettings),
+        .testTarget(name: "SinksTests", dependencies: ["Sinks", "HTTPClient", "Storage"], swiftSettings: testSettings),
         .testTarget(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
             swiftSettings: testSettings),
-        .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles"], swiftSettings: testSettings),
+        .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles", "HTTPClient"], swiftSettings: testSettings),
         .testTarget(
             name: "BrokerTests",
             dependencies: [

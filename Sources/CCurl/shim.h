@@ -23,3 +23,11 @@ static inline CURLMcode sluice_curl_multi_set_long(CURLM *h, CURLMoption o, long
 static inline CURLcode sluice_curl_set_open_socket(CURL *h, curl_opensocket_callback v) {
     return curl_easy_setopt(h, CURLOPT_OPENSOCKETFUNCTION, v);
 }
+static inline CURLMcode sluice_curl_multi_set_callbacks(
+    CURLM *h, curl_socket_callback socket, curl_multi_timer_callback timer, void *context) {
+    curl_multi_setopt(h, CURLMOPT_SOCKETFUNCTION, socket);
+    curl_multi_setopt(h, CURLMOPT_SOCKETDATA, context);
+    curl_multi_setopt(h, CURLMOPT_TIMERFUNCTION, timer);
+    return curl_multi_setopt(h, CURLMOPT_TIMERDATA, context);
+}
+static inline const curl_version_info_data *sluice_curl_version(void) { return curl_version_info(CURLVERSION_NOW); }

@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import RuleEngine
+package import Sinks
 
 /// Where an object is defined; what the API tells who may not change it there.
 package struct DefinitionOrigin: Sendable, Hashable, CustomStringConvertible {
@@ -41,23 +42,35 @@ package struct ConnectorDefinition: Sendable {
 }
 
 package struct ActionDefinition: Sendable {
-    package let type: String
-    /// As defined, or `<rule>~<n>` for one that stands inside a rule.
-    package let name: String
-    /// Read by the type's fields, such as `HTTPActionFields`.
-    package let values: ConfigValues
+    package let sinkType: any SinkType
+    /// Its name is as defined, or `<rule>~<n>` for one that stands inside a rule.
+    package let configuration: SinkConfiguration
     /// There for types that have connectors.
     package let connector: ConnectorDefinition?
     /// The rule it stands in.
     package let owner: String?
-    /// Whether its templates may hold what EMQX does not know.
-    package let extensions: Bool
+    package let deadLetterTargets: [DeadLetterTarget]
     package let isEnabled: Bool
     package let origin: DefinitionOrigin
     /// Its connector's included: whoever runs it starts anew when either changed.
     package let content: DefinitionContent
 
+    package var type: String { sinkType.name }
+    package var name: String { configuration.name }
     package var id: String { "\(type):\(name)" }
+    /// Read by the type's fields, such as `HTTPActionFields`.
+    package var values: ConfigValues { configuration.values }
+    /// Whether its templates may hold what EMQX does not know.
+    package var extensions: Bool { configuration.extensions }
+
+    /// The action's sink, ready to be started.
+    /// - Parameter stores: whether the node has a WAL for buffered rows.
+    package func sinkDefinition(dataDirectory: String, stores: Bool = true) throws(SinkFailure) -> SinkDefinition {
+        var definition = try sinkType.definition(
+            configuration, SinkEnvironment(dataDirectory: dataDirectory, hasStore: stores))
+        definition.deadLetterTargets = deadLetterTargets
+        return definition
+    }
 }
 
 /// One entry of a rule's `actions`.

@@ -9,6 +9,14 @@ package enum Verdict: Sendable, Equatable {
     case obstructed(reason: String)
     /// Never to be tried again.
     case permanent(reason: String)
+
+    /// Nil if delivered.
+    package var reason: String? {
+        switch self {
+        case .delivered: nil
+        case .retryable(let reason, _), .paused(let reason), .obstructed(let reason), .permanent(let reason): reason
+        }
+    }
 }
 
 /// What `write` came to.
@@ -34,6 +42,8 @@ package struct SinkFailure: Error, Sendable, Equatable {
 /// Where records go. Says only what is its own; queueing, batching, retries, counters and draining are the
 /// ``SinkWorker``'s. Confined to the thread of its worker.
 package protocol Sink: AnyObject {
+    /// A limit on concurrent writes besides the worker's. It may change between writes.
+    var maxInflight: Int { get }
     func open() throws(SinkFailure)
     /// - Parameter now: monotonic nanoseconds.
     func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome
@@ -45,6 +55,7 @@ package protocol Sink: AnyObject {
 }
 
 extension Sink {
+    package var maxInflight: Int { .max }
     package func open() throws(SinkFailure) {}
     package func tick(now: Int64) -> Int64? { nil }
     package func close() {}

@@ -1,66 +1,62 @@
 package import Logging
 internal import Synchronization
 
-/// A sink as its settings describe it, before it runs.
-package struct SinkDefinition: Sendable {
-    package enum Kind: Sendable {
-        /// A sink that writes synchronously; the closure is called on the caller's thread, the sink used on its own.
-        case blocking(@Sendable (Logger) -> any Sink)
-        case webhook(WebhookSettings)
-    }
-
-    package let name: String
-    /// EMQX's name of the type: `http`, `file`, `console`.
-    package let type: String
-    package let worker: WorkerSettings
-    package let renderer: any RecordRenderer
-    package let kind: Kind
-    /// Called when the sink's connection changes, on the sink's thread.
-    package var stateObserver: (@Sendable (SinkStatus.State) -> Void)?
-    /// Called when there is something new to tell of lost records and waiting publishers, on the sink's thread.
-    package var troubleObserver: (@Sendable (SinkTrouble) -> Void)?
-
-    package init(name: String, type: String, worker: WorkerSettings, renderer: any RecordRenderer, kind: Kind) {
-        self.name = name
-        self.type = type
-        self.worker = worker
-        self.renderer = renderer
-        self.kind = kind
-    }
+/// What the workers of one node share.
+struct SinkServices: Sendable {
+    let records: RecordStore
+    let deadLetters: DeadLetterQueue
+    let directory = SinkDirectory()
+    let publish: DeadLetterPublisher
+    let logger: Logger
 }
 
-/// Starts sinks and stops them. Owns the thread that all webhooks share; other sinks have a thread each.
+/// Starts sinks and stops them. Owns the thread that HTTP sinks share; other sinks have a thread each.
 package final class SinkRuntime: Sendable {
-    private let logger: Logger
-    private let records: RecordStore
-    private let webhooks = Mutex<WebhookLoop?>(nil)
+    private let services: SinkServices
+    private let httpLoop = Mutex<HTTPSinkLoop?>(nil)
 
-    /// - Parameter records: where sinks have what is to survive the process; without a store it is in memory.
-    package init(records: RecordStore = RecordStore(), logger: Logger) {
-        self.records = records
-        self.logger = logger
+    /// - Parameter records: the WAL for buffered rows; without an open store they stay in memory.
+    package init(
+        records: RecordStore = RecordStore(), deadLetters: DeadLetterQueue? = nil,
+        publish: @escaping DeadLetterPublisher = { _, _, _, _ in false }, logger: Logger
+    ) {
+        services = SinkServices(
+            records: records, deadLetters: deadLetters ?? DeadLetterQueue(records: records), publish: publish,
+            logger: logger)
     }
 
-    deinit { webhooks.withLock { $0?.stop() } }
+    deinit { httpLoop.withLock { $0?.stop() } }
 
-    /// - Returns: the running worker; it stops by ``SinkWorker/beginDrain(until:)``.
-    /// - Throws: when the system gives no thread or descriptor, or the settings cannot be (a certificate's file).
+    package var deadLetters: DeadLetterQueue { services.deadLetters }
+
+    /// - Returns: the running worker; it stops by ``SinkWorker/beginDrain(until:keepsStored:)``.
+    /// - Throws: if the system has no thread or descriptor, or a certificate file cannot be read.
     package func start(_ definition: SinkDefinition) throws(SinkFailure) -> SinkWorker {
+        let worker: SinkWorker
         switch definition.kind {
         case .blocking(let make):
             let signal = try EventSignal()
-            let worker = try SinkWorker(
-                definition, sink: make(logger), sameTarget: false, records: records, logger: logger
-            ) { signal.signal() }
+            worker = try SinkWorker(definition, sink: make(services.logger), deliveries: nil, services: services) {
+                signal.signal()
+            }
             try BlockingSinkLoop(worker, signal: signal).start()
-            return worker
-        case .webhook(let settings): return try webhookLoop().start(definition, settings, records, logger)
+        case .http(let make): worker = try sharedLoop().start(definition, make, services)
         }
+        services.directory.add(worker)
+        return worker
     }
 
-    /// Drains several sinks at once, the deadline being for all. Blocks its thread: not for event loops.
+    /// The sink of that id, unless it is draining.
+    package func worker(_ id: String) -> SinkWorker? { services.directory.running(id) }
+
+    /// Blocks until the matching dead letters are in their sinks' buffers.
+    package func replay(_ filter: DeadLetterFilter, isDryRun: Bool = false) throws(SinkFailure) -> DeadLetterReplay {
+        try DeadLetterReplay(filter, isDryRun: isDryRun, services: services)
+    }
+
+    /// Drains several sinks at once, with one deadline. Blocks its thread: not for event loops.
     /// - Parameter keepsStored: see ``SinkWorker/beginDrain(until:keepsStored:)``.
-    /// - Returns: by name, what could not be delivered and is not kept.
+    /// - Returns: by name, the rows that were neither delivered nor left on disk.
     package static func drain(
         _ workers: [SinkWorker], until deadline: ContinuousClock.Instant, keepsStored: Bool = false
     ) -> [(name: String, lost: Int)] {
@@ -68,12 +64,11 @@ package final class SinkRuntime: Sendable {
         return workers.map { ($0.name, $0.waitUntilStopped(until: deadline + .seconds(1))) }
     }
 
-    private func webhookLoop() throws(SinkFailure) -> WebhookLoop {
-        try webhooks.withLock { (loop) throws(SinkFailure) in
-            if let loop { return loop }
-            let started = try WebhookLoop.start()
-            loop = started
-            return started
+    private func sharedLoop() throws(SinkFailure) -> HTTPSinkLoop {
+        try httpLoop.withLock { (loop) throws(SinkFailure) in
+            let running = if let loop { loop } else { try HTTPSinkLoop() }
+            loop = running
+            return running
         }
     }
 }

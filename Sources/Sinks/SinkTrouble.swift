@@ -33,8 +33,13 @@ package struct SinkTrouble: Sendable, Equatable {
     package var reason: String?
     /// Whether publishers wait for room, with `on_full: block`.
     package var holdsPublishers = false
+    /// Whether refused and expired rows become dead letters.
+    package var hasDeadLetters = false
 
     package init() {}
+
+    /// Whether some of ``loss`` is gone for good.
+    package var losesRows: Bool { loss.map { !hasDeadLetters || $0.queueFull > 0 } ?? false }
 
     /// A phrase for each kind of it.
     package var phrases: [String] { [lossPhrase, holdPhrase].compactMap { $0 } }
@@ -46,7 +51,8 @@ package struct SinkTrouble: Sendable, Equatable {
             (loss.refused, "refused for good"),
         ]
         let sum = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
-        return "rows are lost: \(sum)" + (reason.map { " (\($0))" } ?? "")
+        let hint = hasDeadLetters && loss.total > loss.queueFull ? "; see the dead letters: sluice ctl dlq list" : ""
+        return "rows \(losesRows ? "are lost" : "failed"): \(sum)" + (reason.map { " (\($0))" } ?? "") + hint
     }
 
     package var holdPhrase: String? {

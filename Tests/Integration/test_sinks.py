@@ -59,7 +59,7 @@ def test_a_permanent_refusal_is_counted_and_does_not_block_the_rest(sluice, clie
 
 
 def test_records_refused_for_good_are_logged_and_an_alarm_while_it_lasts(sluice, client, faulty_receiver):
-    """A receiver without the path answers 404: what is sent there is lost, and the operator must hear of it."""
+    """A receiver without the path answers 404: what is sent there is not delivered, and the operator must hear of it."""
     status = [404]
     receiver = faulty_receiver(lambda request, number: status[0])
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
@@ -69,7 +69,7 @@ def test_records_refused_for_good_are_logged_and_an_alarm_while_it_lasts(sluice,
         return "action:http:hook" in [alarm["name"] for alarm in broker.ask("alarms activated")]
 
     publish_numbered(publisher, "h/a", 1)
-    broker.wait_for_output("Records were refused for good and are lost.")
+    broker.wait_for_output("Records were refused for good and are dead letters.")
     assert not is_down(), "one record may be at fault itself"
     wait_for(lambda: publish_numbered(publisher, "h/a", 1) or is_down(), 10, "the alarm")
     sink = broker.ask("sinks list")[0]
@@ -449,7 +449,7 @@ def test_records_that_are_given_up_are_told(sluice, client):
     broker = sluice(rules={"r.yaml": "version: 1\nrules:\n  r:\n    sql: SELECT * FROM \"t\"\n    actions:\n"
                                      f"      - webhook: {{url: 'http://127.0.0.1:{free_port()}/', retry: {{max_attempts: 2, initial: 50ms}}}}\n"})
     client(broker).publish("t", b"{}", qos=1)
-    broker.wait_for_output("are lost.*", 15)
+    broker.wait_for_output("are dead letters.*", 15)
     assert "at the last attempt" in broker.output
 
 

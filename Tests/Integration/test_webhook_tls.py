@@ -1,6 +1,8 @@
 """Webhooks over TLS and HTTP/2: whom the broker believes, and that sharing a connection loses and reorders nothing."""
 
 import shutil
+import ctypes
+import re
 import ssl
 
 import pytest
@@ -25,7 +27,7 @@ def receiver(certificates, faulty_receiver):
     return start
 
 
-def rule(receiver, tls: str, version="auto", options="      order: client", host="127.0.0.1") -> str:
+def rule(receiver, tls: str, version="2", options="      order: client", host="127.0.0.1") -> str:
     text = webhook_rule("hook", "h/#", f"https://{host}:{receiver.port}", options=options)
     return text.replace("actions:\n  http:", f"      http_version: \"{version}\"\n      ssl: {{{tls}}}\nactions:\n  http:", 1)
 
@@ -81,6 +83,17 @@ def test_a_trusted_authority_is_enough_and_the_best_common_protocol_is_taken(slu
         assert len(trusted.protocols) == 1, "one connection for all"
 
 
+def test_the_default_protocol_depends_on_the_linked_libcurl(sluice, client, certificates, receiver):
+    libcurl = ctypes.CDLL("libcurl.so.4")
+    libcurl.curl_version.restype = ctypes.c_char_p
+    version = tuple(map(int, re.search(rb"libcurl/(\d+)\.(\d+)", libcurl.curl_version()).groups()))
+    trusted = receiver()
+    broker = sluice(rules={"hook.yaml": rule(trusted, f"cacertfile: {certificates / 'ca.pem'}", version="auto")})
+    publish(client(broker), 1)
+    wait_for(lambda: trusted.accepted, 20, "a request")
+    assert ("h2" in trusted.protocols) == (version >= (8, 10))
+
+
 def test_http_1_is_spoken_where_it_is_asked_for(sluice, client, certificates, receiver):
     trusted = receiver()
     broker = sluice(rules={"hook.yaml": rule(trusted, f"cacertfile: {certificates / 'ca.pem'}", version="1.1")})
@@ -131,13 +144,13 @@ def check_all(server, clients, exactly=True):
 def test_http_2_requests_share_one_connection_and_keep_each_clients_order(sluice, client, certificates, receiver):
     from support.http_receiver import HTTP2Behaviour
 
-    # More streams at once than the eight connections of the pool.
-    server = receiver(http2=HTTP2Behaviour(gather_from=60, gather=CLIENTS))
+    # The concurrency limit starts at 8, and only failures lower it.
+    server = receiver(http2=HTTP2Behaviour(gather_from=60, gather=8))
     broker = sluice(rules={"hook.yaml": rule(server, f"cacertfile: {certificates / 'ca.pem'}")})
     clients = run_clients(broker, client)
     check_all(server, clients)
     assert server.protocols == ["h2"]
-    assert server.most_streams >= CLIENTS
+    assert server.most_streams >= 8
 
 
 FAULTS = {

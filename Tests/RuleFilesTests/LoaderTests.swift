@@ -1,6 +1,7 @@
 import ConfigSchema
 import RuleEngine
 import RuleFiles
+import Sinks
 import Testing
 
 struct LoaderTests {
@@ -200,7 +201,7 @@ struct LoaderTests {
             rules: {r: {sql: SELECT * FROM "t", actions: ["disk_log:flow"]}}
             """)
         #expect(problems(loaded) == [])
-        #expect(loaded.definition.action("disk_log:flow")?.connector?.values[DiskLogFields.maximumFiles] == 20)
+        #expect(loaded.definition.action("disk_log:flow")?.connector?.values.node["max_file_number"]?.text == "20")
     }
 
     @Test func `variables and references are replaced, run-time placeholders are not`() throws {

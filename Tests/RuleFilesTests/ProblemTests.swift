@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleFiles
+import Sinks
 import Testing
 
 struct RuleFileProblemTests {
@@ -40,7 +41,7 @@ struct RuleFileProblemTests {
               file: {}
             actions:
               http:
-                a1: {connector: c9, max_retry: 1, buffer: {mode: disc}, sign: {secret: x}}
+                a1: {connector: c9, max_retry: 1, buffer: {mode: disc}, format: json}
                 a2: {connector: c2}
                 -bad: {connector: c2}
             rules:
@@ -62,7 +63,7 @@ struct RuleFileProblemTests {
                 "r1.yaml:11:21: error REF001: the connector \"http:c9\" is not defined; did you mean \"c1\"?",
                 "r1.yaml:11:25: error KEY002: unknown key \"max_retry\" in actions.http.a1; did you mean \"parameters.max_retries\"?",
                 "r1.yaml:11:54: error KEY003: actions.http.a1.buffer.mode takes one of disk, memory, not \"disc\"; did you mean \"disk\"?",
-                "r1.yaml:11:67: error KEY006: actions.http.a1.sign is not supported yet; leave it out",
+                "r1.yaml:11:69: error KEY006: actions.http.a1.format is not supported yet; leave it out, or write plain",
                 "r1.yaml:13:5: error KEY003: \"-bad\" is no name; letters, digits, - and _, a letter or digit first",
                 "r1.yaml:17:15: error KEY001: rules.r.suppress needs the key \"for\"; it takes a duration such as 500ms, 15s, 10m, 2h or 7d",
                 "r1.yaml:18:19: error KEY003: rules.r.undefined_as takes one of undefined, null, not \"nil\"",

@@ -1,4 +1,5 @@
 import ConfigSchema
+import HTTPClient
 import RuleEngine
 import RuleFiles
 import Sinks
@@ -46,10 +47,7 @@ struct SinkTests {
             """, "http:a")
         #expect(definition.name == "a")
         #expect(definition.type == "http")
-        guard case .webhook(let webhook) = definition.kind else {
-            Issue.record("it is no webhook")
-            return
-        }
+        let webhook = try #require(definition.renderer as? WebhookRenderer).settings
         #expect(webhook.url == "https://h:8443/base")
         #expect(webhook.method == .put)
         #expect(webhook.path == "/x/${topic}")
@@ -93,7 +91,7 @@ struct SinkTests {
         #expect(worker.isStored && worker.maxBytes == 1 << 30)
         #expect(worker.maxAge == .seconds(86_400))
         #expect(worker.batch.maxMessages == 1)
-        #expect(worker.inflightWindow == 100)
+        #expect(worker.inflightWindow == 512)
         if case .client = worker.order {} else { Issue.record("the order is another") }
     }
 

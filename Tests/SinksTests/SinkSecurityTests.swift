@@ -1,4 +1,5 @@
 import Foundation
+import HTTPClient
 import RuleEngine
 import Sinks
 import Testing

@@ -168,7 +168,7 @@ import Testing
         #expect(marks.count == 500)
         #expect(Set(marks).count == 500)
         #expect(Set(receiver.requests.compactMap { $0.header("webhook-id") }).count == 500)
-        #expect(receiver.connections <= 8)
+        #expect(receiver.connections <= 50, "one for each client at most")
         #expect(receiver.mostActive > 1)
         rig.drain()
     }

@@ -31,7 +31,7 @@ final class HTTPAuthenticator: Authenticator {
         }
     }
 
-    private func step(_ answer: HTTPClient.Answer, _ request: AuthenticationRequest) -> AuthenticationStep {
+    private func step(_ answer: HTTPRequestQueue.Answer, _ request: AuthenticationRequest) -> AuthenticationStep {
         if answer.status == 204 { return .allow(Grant()) }
         if answer.status == 401 || answer.status == 403 { return .deny(.badCredentials) }
         guard answer.status == 200, let json = answer.fields, let result = json["result"]?.string else {

@@ -43,7 +43,7 @@ final class HTTPAuthorizer: Sendable {
         }
     }
 
-    private static func opinion(_ answer: HTTPClient.Answer) -> Opinion {
+    private static func opinion(_ answer: HTTPRequestQueue.Answer) -> Opinion {
         switch answer.status {
         case 204: return .allows
         case 200:

@@ -4,7 +4,7 @@ import Logging
 /// An HTTP service that is asked about clients: the request's template, the connections, whether it could be reached last.
 final class HTTPAccessService: Sendable {
     enum Reply: Sendable {
-        case answer(HTTPClient.Answer)
+        case answer(HTTPRequestQueue.Answer)
         /// It could not be reached in time.
         case none
         /// A value of the client's would lead to another path of the service, or cannot be sent unchanged.
@@ -12,7 +12,7 @@ final class HTTPAccessService: Sendable {
     }
 
     private let template: HTTPRequestTemplate
-    private let client: HTTPClient
+    private let client: HTTPRequestQueue
     private let health: SourceHealth
 
     /// - Parameters:
@@ -25,8 +25,9 @@ final class HTTPAccessService: Sendable {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
             throw AccessFailure("\(name) by http: \(error)")
         }
-        client = try HTTPClient(
-            limit: settings.poolSize, timeout: settings.timeout.wholeMilliseconds, tls: HTTPTLS(settings.tls))
+        client = try HTTPRequestQueue(
+            url: settings.url, posts: settings.method == .post, limit: settings.poolSize,
+            timeout: settings.timeout.wholeMilliseconds, tls: settings.tls)
         health = SourceHealth(failure, lines: lines)
     }
 

@@ -36,16 +36,18 @@ struct HTTPRequestTemplate: Sendable {
     /// - Parameter value: a placeholder's value; nil where the client has none, which is an empty text then.
     /// - Returns: nil when a value would lead to another path of the service (a client named `..`), when it would not arrive
     ///   unchanged in a header or in JSON, and when the body is too long: control characters take six bytes each in JSON.
-    func render(_ value: (Template.Placeholder) -> [UInt8]?) -> HTTPClient.Request? {
+    func render(_ value: (Template.Placeholder) -> [UInt8]?) -> HTTPRequestQueue.Request? {
         let path = path.render { value($0).map(FormEncoding.percentEncoded) }
         guard !Self.leadsElsewhere(path), let headers = headers.render(value) else { return nil }
         var url = origin + String(decoding: path, as: UTF8.self)
         guard method == .post else {
             if !fields.isEmpty { url += (url.contains("?") ? "&" : "?") + String(decoding: form(value), as: UTF8.self) }
-            return HTTPClient.Request(url: url, body: nil, headers: headers)
+            return HTTPRequestQueue.Request(url: url, body: nil, headers: headers)
         }
-        guard let body = isForm ? form(value) : json(value), body.count <= HTTPTransfer.longestBody else { return nil }
-        return HTTPClient.Request(url: url, body: body, headers: headers)
+        guard let body = isForm ? form(value) : json(value), body.count <= HTTPRequestQueue.maxBodyBytes else {
+            return nil
+        }
+        return HTTPRequestQueue.Request(url: url, body: body, headers: headers)
     }
 
     private func form(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8] {

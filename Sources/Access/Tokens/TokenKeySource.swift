@@ -24,7 +24,7 @@ final class TokenKeySource: Sendable {
         case fixed
         case publicKeyFile(String)
         case file(String)
-        case url(HTTPClient.Request, HTTPClient)
+        case url(HTTPRequestQueue.Request, HTTPRequestQueue)
     }
 
     let health: SourceHealth
@@ -42,8 +42,9 @@ final class TokenKeySource: Sendable {
         var state = State()
         if let place = settings.keySet {
             if place.hasPrefix("http://") || place.hasPrefix("https://") {
-                let request = HTTPClient.Request(url: place, headers: try Self.headers(settings))
-                origin = .url(request, try HTTPClient(limit: 1, timeout: 5000, tls: HTTPTLS(settings.tls)))
+                let request = HTTPRequestQueue.Request(url: place, headers: try Self.headers(settings))
+                origin = .url(
+                    request, try HTTPRequestQueue(url: place, posts: false, limit: 1, timeout: 5000, tls: settings.tls))
             } else {
                 origin = .file(place)
                 state.keys = try Self.readSet(place)
@@ -196,7 +197,7 @@ extension TokenKeySource {
     }
 
     private static func readSet(
-        _ result: Result<HTTPClient.Answer, HTTPClient.Failure>
+        _ result: Result<HTTPRequestQueue.Answer, HTTPRequestQueue.Failure>
     ) throws(AccessFailure) -> TokenKeySet {
         switch result {
         case .failure(let failure): throw AccessFailure("jwt: the JWK set: \(failure)")

@@ -29,7 +29,7 @@ enum StoredTable {
     static let ledger = UInt8(ascii: "l")
     /// One for each shard and other node: the shard's number, the node's name.
     static let nodeQueue = UInt8(ascii: "n")
-    // "r" is RecordStore.queuePrefix.
+    // "r" is RecordStore.queuePrefix, and "d" is the DeadLetterQueue.
 
     /// Whose messages a queue has, and of which shard; nil for queues of another kind.
     static func node(ofQueue name: [UInt8]) -> (shard: Int, name: String)? {

@@ -20,6 +20,7 @@ package final class RuleManager: Sendable {
         package var dataDirectory: String
         /// Whether the node has a log that rows can wait in.
         package var storesRows = true
+        package var deadLetters = DeadLetterSettings()
         /// How long a sink that a reload removed may go on delivering.
         package var removalDrain = Duration.seconds(30)
         /// Whether this node's files count, or only what the cluster has.
@@ -112,7 +113,7 @@ package final class RuleManager: Sendable {
     }
 
     let node: BrokerNode
-    let runtime: SinkRuntime
+    package let runtime: SinkRuntime
     let sinkAlarms: SinkAlarms
     let options: Options
     let environment: Environment
@@ -132,7 +133,9 @@ package final class RuleManager: Sendable {
         self.options = options
         self.environment = environment
         self.logger = logger
-        runtime = SinkRuntime(records: node.records, logger: logger)
+        runtime = SinkRuntime(
+            records: node.records, deadLetters: DeadLetterOutlets.makeQueue(for: node, options.deadLetters),
+            publish: DeadLetterOutlets.makePublisher(for: node), logger: logger)
         sinkAlarms = SinkAlarms(node.alarms)
     }
 

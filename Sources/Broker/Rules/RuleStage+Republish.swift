@@ -1,8 +1,6 @@
 import Buffers
 import Logging
-import MQTTCodec
 import RuleEngine
-import Topics
 
 /// What a rule's republishes failed of since it was last said.
 struct RepublishFailures {
@@ -57,17 +55,10 @@ extension RuleStage {
                 noteFailure(of: runner, "the message came from this rule")
                 return true
             }
-            // As for a client's topics: a text from a payload may be anything. [MQTT-3.3.2-2]
-            guard UTF8Text.isValid(made.topic) else {
-                throw .badArgument(function: "republish", reason: "the rendered topic is not UTF-8")
+            if let problem = made.problem(maxTopicLevels: shard.settings.maxTopicLevels) {
+                throw .badArgument(function: "republish", reason: problem)
             }
-            guard TopicSyntax.levels(made.topic) <= shard.settings.maxTopicLevels else {
-                throw .badArgument(function: "republish", reason: "the rendered topic has too many levels")
-            }
-            if let property = made.invalidProperty {
-                throw .badArgument(function: "republish", reason: "the rendered \(property) is none")
-            }
-            shard.republished.append(shard.makeMessage(made, runner: runner, hops: hops))
+            shard.republished.append(shard.makeMessage(made, by: runner.publisher, hops: hops))
             if hops > 1 { shard.followingCount += 1 }
             return true
         } catch {

@@ -148,6 +148,10 @@ final class RuleStage {
         _ set: RuleSetRunner, event: any EventColumns, message: MessageView?, clientID: Bytes, topic: Bytes
     ) {
         record = RecordContext(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
+        if let message {
+            record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
+            record.isDeadLetter = message.traits.hops == DeadLetterOutlets.hops
+        }
         context.arena.reset()
         var position = 0
         set.group.evaluate(event, in: context, rows: rows) { _, outcome in

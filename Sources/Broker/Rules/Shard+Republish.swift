@@ -5,7 +5,7 @@ import Topics
 
 extension Shard {
     /// The message that a republish action made of a row, with an identity and time of its own.
-    func makeMessage(_ made: RepublishedMessage, runner: RuleRunner, hops: UInt8) -> Message {
+    func makeMessage(_ made: RepublishedMessage, by rule: Publisher, hops: UInt8) -> Message {
         var traits = MessageTraits(
             receivedAt: wall, publisherID: 0, qos: min(made.qos, settings.maxQoS), isRetained: made.retain)
         traits.isDuplicate = made.isDuplicate
@@ -15,11 +15,11 @@ extension Shard {
         let properties = OutputBuffer()
         made.properties.appendForwarded(to: properties)
         let publisher =
-            made.from.elementsEqual(runner.rule.id.utf8)
-            ? runner.publisher
+            made.from.elementsEqual(rule.clientID.utf8)
+            ? rule
             : Publisher(
                 clientID: String(decoding: made.from, as: UTF8.self), username: nil, peerHost: "", peerName: "",
-                ruleID: runner.rule.id)
+                ruleID: rule.ruleID)
         return Message.make(
             copying: MessageView(
                 topic: made.topic, properties: properties.bytes, payload: made.payload, traits: traits,
@@ -29,8 +29,15 @@ extension Shard {
 }
 
 extension RepublishedMessage {
+    /// Why no client could have sent this message; nil if one could. [MQTT-3.3.2-2]
+    func problem(maxTopicLevels: Int) -> String? {
+        guard UTF8Text.isValid(topic) else { return "the rendered topic is not UTF-8" }
+        guard TopicSyntax.levels(topic) <= maxTopicLevels else { return "the rendered topic has too many levels" }
+        return invalidProperty.map { "the rendered \($0) is none" }
+    }
+
     /// The name of a property that no client could have sent; nil when all are right. [MQTT-3.3.2-14] [MQTT-1.5.4-1]
-    var invalidProperty: String? {
+    private var invalidProperty: String? {
         if let contentType, !UTF8Text.isValid(contentType) { return "Content-Type" }
         if let responseTopic, !UTF8Text.isValid(responseTopic) || !TopicSyntax.isName(responseTopic) {
             return "Response-Topic"

@@ -40,7 +40,10 @@ extension BrokerConfiguration {
             paths: files[BrokerFields.Rules.paths], pathsAreDefault: !files.isSet(BrokerFields.Rules.paths),
             source: files[BrokerFields.Rules.source], testsOnLoad: files[BrokerFields.Rules.testsOnLoad],
             requiresValid: files[BrokerFields.Rules.requireValid],
-            ignoresSysMessages: values[BrokerFields.ruleEngine][BrokerFields.RuleEngine.ignoreSys])
+            ignoresSysMessages: values[BrokerFields.ruleEngine][BrokerFields.RuleEngine.ignoreSys],
+            deadLetters: DeadLetterSettings(
+                maxAge: files[BrokerFields.Rules.deadLetters][BrokerFields.DeadLetters.maxAge],
+                maxBytes: files[BrokerFields.Rules.deadLetters][BrokerFields.DeadLetters.maxBytes].bytes))
         log = LogSettings(
             level: values[BrokerFields.log][BrokerFields.Log.level],
             format: values[BrokerFields.log][BrokerFields.Log.format])

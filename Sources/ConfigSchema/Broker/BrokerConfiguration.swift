@@ -275,6 +275,17 @@ package struct RuleFileSettings: Sendable {
     /// Whether a node that starts with wrong files, on the cluster's rules, is not ready until they are right.
     package var requiresValid: Bool
     package var ignoresSysMessages: Bool
+    package var deadLetters: DeadLetterSettings
+}
+
+package struct DeadLetterSettings: Sendable {
+    package var maxAge: Duration
+    package var maxBytes: Int
+
+    package init(maxAge: Duration = .seconds(7 * 86_400), maxBytes: Int = 1 << 30) {
+        self.maxAge = maxAge
+        self.maxBytes = maxBytes
+    }
 }
 
 package struct LogSettings: Sendable {

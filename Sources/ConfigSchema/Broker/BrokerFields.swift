@@ -142,7 +142,20 @@ package enum BrokerFields {
             doc:
                 "Whether a node that starts with wrong rule files, and runs the cluster's rules, is not ready "
                 + "(`/readyz`) until they are right. One that has no rules of a cluster does not start, either way.")
-        static let all = FieldSet("rules", [paths, source, testsOnLoad, requireValid])
+        static let deadLetters = Field(
+            group: "dead_letters", DeadLetters.all, doc: "Limits for the rows that webhooks could not deliver.")
+        static let all = FieldSet("rules", [paths, source, testsOnLoad, requireValid, deadLetters])
+    }
+
+    enum DeadLetters {
+        static let maxAge = Field(
+            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), default: DeadLetterSettings().maxAge,
+            doc: "Older dead letters are deleted and counted.")
+        static let maxBytes = Field(
+            "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)),
+            default: ByteSize(bytes: DeadLetterSettings().maxBytes),
+            doc: "On this node's disk. Beyond it the oldest are deleted and counted.")
+        static let all = FieldSet("dead_letters", [maxAge, maxBytes])
     }
 
     enum RuleEngine {

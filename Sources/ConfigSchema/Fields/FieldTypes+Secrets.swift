@@ -55,8 +55,8 @@ extension FieldType where Value == [Named<String>] {
 }
 
 /// Names in free mappings, such as headers, whose values are secrets.
-enum CredentialName {
-    static func isOne(_ name: String) -> Bool {
+package enum CredentialName {
+    package static func isOne(_ name: String) -> Bool {
         let name = name.lowercased()
         guard !name.hasPrefix("public") else { return false }
         let words = name.split { $0 == "-" || $0 == "_" }

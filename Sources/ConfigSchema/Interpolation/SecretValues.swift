@@ -37,6 +37,9 @@ package final class SecretValues: Sendable {
         }
     }
 
+    /// The values that are too long to be ordinary words.
+    package var longValues: [String] { values.withLock { Array($0.long) } }
+
     /// The findings, with asterisks where they would show one of the values.
     package func hidden(in problems: [ConfigProblem]) -> [ConfigProblem] {
         let (long, short) = values.withLock { values in

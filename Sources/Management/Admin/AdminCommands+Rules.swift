@@ -1,6 +1,5 @@
 import Broker
 import ConfigSchema
-import Sinks
 
 extension AdminCommands {
     func ruleList() -> Result {
@@ -116,65 +115,5 @@ extension AdminCommands {
                 "changed": .array(report.changed.map { .string($0) }),
                 "removed": .array(report.removed.map { .string($0) }),
             ]))
-    }
-
-    // MARK: Sinks
-
-    func sinkList() -> Result {
-        let sinks = rules.sinkStatuses
-        return Result(
-            text: sinks.isEmpty
-                ? "No sinks.\n"
-                : sinks.map { sink in
-                    "Sink{id=\(sink.type):\(sink.name), status=\(Self.words(sink)), "
-                        + "queuing=\(sink.counters.queuing), success=\(sink.counters.success), failed=\(sink.counters.failed), dropped=\(sink.counters.dropped)}\n"
-                }.joined(),
-            data: .array(sinks.map { data($0) }))
-    }
-
-    /// `connected losing rows`.
-    private static func words(_ sink: SinkStatus) -> String {
-        var words = [sink.state.name]
-        if sink.isDraining { words.append("draining") }
-        if sink.trouble.loss != nil { words.append("losing rows") }
-        if sink.trouble.holdsPublishers { words.append("holding publishers") }
-        return words.joined(separator: " ")
-    }
-
-    func sink(_ id: String) throws(AdminError) -> Result {
-        let sinks = rules.sinkStatuses
-        guard let sink = sinks.first(where: { "\($0.type):\($0.name)" == id || $0.name == id }) else {
-            let known = sinks.map { "\($0.type):\($0.name)" }.joined(separator: ", ")
-            throw .notFound("there is no sink \"\(id)\"; the sinks are: \(known)")
-        }
-        var text = "Id:\n  \(sink.type):\(sink.name)\nStatus:\n  \(sink.state.name)"
-        if case .disconnected(let reason) = sink.state { text += " (\(reason))" }
-        if sink.isDraining { text += ", removed: it delivers what it has" }
-        for phrase in sink.trouble.phrases { text += "\n  \(phrase)" }
-        text += "\nMetrics:\n" + sink.counters.named.map { "  \(padded($0.name, 24)): \($0.value)\n" }.joined()
-        if let error = sink.lastError { text += "Last error:\n  \(error)\n" }
-        return Result(text: text, data: data(sink))
-    }
-
-    private func data(_ sink: SinkStatus) -> JSONValue {
-        var reason: JSONValue = .null
-        if case .disconnected(let text) = sink.state { reason = .string(text) }
-        let problems = sink.trouble.phrases.map { JSONValue.string($0) }
-        return .object([
-            "id": .string("\(sink.type):\(sink.name)"), "type": .string(sink.type), "name": .string(sink.name),
-            "status": .string(sink.state.name), "status_reason": reason, "draining": .boolean(sink.isDraining),
-            "problems": .array(problems),
-            "metrics": .object(
-                Dictionary(uniqueKeysWithValues: sink.counters.named.map { ($0.name, .integer($0.value)) })),
-            "buffered_bytes": .integer(sink.bufferedBytes), "last_error": sink.lastError.map { .string($0) } ?? .null,
-            "rules": .array(
-                sink.rules.map { rule in
-                    .object([
-                        "id": .string(rule.ruleID),
-                        "metrics": .object(
-                            Dictionary(uniqueKeysWithValues: rule.counters.named.map { ($0.name, .integer($0.value)) })),
-                    ])
-                }),
-        ])
     }
 }

@@ -90,12 +90,6 @@ package struct AdminCommands: Sendable {
                 c, _ throws(AdminError) in
                 try c.reload()
             },
-            Command(name: "sinks list", arguments: "", summary: "List sinks") { c, _ throws(AdminError) in c.sinkList()
-            },
-            Command(name: "sinks show", arguments: "<type:name>", summary: "Show a sink and its counters") {
-                c, a throws(AdminError) in
-                try c.sink(try Self.one(a, "sinks show <type:name>"))
-            },
             Command(name: "alarms list", arguments: "", summary: "List alarms, those that are over too") {
                 c, _ throws(AdminError) in
                 c.alarmList(c.node.alarms.activated + c.node.alarms.history)
@@ -115,7 +109,8 @@ package struct AdminCommands: Sendable {
                 c, a throws(AdminError) in
                 try c.deactivateAlarm(try Self.one(a, "alarms deactivate <Name>"))
             },
-        ] + configurationCommands + nodeCommands + clusterCommands + rebalanceCommands + ruleSetCommands
+        ] + SinkCommands.all + DeadLetterCommands.all + configurationCommands + nodeCommands + clusterCommands
+        + rebalanceCommands + ruleSetCommands
         + accessCommands + topicCommands + operatingCommands
 
     static func one(_ arguments: [String], _ usage: String) throws(AdminError) -> String {
@@ -290,9 +285,11 @@ package struct AdminCommands: Sendable {
         ])
     }
 
-    func padded(_ text: String, _ width: Int) -> String {
-        text + String(repeating: " ", count: max(0, width - text.count))
-    }
+    func padded(_ text: String, _ width: Int) -> String { text.padded(to: width) }
+}
+
+extension String {
+    func padded(to width: Int) -> String { self + String(repeating: " ", count: max(0, width - count)) }
 }
 
 extension JSONValue {

@@ -10,6 +10,9 @@ package indirect enum JSONValue: Sendable, Equatable {
     case array([JSONValue])
     case object([String: JSONValue])
 
+    /// Null for nil.
+    init(_ text: String?) { self = text.map(JSONValue.string) ?? .null }
+
     /// One line, keys sorted.
     package var encoded: Data { encoded(pretty: false) }
 

@@ -82,13 +82,38 @@ package struct PrometheusPages: TextPages {
         let sinks = rules.sinkStatuses
         add("actions.count", .gauge, sinks.count)
         for sink in sinks {
-            let labels = [(name: "id", value: "\(sink.type):\(sink.name)")]
+            let labels = [(name: "id", value: sink.id)]
             add("action.status", .gauge, sink.state == .connected ? 1 : 0, labels)
             for (name, value) in sink.counters.named {
                 add("action.\(name)", Self.levels.contains(name) ? .gauge : .counter, value, labels)
             }
         }
+        if names == .own { addDeliveries(of: sinks, to: &page) }
         return page.text
+    }
+
+    private func addDeliveries(of sinks: [SinkStatus], to page: inout PrometheusText) {
+        for sink in sinks where !sink.isDraining {
+            let labels = [(name: "id", value: sink.id)]
+            page.add("sluice_action_paused", .gauge, labels, sink.isPaused ? 1 : 0)
+            guard let statistics = sink.deliveries?.statistics else { continue }
+            page.add("sluice_action_concurrency_limit", .gauge, labels, Double(sink.concurrencyLimit))
+            for (name, count) in statistics.statusClasses {
+                page.add("sluice_action_responses_total", .counter, labels + [("class", name)], Double(count))
+            }
+            page.addHistogram(
+                "sluice_action_request_duration_seconds", labels,
+                bounds: DeliveryStatistics.bounds.map { Double($0) / 1e6 },
+                counts: statistics.buckets, sum: Double(statistics.totalMicroseconds) / 1e6)
+        }
+        let (size, losses) = (rules.runtime.deadLetters.size, rules.runtime.deadLetters.losses)
+        page.add("sluice_dead_letters", .gauge, [], Double(size.count))
+        page.add("sluice_dead_letters_bytes", .gauge, [], Double(size.bytes))
+        for (reason, count) in [
+            ("expired", losses.expired), ("over_limit", losses.overLimit), ("unstored", losses.unstored),
+        ] {
+            page.add("sluice_dead_letters_dropped_total", .counter, [("reason", reason)], Double(count))
+        }
     }
 
     /// Of rules and sinks: what goes down again.

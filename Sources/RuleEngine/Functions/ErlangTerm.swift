@@ -1,11 +1,11 @@
 internal import BigInt
-internal import Buffers
+package import Buffers
 
 /// Values in Erlang's external term format, version 131. [Erlang ERTS: External Term Format]
 ///
 /// Text is a binary, undefined, null and booleans are atoms, arrays are lists (of bytes: STRING_EXT), objects are maps.
 /// Other terms (tuples, processes, references, functions, improper lists, compressed terms) raise.
-enum ErlangTerm {
+package enum ErlangTerm {
     private static let version: UInt8 = 131
     private static let maximumOutputDepth = 256
 
@@ -30,7 +30,7 @@ enum ErlangTerm {
 
 extension ErlangTerm {
     /// - Throws: ``EvaluationError/depthLimit``; the output then ends in the middle.
-    static func append(_ value: Value, to output: OutputBuffer) throws(EvaluationError) {
+    package static func append(_ value: Value, to output: OutputBuffer) throws(EvaluationError) {
         output.append(version)
         try append(value, to: output, depth: 0)
     }
@@ -132,7 +132,7 @@ extension ErlangTerm {
     ///
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for other terms and bytes that are none,
     ///   ``EvaluationError/depthLimit``, ``EvaluationError/memoryLimit``.
-    static func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
+    package static func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
         var reader = Reader(bytes: bytes, arena: arena)
         guard try reader.byte() == version else {
             throw .badArgument(function: "term_decode", reason: "the bytes are no Erlang term of version 131")

@@ -29,7 +29,7 @@ package enum PayloadEncoding: String, Sendable, CaseIterable {
         return (try arena.string(copying: output.bytes), self == .hex ? "hex" : "base64")
     }
 
-    private static func isUTF8(_ bytes: Bytes) -> Bool {
+    package static func isUTF8(_ bytes: Bytes) -> Bool {
         guard let start = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return true }
         let end = start + bytes.count
         var cursor = start

@@ -5,7 +5,7 @@ extension Template {
     ///
     /// - Parameters:
     ///   - row: the object that the rule selected.
-    ///   - escaping: what values go through; literal text does not, but in header and request target.
+    ///   - escaping: what values go through; literal text does not, except in a JSON string.
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for a missing value when that is not allowed and for
     ///   a bit string; the bounds of memory and depth.
     package func render(
@@ -65,7 +65,7 @@ private struct Rendering {
                 // A pattern is the author's: its slashes are directories.
                 if part.kind == .date, escaping == .fileName { continue }
                 // What is percent-encoded already is one part of a URL.
-                if part.filter == .url, escaping == .percent || escaping == .requestTarget { continue }
+                if part.filter == .url, escaping == .percent { continue }
             }
             try escaping.apply(to: output, from: mark, in: context.arena)
         }
@@ -99,6 +99,9 @@ private struct Rendering {
                 return try encodeTail(part.filter, from: mark, output)
             }
             if value.isUndefined, try appendMissing(part, to: output) { return }
+            if part.isJSONValue, value.kind == .array || value.kind == .float {
+                return try filtered(value, .json, to: output)
+            }
             let isJSON = part.filter == .json && context.payloadEncoding != .utf8 && template.isPayload(part)
             try filtered(isJSON ? try context.encoded(payload: value) : value, part.filter, to: output)
         }

@@ -12,6 +12,8 @@ package final class Template: Sendable {
         case payload
         /// A request's body: the empty template is an empty body.
         case body
+        /// A body that is JSON: arrays and floats outside of strings are written as JSON, not as EMQX's text.
+        case jsonBody
         /// The path of a file: literal text is a ``DatePattern`` for the event's time. Values never are, whatever they
         /// hold; render it with ``TemplateEscaping/fileName``.
         case filePath
@@ -51,6 +53,8 @@ package final class Template: Sendable {
     struct Part: BitwiseCopyable {
         var kind: PartKind
         var filter: Filter = .text
+        /// It stands where JSON expects a value.
+        var isJSONValue = false
         /// A literal's bytes in ``pool``, a value's keys in ``steps``, a date's pattern in ``dates``.
         var start = 0
         var count = 0
@@ -92,6 +96,7 @@ package final class Template: Sendable {
         var parser = TemplateParser(Array(text.utf8), extensions: extensions)
         parser.parse()
         if mode == .filePath { parser.makeLiteralsDates() }
+        if mode == .jsonBody { parser.markJSONValues() }
         return Template(parser, missing)
     }
 

@@ -57,16 +57,12 @@ package enum TemplateEscaping: Sendable {
     case jsonString
     /// Percent-encoding of all but unreserved characters, so that a value is one part of a URL. [RFC 3986 §2.1]
     case percent
-    /// Only what would break a request line is percent-encoded: controls, space, DEL and non-ASCII; literal text too.
-    case requestTarget
-    /// CR, LF and NUL become spaces, in literal text too: no value can end a header field. [RFC 9110 §5.5]
-    case header
     /// One component of a file path: percent-encoded, and a leading dot as well.
     case fileName
 }
 
 extension TemplateEscaping {
-    var coversLiterals: Bool { self == .header || self == .requestTarget || self == .jsonString }
+    var coversLiterals: Bool { self == .jsonString }
 
     /// Rewrites what was appended after `mark`.
     func apply(to output: OutputBuffer, from mark: Int, in arena: Arena) throws(EvaluationError) {
@@ -80,10 +76,6 @@ extension TemplateEscaping {
         case .jsonString: JSON.appendEscaped(copy, to: output)
         case .percent:
             ByteEncodings.appendPercentEncoded(copy, to: output, keeping: ByteEncodings.isUnreserved)
-        case .requestTarget:
-            ByteEncodings.appendPercentEncoded(copy, to: output) { $0 > 0x20 && $0 < 0x7F }
-        case .header:
-            for byte in copy { output.append(TemplateEscaping.endsField(byte) ? UInt8(ascii: " ") : byte) }
         case .fileName:
             if copy.first == UInt8(ascii: ".") { output.append("%2E") }
             let rest = Bytes(rebasing: copy[(copy.first == UInt8(ascii: ".") ? 1 : 0)...])
@@ -96,11 +88,7 @@ extension TemplateEscaping {
         case .none: false
         case .jsonString: text.contains { $0 < 0x20 || $0 >= 0x80 || $0 == 0x22 || $0 == 0x5C }
         case .percent: !text.allSatisfy(ByteEncodings.isUnreserved)
-        case .requestTarget: text.contains { $0 <= 0x20 || $0 >= 0x7F }
-        case .header: text.contains(where: TemplateEscaping.endsField)
         case .fileName: text.first == UInt8(ascii: ".") || !text.allSatisfy(ByteEncodings.isUnreserved)
         }
     }
-
-    private static func endsField(_ byte: UInt8) -> Bool { byte == 0x0D || byte == 0x0A || byte == 0 }
 }

@@ -33,6 +33,18 @@ struct TemplateParser {
         }
     }
 
+    /// Marks the placeholders that stand outside of JSON strings.
+    mutating func markJSONValues() {
+        var scanner = JSONQuoteScanner()
+        for (index, part) in parts.enumerated() {
+            if part.kind == .literal {
+                scanner.read(pool[part.start..<part.start + part.count])
+            } else {
+                parts[index].isJSONValue = part.filter == .text && !scanner.isInString
+            }
+        }
+    }
+
     /// Literal text with a percent sign becomes a date pattern.
     mutating func makeLiteralsDates() {
         for index in parts.indices where parts[index].kind == .literal {

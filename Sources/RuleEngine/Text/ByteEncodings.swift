@@ -1,7 +1,7 @@
-internal import Buffers
+package import Buffers
 
 /// Bytes written with other characters: what templates put values through.
-enum ByteEncodings {
+package enum ByteEncodings {
     /// Base 64 with padding. [RFC 4648 §4]
     static func appendBase64(_ bytes: Bytes, to output: OutputBuffer) {
         output.reserve((bytes.count + 2) / 3 * 4)
@@ -29,7 +29,7 @@ enum ByteEncodings {
     }
 
     /// Two lower-case hexadecimal digits for each byte.
-    static func appendHex(_ bytes: Bytes, to output: OutputBuffer) {
+    package static func appendHex(_ bytes: Bytes, to output: OutputBuffer) {
         for byte in bytes {
             output.append(lowerHexDigit(byte >> 4))
             output.append(lowerHexDigit(byte & 15))
@@ -39,7 +39,7 @@ enum ByteEncodings {
     private static func lowerHexDigit(_ nibble: UInt8) -> UInt8 { nibble < 10 ? 0x30 + nibble : 0x57 + nibble }
 
     /// `%XX` for each byte but those that `keeps` names.
-    static func appendPercentEncoded(_ bytes: Bytes, to output: OutputBuffer, keeping keeps: (UInt8) -> Bool) {
+    package static func appendPercentEncoded(_ bytes: Bytes, to output: OutputBuffer, keeping keeps: (UInt8) -> Bool) {
         for byte in bytes {
             if keeps(byte) {
                 output.append(byte)
@@ -52,11 +52,33 @@ enum ByteEncodings {
     }
 
     /// Letters, digits, `-`, `.`, `_`, `~`. [RFC 3986 §2.3]
-    static func isUnreserved(_ byte: UInt8) -> Bool {
+    package static func isUnreserved(_ byte: UInt8) -> Bool {
         switch byte {
         case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true
         case UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"), UInt8(ascii: "~"): true
         default: false
         }
+    }
+}
+
+// Allocating forms, for code outside the message path.
+extension ByteEncodings {
+    package static func base64(_ bytes: [UInt8]) -> String {
+        let output = OutputBuffer()
+        bytes.withUnsafeBytes { appendBase64($0, to: output) }
+        return output.description
+    }
+
+    /// Nil unless the text is base 64 with padding.
+    package static func decodeBase64(_ text: some Sequence<UInt8>) -> [UInt8]? {
+        let output = OutputBuffer()
+        return Array(text).withUnsafeBytes { Base64Decoding.append($0, to: output) } ? Array(output.bytes) : nil
+    }
+
+    /// All but unreserved characters are encoded.
+    package static func percentEncoded(_ text: String) -> String {
+        let output = OutputBuffer()
+        Array(text.utf8).withUnsafeBytes { appendPercentEncoded($0, to: output, keeping: isUnreserved) }
+        return output.description
     }
 }

@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import RuleEngine
+import Sinks
 
 /// Renders templates that are meant to be JSON on trial, and reports those that cannot be it.
 ///
@@ -11,55 +12,33 @@ enum JSONTemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
         let kinds = CompiledRule.outputKinds(ofSQL: rule.sql)
         return rule.actions.compactMap { use -> ConfigProblem? in
-            guard let (node, extensions, why) = template(use, actions), let text = node.text, !text.isEmpty else {
+            guard let (expected, extensions) = template(use, actions), let text = expected.node.text, !text.isEmpty
+            else {
                 return nil
             }
-            var isRequest = false
-            if case .action(let id) = use.kind { isRequest = actions[id]?.type == "http" }
-            return problem(node, text, kinds, extensions, why, wantsEscapes: extensions && isRequest)
+            return problem(
+                expected.node, text, kinds, extensions, expected.reason,
+                wantsEscapes: extensions && expected.requiresEscaping)
         }
     }
 
-    /// The template of an action that has to give JSON, and why it has to.
+    /// The template of an action that has to give JSON.
     private static func template(
         _ use: RuleActionUse, _ actions: [String: ActionDefinition]
-    ) -> (node: YAMLNode, extensions: Bool, why: String)? {
+    ) -> (expected: ExpectedJSON, extensions: Bool)? {
         switch use.kind {
         case .console: return nil
         case .republish(let arguments):
             let type = arguments.mqttProperties.first { $0.name == "Content-Type" }?.value ?? ""
-            let node = (use.node["args"] ?? use.node["republish"])?["payload"]
-            if isJSON(type) { return node.map { ($0, arguments.extensions, "its Content-Type is \(type)") } }
-            return node.flatMap { looksLikeJSON($0) ? ($0, arguments.extensions, "it begins like JSON") : nil }
+            guard let node = (use.node["args"] ?? use.node["republish"])?["payload"] else { return nil }
+            let isJSON = type.lowercased().contains("json") && !type.contains("${")
+            let expected =
+                isJSON ? ExpectedJSON(node, because: "its Content-Type is \(type)") : ExpectedJSON(guessing: node)
+            return expected.map { ($0, arguments.extensions) }
         case .action(let id):
             guard let action = actions[id] else { return nil }
-            switch action.type {
-            case "http":
-                let parameters = action.values[HTTPActionFields.parameters]
-                let type = contentType(action, parameters)
-                guard isJSON(type), let body = parameters.node(HTTPParameterFields.body) else { return nil }
-                return (body, action.extensions, "its content-type is \(type)")
-            case "file":
-                guard let node = action.values.node(FileActionFields.template), looksLikeJSON(node) else { return nil }
-                return (node, action.extensions, "it begins like JSON")
-            default:
-                let node = action.values[DiskLogFields.parameters].node(DiskLogFields.Parameters.template)
-                return node.flatMap { looksLikeJSON($0) ? ($0, action.extensions, "it begins like JSON") : nil }
-            }
+            return action.sinkType.expectedJSON(action.configuration).map { ($0, action.extensions) }
         }
-    }
-
-    private static func contentType(_ action: ActionDefinition, _ parameters: ConfigValues) -> String {
-        let own = parameters[HTTPParameterFields.headers]
-        let connector = action.connector?.values[HTTPConnectorFields.headers] ?? []
-        return (own + connector).first { $0.name.lowercased() == "content-type" }?.value ?? "application/json"
-    }
-
-    private static func isJSON(_ type: String) -> Bool { type.lowercased().contains("json") && !type.contains("${") }
-
-    private static func looksLikeJSON(_ node: YAMLNode) -> Bool {
-        guard let text = node.text, text.first == "{" else { return false }
-        return text.dropFirst().drop { " \n\t".contains($0) }.first == "\""
     }
 
     // MARK: the trial
@@ -71,7 +50,7 @@ enum JSONTemplateCheck {
         let template = Template.compile(text, extensions: extensions)
         let bytes = Array(text.utf8)
         var trial: [UInt8] = []
-        var scanner = QuoteScanner()
+        var scanner = JSONQuoteScanner()
         var end = 0
         var bare: ConfigProblem?
         for placeholder in template.placeholders.sorted(by: { $0.span.lowerBound < $1.span.lowerBound }) {
@@ -145,24 +124,6 @@ enum JSONTemplateCheck {
             return true
         } catch {
             return false
-        }
-    }
-
-    /// Whether the text so far is inside a JSON string.
-    private struct QuoteScanner {
-        private(set) var isInString = false
-        private var isEscaped = false
-
-        mutating func read(_ bytes: ArraySlice<UInt8>) {
-            for byte in bytes {
-                if isEscaped {
-                    isEscaped = false
-                } else if byte == UInt8(ascii: "\\"), isInString {
-                    isEscaped = true
-                } else if byte == UInt8(ascii: "\"") {
-                    isInString.toggle()
-                }
-            }
         }
     }
 }

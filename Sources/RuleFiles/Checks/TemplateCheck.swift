@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import Sinks
 
 /// Finds `${…}` that a rule's statement does not produce, and text that looks like a placeholder and is none.
 enum TemplateCheck {
@@ -18,28 +19,10 @@ enum TemplateCheck {
             case .action(let id):
                 guard let action = actions[id] else { continue }
                 check.extensions = action.extensions
-                for node in templates(action) { check.read(node) }
+                for case let node? in action.sinkType.templateNodes(action.configuration) { check.read(node) }
             }
         }
         return check.problems
-    }
-
-    /// Every field of an action that holds templates.
-    private static func templates(_ action: ActionDefinition) -> [YAMLNode] {
-        switch action.type {
-        case "http":
-            let parameters = action.values[HTTPActionFields.parameters]
-            return [
-                action.connector?.values.node(HTTPConnectorFields.headers), parameters.node(HTTPParameterFields.path),
-                parameters.node(HTTPParameterFields.headers), parameters.node(HTTPParameterFields.body),
-                action.values.node(DeliveryFields.orderKey),
-            ].compactMap { $0 }
-        case "file":
-            return [action.values.node(FileActionFields.path), action.values.node(FileActionFields.template)].compactMap
-            { $0 }
-        default:
-            return [action.values[DiskLogFields.parameters].node(DiskLogFields.Parameters.template)].compactMap { $0 }
-        }
     }
 }
 

@@ -1,5 +1,6 @@
 import ConfigSchema
 package import RuleEngine
+import Sinks
 
 /// A rule's compiled form: what `sluice rules explain` shows.
 package struct RuleExplanation: Sendable, Encodable {
@@ -118,20 +119,10 @@ package struct RuleExplanation: Sendable, Encodable {
             guard let action = definition.action(id) else {
                 return Action(name: use.name, kind: "broken", target: nil, isEnabled: false, templates: [])
             }
+            let (target, templates) = action.sinkType.explanation(action.configuration)
             return Action(
-                name: use.name, kind: action.type, target: target(action), isEnabled: action.isEnabled,
-                templates: templates(action))
-        }
-    }
-
-    private static func target(_ action: ActionDefinition) -> String? {
-        switch action.type {
-        case "http":
-            let parameters = action.values[HTTPActionFields.parameters]
-            let method = parameters[HTTPParameterFields.method].rawValue.uppercased()
-            return action.connector.map { "\(method) \($0.values[HTTPConnectorFields.url].origin)" }
-        case "file": return action.values[FileActionFields.path]
-        default: return action.connector.map { $0.values[DiskLogFields.filePath] }
+                name: use.name, kind: action.type, target: target, isEnabled: action.isEnabled,
+                templates: templates.compactMap { template($0.name, $0.text, action.extensions) })
         }
     }
 
@@ -142,42 +133,6 @@ package struct RuleExplanation: Sendable, Encodable {
         all.append(("user_properties", arguments.userProperties))
         all += arguments.mqttProperties.map { ("mqtt_properties.\($0.name)", $0.value) }
         return all.compactMap { template($0.0, $0.1, arguments.extensions) }
-    }
-
-    private static func templates(_ action: ActionDefinition) -> [Template] {
-        var all: [(String, String)] = []
-        switch action.type {
-        case "http":
-            let parameters = action.values[HTTPActionFields.parameters]
-            let base = action.connector?.values[HTTPConnectorFields.url].path ?? ""
-            all.append(("path", base + parameters[HTTPParameterFields.path]))
-            all += parameters[HTTPParameterFields.headers].map { ("headers.\($0.name)", $0.value) }
-            if let body = parameters.node(HTTPParameterFields.body) {
-                all += texts(body).map { ("body\($0.0)", $0.1) }
-            } else {
-                all.append(("body", "${.}"))
-            }
-        case "file":
-            all = [
-                ("path", action.values[FileActionFields.path]),
-                ("template", action.values[FileActionFields.template] ?? "${.}"),
-            ]
-        default:
-            let template = action.values[DiskLogFields.parameters][DiskLogFields.Parameters.template]
-            all = [("template", template ?? "${.}")]
-        }
-        return all.compactMap { template($0.0, $0.1, action.extensions) }
-    }
-
-    /// The texts of a body with where they stand in it.
-    private static func texts(_ node: YAMLNode) -> [(String, String)] {
-        switch node.content {
-        case .scalar(let text): [("", text)]
-        case .sequence(let items):
-            items.enumerated().flatMap { index, item in texts(item).map { ("[\(index + 1)]" + $0.0, $0.1) } }
-        case .mapping(let entries):
-            entries.flatMap { entry in texts(entry.value).map { (".\(entry.name)" + $0.0, $0.1) } }
-        }
     }
 
     /// Nil without placeholders.

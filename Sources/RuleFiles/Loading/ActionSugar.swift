@@ -1,4 +1,5 @@
 import ConfigSchema
+import Sinks
 
 /// What one entry of a rule's `actions` says.
 enum ActionItem {
@@ -97,12 +98,12 @@ enum ActionSugar {
             context.report(node.problem(.badValue, "an action is named as \"type:name\", such as \"http:name\""))
             return nil
         }
-        guard let type = SinkType.named(parts[0]) else {
-            let hint = didYouMean(parts[0], SinkType.names).map { "did you mean \"\($0):\(parts[1])\"?" }
+        guard let type = SinkRegistry.type(named: parts[0]) else {
+            let hint = didYouMean(parts[0], SinkRegistry.names).map { "did you mean \"\($0):\(parts[1])\"?" }
             context.report(
                 node.problem(
                     .unknownReference, "there is no action type \"\(parts[0])\"",
-                    hint: hint ?? "the types are \(SinkType.names.joined(separator: ", "))"))
+                    hint: hint ?? "the types are \(SinkRegistry.names.joined(separator: ", "))"))
             return nil
         }
         return .reference(type: type.name, name: parts[1], node: node)

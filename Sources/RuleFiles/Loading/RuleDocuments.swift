@@ -1,4 +1,5 @@
 import ConfigSchema
+import Sinks
 
 /// An object as the files write it, before it is read.
 struct RawObject {
@@ -145,8 +146,8 @@ struct RuleDocuments {
             case "connectors", "actions", "sinks":
                 let root = entry.name == "sinks" ? "actions" : entry.name
                 for typed in entries(entry.value, "defaults.\(entry.name)") {
-                    guard let type = SinkType.named(typed.name) else {
-                        unknown(typed.key, typed.name, "defaults.\(entry.name)", SinkType.names)
+                    guard let type = SinkRegistry.type(named: typed.name) else {
+                        unknown(typed.key, typed.name, "defaults.\(entry.name)", SinkRegistry.names)
                         continue
                     }
                     addDefault("\(root).\(type.name)", typed)
@@ -191,11 +192,11 @@ struct RuleDocuments {
     private mutating func addTyped(_ kind: RawObject.Kind, _ node: YAMLNode, _ extensions: Bool) {
         let root = kind == .connector ? "connectors" : "actions"
         for typed in entries(node, root) {
-            guard let type = SinkType.named(typed.name) else {
-                unknown(typed.key, typed.name, root, SinkType.names)
+            guard let type = SinkRegistry.type(named: typed.name) else {
+                unknown(typed.key, typed.name, root, SinkRegistry.names)
                 continue
             }
-            if kind == .connector, type.connector == nil {
+            if kind == .connector, type.connectorFields == nil {
                 problems.append(typed.key.problem(.unknownKey, "the type \"\(typed.name)\" has no connectors"))
                 continue
             }

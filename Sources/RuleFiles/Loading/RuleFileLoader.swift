@@ -1,4 +1,6 @@
 package import ConfigSchema
+import RuleEngine
+import Sinks
 
 /// Reads rule files into checked definitions: roots, defaults, short forms, references, SQL. Pure but for `${file:…}`.
 package struct RuleFileLoader {
@@ -10,6 +12,8 @@ package struct RuleFileLoader {
     private var documents: RuleDocuments
     /// What could be read of rules that have errors: all that is wrong with them is told at once.
     private var incomplete: [RuleDefinition] = []
+    /// The ids that some `dead_letter` names.
+    private var deadLetterActions: Set<String> = []
 
     /// What references mean while loading.
     package struct LoadOptions: Sendable {
@@ -62,9 +66,8 @@ package struct RuleFileLoader {
             connectors += rule.connectors
         }
         connectors.forEach { readConnector($0) }
-        let declaredConnectors = DeclaredNames(connectors)
-        actions.forEach { readAction($0, declaredConnectors) }
-        let declared = DeclaredNames(actions)
+        let (declared, declaredConnectors) = (DeclaredNames(actions), DeclaredNames(connectors))
+        actions.forEach { readAction($0, declaredConnectors, declared) }
         prepared.forEach { readRule($0, declared) }
         documents.refused.forEach { lookAt($0, declared) }
         warnAboutUnused(connectors, actions, prepared)
@@ -138,7 +141,7 @@ package struct RuleFileLoader {
     // MARK: Objects
 
     private mutating func readConnector(_ object: RawObject) {
-        guard let fields = SinkType.named(object.type)?.connector else { return }
+        guard let fields = SinkRegistry.type(named: object.type)?.connectorFields else { return }
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
         let node = interpolated(object, &missing)
@@ -157,36 +160,50 @@ package struct RuleFileLoader {
                 content: DefinitionContent(object.type, node.canonicalJSON)))
     }
 
-    private mutating func readAction(_ object: RawObject, _ connectors: DeclaredNames) {
-        guard let type = SinkType.named(object.type) else { return }
+    private mutating func readAction(_ object: RawObject, _ connectors: DeclaredNames, _ declared: DeclaredNames) {
+        guard let type = SinkRegistry.type(named: object.type) else { return }
+        let connectorField = type.connectorFields == nil ? nil : DeliveryFields.connector
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
-        let node = interpolated(object, &missing)
+        var node = interpolated(object, &missing)
         (object.problems + missing).forEach { context.report($0) }
-        let values = type.action.read(node, &context)
+        for (key, columns) in type.conditions {
+            node = node.changing(key) { condition in
+                FoldedComments.ended(in: condition, &context) {
+                    RowCondition.compile($0, ruleID: "", outputs: columns).diagnostics
+                }
+            }
+        }
+        let values = type.actionFields.read(node, &context)
         var connector: ConnectorDefinition?
-        if let values, let field = type.actionConnector {
+        if let values, let field = connectorField {
             connector = self.connector(values, field, type, connectors, &context)
-        } else if values == nil, let field = type.actionConnector, let named = node[field.name] {
+        } else if values == nil, let field = connectorField, let named = node[field.name] {
             // The rest of it is wrong.
             reportMissing(named.text ?? "", type, connectors, at: named, &context)
         }
+        let targets = values.map { DeadLetterReader.targets(of: object, $0, declared: declared, &context) } ?? []
+        for case .action(let id) in targets { deadLetterActions.insert(id) }
         judgeSecrets(&context)
         problems += context.problems
         var errors = context.problems.filter { $0.severity == .error }
-        if values != nil, errors.isEmpty, type.actionConnector != nil, connector == nil, let values,
-            let field = type.actionConnector
+        if values != nil, errors.isEmpty, connectorField != nil, connector == nil, let values,
+            let field = connectorField
         {
             errors = result.broken["connector:\(type.name):\(values[field])"] ?? []
         }
-        guard let values, errors.isEmpty, connector != nil || type.actionConnector == nil else {
+        guard let values, errors.isEmpty, connector != nil || connectorField == nil else {
             result.broken[object.id] = errors
             return
         }
-        let hasConnector = type.connectorEnable.flatMap { connector?.values[$0] } ?? true
+        let hasConnector = connector?.values[DeliveryFields.enable] ?? true
         let action = ActionDefinition(
-            type: object.type, name: object.name, values: values, connector: connector, owner: object.owner,
-            extensions: object.extensions, isEnabled: values[type.enable] && hasConnector,
+            sinkType: type,
+            configuration: SinkConfiguration(
+                name: object.name, values: values, connector: connector?.values, extensions: object.extensions,
+                secrets: secrets),
+            connector: connector, owner: object.owner, deadLetterTargets: targets,
+            isEnabled: values[DeliveryFields.enable] && hasConnector,
             origin: DefinitionOrigin(object.key),
             // What the connector is counts, not its name: rows follow an action that is renamed together with it, or moved out of its rule.
             content: DefinitionContent(
@@ -195,6 +212,7 @@ package struct RuleFileLoader {
         do {
             _ = try action.sinkDefinition(dataDirectory: options.dataDirectory)
             result.definition.add(action)
+            problems += type.warnings(action.configuration)
         } catch {
             let problem = values.node.problem(.badValue, "\(object.path.joined(separator: ".")): \(error.reason)")
             problems.append(problem)
@@ -208,7 +226,7 @@ package struct RuleFileLoader {
 
     /// The connector an action names; a report when nobody defines it, nil as well when it has errors of its own.
     private func connector(
-        _ values: ConfigValues, _ field: Field<String>, _ type: SinkType, _ connectors: DeclaredNames,
+        _ values: ConfigValues, _ field: Field<String>, _ type: any SinkType, _ connectors: DeclaredNames,
         _ context: inout ReadContext
     ) -> ConnectorDefinition? {
         let name = values[field]
@@ -221,7 +239,8 @@ package struct RuleFileLoader {
     /// - Returns: whether nobody defines the connector.
     @discardableResult
     private func reportMissing(
-        _ name: String, _ type: SinkType, _ connectors: DeclaredNames, at node: YAMLNode, _ context: inout ReadContext
+        _ name: String, _ type: any SinkType, _ connectors: DeclaredNames, at node: YAMLNode,
+        _ context: inout ReadContext
     ) -> Bool {
         guard !connectors.contains("\(type.name):\(name)") else { return false }
         let near = connectors.nearest(toName: name, type: type.name).map { "did you mean \"\($0)\"?" }
@@ -252,8 +271,10 @@ package struct RuleFileLoader {
             var reader = RuleReader(rule, declared: declared)
             _ = reader.read()
             problems += reader.context.problems
-        case .connector: _ = SinkType.named(object.type)?.connector?.read(interpolated(object, &problems), &context)
-        case .action: _ = SinkType.named(object.type)?.action.read(interpolated(object, &problems), &context)
+        case .connector:
+            _ = SinkRegistry.type(named: object.type)?.connectorFields?.read(interpolated(object, &problems), &context)
+        case .action:
+            _ = SinkRegistry.type(named: object.type)?.actionFields.read(interpolated(object, &problems), &context)
         case .webhook, .archive: _ = RootSugar.rule(object, &context)
         }
         problems += context.problems
@@ -262,15 +283,14 @@ package struct RuleFileLoader {
     /// Each file has one writer: of two actions with the same path one would wait for ever.
     private mutating func warnAboutSharedFiles() {
         var writers: [String: String] = [:]
-        for action in result.definition.actions where action.type == "file" && action.isEnabled {
-            let path = action.values[FileActionFields.path]
-            guard !path.contains("${"), !path.contains("%") else { continue }
+        for action in result.definition.actions where action.isEnabled {
+            guard let node = action.sinkType.exclusivePath(action.configuration), let path = node.text else { continue }
             guard let first = writers[path] else {
                 writers[path] = action.id
                 continue
             }
             problems.append(
-                (action.values.node(FileActionFields.path) ?? action.values.node).problem(
+                node.problem(
                     .conflict,
                     "\(first) writes \"\(path)\" already, and a file has one writer: this action's lines wait",
                     severity: .warning,
@@ -281,7 +301,7 @@ package struct RuleFileLoader {
     }
 
     private mutating func warnAboutUnused(_ connectors: [RawObject], _ actions: [RawObject], _ rules: [PreparedRule]) {
-        let named = Set(rules.flatMap(\.references))
+        let named = deadLetterActions.union(rules.flatMap(\.references))
         for action in actions where action.owner == nil && !named.contains(action.id) {
             problems.append(
                 action.key.problem(.unusedDefinition, "no rule uses the action \"\(action.id)\"", severity: .warning))

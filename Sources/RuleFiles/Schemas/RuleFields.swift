@@ -1,5 +1,6 @@
 import ConfigSchema
 import RuleEngine
+import Sinks
 
 /// What becomes of an event that a rule raised on.
 package enum RuleErrorHandling: Sendable, Hashable {
@@ -67,7 +68,7 @@ extension FieldType where Value == RuleErrorHandling {
             let prefix = "dead_letter:"
             guard text.hasPrefix(prefix) else { return nil }
             let parts = text.dropFirst(prefix.count).split(separator: ":", maxSplits: 1).map(String.init)
-            guard parts.count == 2, let type = SinkType.named(parts[0]) else { return nil }
+            guard parts.count == 2, let type = SinkRegistry.type(named: parts[0]) else { return nil }
             return .deadLetter("\(type.name):\(parts[1])")
         }
     }

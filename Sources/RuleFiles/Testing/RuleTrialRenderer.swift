@@ -60,11 +60,7 @@ struct RuleTrialRenderer {
         guard action.isEnabled else { return }
         let templates = self.templates
         templates.payloadEncoding = encoding
-        if action.type == "http" {
-            try request(action, row, templates, &seen)
-        } else {
-            try line(action, row, templates, &seen)
-        }
+        try render(action, row, templates, &seen)
     }
 
     private var templates: TemplateContext {
@@ -73,61 +69,32 @@ struct RuleTrialRenderer {
             deliveryID: "00000000000000000000000000000001", undefinedAs: definition.undefinedAs)
     }
 
-    private func request(
+    /// Uses the sink's own renderer. A path below the data directory is shown relative to it.
+    private func render(
         _ action: ActionDefinition, _ row: Value, _ templates: TemplateContext, _ seen: inout RuleTrialResult
     ) throws(EvaluationError) {
-        guard let connector = action.connector?.values else { return }
-        let parameters = action.values[HTTPActionFields.parameters]
-        let url = connector[HTTPConnectorFields.url]
-        var options = HTTPRequestTemplate.Options()
-        options.extensions = action.extensions
-        options.missing = action.values[DeliveryFields.templates]
-        func headers(_ named: [Named<String>]) -> [(name: String, value: String)] { named.map { ($0.name, $0.value) } }
-        let defaults = [(name: "accept", value: "application/json"), (name: "content-type", value: "application/json")]
-        let template = try HTTPRequestTemplate(
-            connector: HTTPRequestParts(
-                path: url.path, headers: defaults + headers(connector[HTTPConnectorFields.headers])),
-            action: HTTPRequestParts(
-                path: parameters[HTTPParameterFields.path], headers: headers(parameters[HTTPParameterFields.headers])),
-            method: parameters[HTTPParameterFields.method].rawValue,
-            body: HTTPBodySource(parameters[HTTPParameterFields.body]), options: options)
-        let request = try template.request(row: row, context: templates)
-        seen.requests.append(
-            RuleTrialResult.Request(
-                action: action.id, method: request.method.rawValue.uppercased(),
-                url: url.origin + Self.text(request.target),
-                headers: request.headers.map { (Self.text($0.name), Self.text($0.value)) },
-                body: request.body.map { Array($0) }))
-    }
-
-    /// The very renderer of the sink makes the line, its path as the action writes it: below the data directory it is
-    /// relative.
-    private func line(
-        _ action: ActionDefinition, _ row: Value, _ templates: TemplateContext, _ seen: inout RuleTrialResult
-    ) throws(EvaluationError) {
-        let directory = "/data"
-        let sink: SinkDefinition
-        do throws(SinkFailure) {
-            sink = try action.sinkDefinition(dataDirectory: directory)
-        } catch {
+        let directory = "/data/"
+        let renderer: any RecordRenderer
+        do throws(SinkFailure) { renderer = try action.sinkDefinition(dataDirectory: "/data").renderer } catch {
             seen.unrendered.append((action.id, error.reason))
             return
         }
-        guard let renderer = sink.renderer as? FileRenderer else { return }
         templates.utcOffset = renderer.utcOffset(at: templates.eventMilliseconds)
         let output = OutputBuffer()
         let use = RuleUse(
             ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: templates.payloadEncoding)
         let parts = try renderer.render(row: row, use: use, into: output, context: templates)
-        let target = Bytes(rebasing: output.bytes[..<parts.target])
-        let path = renderer.path(target: target)
-        // The line's own end is not its text.
-        let text = output.bytes[(parts.target + parts.headers)...].dropLast()
-        seen.lines.append(
-            RuleTrialResult.Line(
-                action: action.id,
-                path: path.hasPrefix(directory + "/") ? String(path.dropFirst(directory.count + 1)) : path,
-                text: Array(text)))
+        switch renderer.preview(parts, of: output) {
+        case .request(let request):
+            seen.requests.append(
+                RuleTrialResult.Request(
+                    action: action.id, method: request.method, url: request.url, headers: request.headers,
+                    body: request.body))
+        case .line(let path, let text):
+            let shown = path.hasPrefix(directory) ? String(path.dropFirst(directory.count)) : path
+            seen.lines.append(RuleTrialResult.Line(action: action.id, path: shown, text: text))
+        case nil: break
+        }
     }
 
     private func republish(_ action: RepublishAction, _ row: Value, _ seen: inout RuleTrialResult)
@@ -145,6 +112,4 @@ struct RuleTrialRenderer {
                 retain: message.retain,
                 userProperties: message.userProperties.map { (Array($0.name), Array($0.value)) }))
     }
-
-    private static func text(_ bytes: Bytes) -> String { String(decoding: bytes, as: UTF8.self) }
 }

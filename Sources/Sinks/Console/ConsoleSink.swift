@@ -54,3 +54,24 @@ final class ConsoleSink: Sink {
         return .finished(.delivered)
     }
 }
+
+extension SinkDefinition {
+    /// Lines on a descriptor, standard output by default.
+    package static func console(
+        _ name: String, descriptor: Int32 = 1, worker: WorkerSettings = .console
+    ) -> SinkDefinition {
+        SinkDefinition(
+            name: name, type: "console", worker: worker.inOrder(.total), renderer: ConsoleRenderer(),
+            kind: .blocking { _ in ConsoleSink(descriptor: descriptor) })
+    }
+}
+
+extension WorkerSettings {
+    /// The console's: little memory, the oldest lines go.
+    package static let console: WorkerSettings = {
+        var settings = WorkerSettings.file
+        settings.maxBytes = 1 << 20
+        settings.batch.maxWait = .zero
+        return settings
+    }()
+}

@@ -46,9 +46,11 @@ package final class FileRenderer: RecordRenderer {
         return RenderedParts(target: line - start)
     }
 
-    /// The whole path of a record.
-    /// - Parameter target: what ``render(row:use:into:context:)`` put in front of the line.
-    package func path(target: Bytes) -> String {
+    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? {
+        .line(path: path(target: target), text: Array(body.dropLast()))
+    }
+
+    private func path(target: Bytes) -> String {
         "\(path.directory)/\(path.constant ?? String(decoding: target, as: UTF8.self))"
     }
 

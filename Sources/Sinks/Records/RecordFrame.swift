@@ -29,6 +29,12 @@ package struct DeliveryID: BitwiseCopyable, Sendable, Hashable {
         }
     }
 
+    func append(to output: OutputBuffer) {
+        output.reserve(Self.textLength)
+        writeHex(to: output.writePointer)
+        output.advance(Self.textLength)
+    }
+
     package var text: String {
         String(unsafeUninitializedCapacity: Self.textLength) { buffer in
             guard let start = buffer.baseAddress else { return 0 }
@@ -42,7 +48,7 @@ package struct DeliveryID: BitwiseCopyable, Sendable, Hashable {
 /// changes ``RecordStore/format`` as well.
 ///
 /// A frame is this header, the target (a URL or a path, empty when the sink has only one), the header lines (each ended
-/// by NUL), the body, and padding to a multiple of 8.
+/// by NUL), the body, a ``RecordOrigin`` if the header says so, and padding to a multiple of 8.
 struct RecordHeader: BitwiseCopyable {
     /// Of the whole frame with its padding.
     var length: UInt32 = 0
@@ -57,7 +63,9 @@ struct RecordHeader: BitwiseCopyable {
     /// Index of the rule's counters in the worker.
     var use: UInt32
     /// 1 when it holds ``AttemptNumber/mark`` in spite of what its sink shows: another one rendered it.
-    var holdsAttempt: UInt32 = 0
+    var holdsAttempt: UInt16 = 0
+    /// 1 if a ``RecordOrigin`` follows the body. Frames of release 0.1.0 have 0 here.
+    var hasOrigin: UInt16 = 0
     var place = StoredPlace.none
 
     static let size = 64
@@ -85,6 +93,17 @@ package struct SinkRecord {
         return Bytes(
             start: start + RecordHeader.size + Int(header.targetLength) + Int(header.headersLength),
             count: Int(header.bodyLength))
+    }
+    /// The origin and the padding; empty without an origin.
+    var trailer: Bytes {
+        let offset = requestLength
+        return Bytes(start: start + offset, count: length - offset)
+    }
+    /// The length without the origin, which is not sent.
+    var requestLength: Int {
+        let header = header
+        guard header.hasOrigin != 0 else { return length }
+        return RecordHeader.size + Int(header.targetLength) + Int(header.headersLength) + Int(header.bodyLength)
     }
     package var eventMilliseconds: Int64 { header.eventMilliseconds }
     package var id: DeliveryID { header.id }
@@ -122,11 +141,7 @@ final class RecordChunk: @unchecked Sendable {
         buffer.reserve(record.length + target.count + 8)
         buffer.advance(RecordHeader.size)
         buffer.append(target)
-        let own = record.header
-        buffer.append(
-            Bytes(
-                start: record.start + RecordHeader.size,
-                count: Int(own.targetLength) + Int(own.headersLength) + Int(own.bodyLength)))
+        buffer.append(Bytes(start: record.start + RecordHeader.size, count: record.length - RecordHeader.size))
         var header = header
         header.targetLength += UInt32(target.count)
         endRecord(at: mark, header)

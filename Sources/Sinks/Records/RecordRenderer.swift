@@ -7,6 +7,9 @@ package struct RecordContext {
     package var timestamp: Int64
     package var clientID: Bytes
     package var topic: Bytes
+    package var messageID = SourceMessageID.none
+    /// Whether the event stems from a forwarded dead letter.
+    package var isDeadLetter = false
 
     package init(timestamp: Int64, clientID: Bytes, topic: Bytes) {
         self.timestamp = timestamp
@@ -56,6 +59,12 @@ package protocol RecordRenderer: AnyObject, Sendable {
     var attempt: Int { get }
     /// The path of all records, as one of them would bring it; nil where each brings its own.
     var constantTarget: [UInt8]? { get }
+    /// Whether and where records keep their rows, for replaying and forwarding dead letters.
+    var rowStorage: RowStorage { get }
+    /// Hides the sink's secrets in what is shown of its records.
+    var mask: SecretMask { get }
+    /// What the sink would do with a record of these parts; nil if there is nothing to show.
+    func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview?
     /// Seconds to the east of UTC that dates in templates show, at that time.
     func utcOffset(at milliseconds: Int64) -> Int
 
@@ -70,6 +79,9 @@ extension RecordRenderer {
     package var placeholders: [Template.Placeholder] { [] }
     package var showsDeliveryID: Bool { false }
     package var attempt: Int { 1 }
+    package var rowStorage: RowStorage { .none }
+    package var mask: SecretMask { .none }
+    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? { nil }
     package var constantTarget: [UInt8]? { [] }
     package func utcOffset(at milliseconds: Int64) -> Int { 0 }
 }

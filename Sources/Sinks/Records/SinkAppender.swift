@@ -8,6 +8,7 @@ package import Storage
 package final class SinkAppender {
     private let inbox: SinkInbox
     private let renderer: any RecordRenderer
+    private let rowStorage: RowStorage
     private let order: DeliveryOrder
     private let records: RecordStore
     private let sink: String
@@ -32,6 +33,7 @@ package final class SinkAppender {
     ) {
         self.inbox = inbox
         self.renderer = renderer
+        rowStorage = renderer.rowStorage
         order = settings.order
         isStored = settings.isStored
         self.records = records
@@ -53,24 +55,79 @@ package final class SinkAppender {
     @discardableResult
     package func append(row: Value, use: RuleUse, event: RecordContext, context: EvaluationContext) -> Bool {
         let wasClean = tally.isEmpty
-        let buffer = chunk.buffer
-        let mark = buffer.count
-        buffer.reserve(RecordHeader.size)
-        buffer.advance(RecordHeader.size)
         idLow &+= 1
         let id = DeliveryID(high: idHigh, low: idLow)
-        do throws(EvaluationError) {
-            let templates = templateContext(use, event, id, context)
-            let parts = try renderer.render(row: row, use: use, into: buffer, context: templates)
-            let target = Bytes(rebasing: buffer.bytes[(mark + RecordHeader.size)...].prefix(parts.target))
-            finish(mark, parts, id, event, try orderKey(row, event, target, templates), use)
-            tally.add(use.index)
-        } catch {
-            buffer.truncate(to: mark)
+        do throws(EvaluationError) { try render(row, use, event, id, orderKey: nil, context) } catch {
             tally.addFailure(use.index, error)
             context.actionFailure = error
         }
         return wasClean
+    }
+
+    /// Renders the row of a dead letter, which keeps its id, time and order key.
+    /// - Returns: why the row cannot be rendered; it is not counted then.
+    func append(
+        row: Value, replacing record: SinkRecord, use: RuleUse, isForwarded: Bool, context: EvaluationContext
+    ) -> EvaluationError? {
+        let origin = RecordOrigin(record)
+        let nothing = Bytes(start: nil, count: 0)
+        var event = RecordContext(timestamp: record.eventMilliseconds, clientID: nothing, topic: nothing)
+        event.messageID = origin.messageID
+        event.isDeadLetter = isForwarded || origin.isDeadLetter
+        // A file's lanes are its paths.
+        let key: UInt64? = if case .target = order { nil } else { record.header.orderKey }
+        do throws(EvaluationError) { try render(row, use, event, record.id, orderKey: key, context) } catch {
+            return error
+        }
+        return nil
+    }
+
+    /// Appends a dead letter that does not hold its row, as it was rendered.
+    func append(copyOf record: SinkRecord, use: RuleUse) {
+        var header = record.header
+        header.use = UInt32(use.index)
+        header.place = .none
+        chunk.append(record, header, target: [])
+        tally.add(use.index)
+    }
+
+    /// The bytes that the next hand-over brings.
+    var pendingBytes: Int { chunk.buffer.count }
+
+    /// Takes what was rendered, instead of handing it over.
+    func takeChunk() -> RecordChunk {
+        tally.removeAll()
+        return exchange(&chunk, with: RecordChunk())
+    }
+
+    @inline(__always)
+    private func render(
+        _ row: Value, _ use: RuleUse, _ event: RecordContext, _ id: DeliveryID, orderKey key: UInt64?,
+        _ context: EvaluationContext
+    ) throws(EvaluationError) {
+        let buffer = chunk.buffer
+        let mark = buffer.count
+        buffer.reserve(RecordHeader.size)
+        buffer.advance(RecordHeader.size)
+        do throws(EvaluationError) {
+            let templates = templateContext(use, event, id, context)
+            let parts = try renderer.render(row: row, use: use, into: buffer, context: templates)
+            let target = Bytes(rebasing: buffer.bytes[(mark + RecordHeader.size)...].prefix(parts.target))
+            let key = if let key { key } else { try orderKey(row, event, target, templates) }
+            let body = buffer.count - mark - RecordHeader.size - parts.target - parts.headers
+            var header = RecordHeader(
+                targetLength: UInt32(parts.target), headersLength: UInt32(parts.headers), bodyLength: UInt32(body),
+                orderKey: key, eventMilliseconds: event.timestamp, id: id, use: UInt32(use.index))
+            if rowStorage != .none {
+                try RecordOrigin.append(row, rowStorage, use, event, to: buffer)
+                header.hasOrigin = 1
+            }
+            chunk.endRecord(at: mark, header)
+            tally.add(use.index)
+        } catch {
+            buffer.truncate(to: mark)
+            throw error
+        }
     }
 
     /// Gives what was rendered to the worker. Cheap when there is nothing.
@@ -157,16 +214,6 @@ package final class SinkAppender {
         case .target: orderHash(target, seed: records.orderSeed)
         case .key(let template): orderHash(try template.bytes(row: row, context: templates), seed: records.orderSeed)
         }
-    }
-
-    private func finish(
-        _ mark: Int, _ parts: RenderedParts, _ id: DeliveryID, _ event: RecordContext, _ key: UInt64, _ use: RuleUse
-    ) {
-        let body = chunk.buffer.count - mark - RecordHeader.size - parts.target - parts.headers
-        let header = RecordHeader(
-            targetLength: UInt32(parts.target), headersLength: UInt32(parts.headers), bodyLength: UInt32(body),
-            orderKey: key, eventMilliseconds: event.timestamp, id: id, use: UInt32(use.index))
-        chunk.endRecord(at: mark, header)
     }
 }
 

@@ -18,6 +18,8 @@ struct RecordOverflow {
         var enqueuedAt: Int64?
         /// The records themselves, where the log does not have all of them.
         var chunk: RecordChunk?
+        /// Set if the records are a batch from ``SavedBatches``.
+        var batchKey: [UInt8]?
 
         var bytes: Int { uses.reduce(0) { $0 + $1.bytes } }
 

@@ -40,6 +40,8 @@ package final class RecordStore: @unchecked Sendable {
     private var sources: [RecordSource] = []
     /// What an earlier life of the node has left, or a sink that has ended, by sink.
     private var leftovers: [String: [Int]] = [:]
+    /// From the previous run, until their sinks take them.
+    private var savedBatches: [SavedBatches.Entry] = []
     private let seed = Atomic(UInt64.random(in: .min ... .max))
     private let offered = Atomic(0)
     /// By worker; told when there may be leftovers.
@@ -66,8 +68,15 @@ package final class RecordStore: @unchecked Sendable {
             sources.append(source)
             leftovers[source.sink, default: []].append(sources.count)
         }
+        var batches = try SavedBatches.load(from: store)
+        let queues = Set(sources.map(\.queue.id))
+        let firstStale = batches.partition { entry in !entry.rows.contains { queues.contains($0.queue) } }
+        for entry in batches[firstStale...] { SavedBatches.delete(entry.key, in: batch) }
         try store.commit(batch)
-        lock.withLock { (self.store, self.sources, self.leftovers) = (store, sources, leftovers) }
+        lock.withLock {
+            (self.store, self.sources, self.leftovers) = (store, sources, leftovers)
+            savedBatches = Array(batches[..<firstStale])
+        }
         offer()
     }
 
@@ -159,6 +168,7 @@ package final class RecordStore: @unchecked Sendable {
     }
 
     /// - Returns: nil while there is no store.
+    @discardableResult
     func withStore<R>(_ body: (DurableStore) -> R) -> R? {
         let current = lock.withLock {
             if store != nil { users += 1 }
@@ -176,7 +186,7 @@ package final class RecordStore: @unchecked Sendable {
 
     /// Changes what is stored. Where the disk has failed, of which the store tells, all is as before after the next start.
     private func change(_ body: (StoreBatch) throws(StorageError) -> Void) {
-        _ = withStore { store in
+        withStore { store in
             let batch = store.makeBatch()
             do throws(StorageError) {
                 try body(batch)
@@ -239,6 +249,34 @@ package final class RecordStore: @unchecked Sendable {
         return numbers
     }
 
+    /// The batches of the previous run that have rows in these queues, oldest first as far as one queue tells.
+    func takeSavedBatches(in queues: Set<UInt64>) -> [SavedBatches.Entry] {
+        lock.withLock {
+            let first = savedBatches.partition { entry in entry.rows.contains { queues.contains($0.queue) } }
+            defer { savedBatches.removeSubrange(first...) }
+            return savedBatches[first...].sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        }
+    }
+
+    /// Whether an operator has paused the sink. False without a store.
+    func isPaused(_ sink: String) -> Bool {
+        withStore { (try? Self.number(Self.pausedKey(sink), in: $0)) == 1 } ?? false
+    }
+
+    func setPaused(_ isPaused: Bool, _ sink: String) {
+        change { batch throws(StorageError) in
+            try Self.pausedKey(sink).withBytes { key throws(StorageError) in
+                if isPaused {
+                    try batch.putState(key, in: Self.table) { $0.append(decimal: 1) }
+                } else {
+                    batch.delete(key, in: Self.table)
+                }
+            }
+        }
+    }
+
+    private static func pausedKey(_ sink: String) -> [UInt8] { Array("paused:\(sink)".utf8) }
+
     /// Gives them back: the sink that would have them after a restart takes them, one that runs already or the next of its name.
     func leave(_ numbers: Set<Int>) {
         lock.withLock {
@@ -284,7 +322,7 @@ package final class RecordStore: @unchecked Sendable {
 
 extension [UInt8] {
     /// `withUnsafeBytes`, which forgets what type the error has.
-    fileprivate func withBytes<R>(_ body: (Bytes) throws(StorageError) -> R) throws(StorageError) -> R {
+    func withBytes<R>(_ body: (Bytes) throws(StorageError) -> R) throws(StorageError) -> R {
         try withUnsafeBytes { bytes in Result { () throws(StorageError) in try body(bytes) } }.get()
     }
 }

@@ -21,8 +21,10 @@ struct StoredPlace: BitwiseCopyable {
 struct StoredRanges {
     private(set) var ranges: [(source: Int, positions: Range<UInt64>)] = []
     private(set) var count = 0
+    /// Entries of ``SavedBatches`` that are removed together with these places.
+    var batchKeys: [[UInt8]] = []
 
-    var isEmpty: Bool { ranges.isEmpty }
+    var isEmpty: Bool { ranges.isEmpty && batchKeys.isEmpty }
 
     mutating func append(_ place: StoredPlace) {
         guard place.isStored else { return }
@@ -38,10 +40,12 @@ struct StoredRanges {
     mutating func append(_ other: StoredRanges) {
         ranges += other.ranges
         count += other.count
+        batchKeys += other.batchKeys
     }
 
     mutating func removeAll() {
         ranges.removeAll(keepingCapacity: true)
         count = 0
+        batchKeys.removeAll()
     }
 }

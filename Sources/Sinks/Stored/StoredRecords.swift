@@ -1,5 +1,4 @@
 internal import Buffers
-internal import Glibc
 internal import Storage
 
 /// A worker's hands on what its sink has on disk. Confined to the worker's thread.
@@ -8,36 +7,45 @@ final class StoredRecords {
     private let inbox: SinkInbox
     /// Whether records without a path need one.
     private let needsTarget: Bool
-    /// Whether one delivery carries several records.
-    private let isJoined: Bool
     private var removals: StoreBatch?
     private var reader: StoreReader?
     /// By source and note: the use's number in the inbox.
     private var uses: [Int: [UInt32]] = [:]
-    /// For records of an earlier life that were in deliveries with others: under their first record's id the receiver may know another set.
-    private let newIDs = UInt64.random(in: .min ... .max)
-    private var lastNewID: UInt64 = 0
     /// Since when the disk does not give what is asked for, in monotonic milliseconds.
     private var failingSince: Int64?
 
-    init(_ records: RecordStore, inbox: SinkInbox, needsTarget: Bool, isJoined: Bool) {
+    init(_ records: RecordStore, inbox: SinkInbox, needsTarget: Bool) {
         self.records = records
         self.inbox = inbox
         self.needsTarget = needsTarget
-        self.isJoined = isJoined
     }
 
     /// They have their final outcome.
     func remove(_ places: StoredRanges) {
         guard !places.isEmpty else { return }
-        _ = records.withStore { store in
+        records.withStore { store in
             let batch = removals ?? store.makeBatch()
             removals = batch
             for range in places.ranges { batch.remove(range.positions, from: records.source(range.source).queue) }
+            for key in places.batchKeys { SavedBatches.delete(key, in: batch) }
             do throws(StorageError) { try store.commit(batch) } catch {
                 // The disk has failed, and the store has said so: what is not removed comes once more after the next start.
             }
         }
+    }
+
+    /// Records which rows the batch has, unless some are in memory only.
+    func save(_ batch: SinkBatch) {
+        var queues: [Int: UInt64] = [:]
+        var rows: [SavedBatches.Row] = []
+        for item in batch.items {
+            let place = item.record.header.place
+            guard place.isStored else { return }
+            let queue = queues[place.source] ?? records.source(place.source).queue.id
+            queues[place.source] = queue
+            rows.append(SavedBatches.Row(queue: queue, position: place.position))
+        }
+        batch.savedKey = records.withStore { SavedBatches.save(rows, in: $0) } ?? nil
     }
 
     // MARK: Reading back
@@ -47,10 +55,21 @@ final class StoredRecords {
         let numbers = records.takeLeftovers(of: sink)
         inbox.own(sources: numbers)
         var queues = numbers.map { Leftover(number: $0, uses: uses(of: $0), list(of: $0)) }
+        let queueIDs = Dictionary(numbers.map { ($0, records.source($0).queue.id) }) { first, _ in first }
+        let batches = records.takeSavedBatches(in: Set(queueIDs.values))
+        let batchRows = Set(batches.lazy.flatMap(\.rows))
+        var found: [SavedBatches.Row: Leftover.Record] = [:]
         var runs: [RecordOverflow.Run] = []
         var run = RecordOverflow.Run(enqueuedAt: nil)
         while let first = queues.indices.min(by: { queues[$0].time < queues[$1].time }), queues[first].time < .max {
             let (place, use, bytes) = queues[first].take()
+            if !batches.isEmpty, let queue = queueIDs[place.source] {
+                let row = SavedBatches.Row(queue: queue, position: place.position)
+                if batchRows.contains(row) {
+                    found[row] = (place, use, bytes)
+                    continue
+                }
+            }
             run.places.append(place)
             run.count(use, bytes: bytes)
             if run.places.count == Self.leftoverRun {
@@ -58,7 +77,26 @@ final class StoredRecords {
                 run = RecordOverflow.Run(enqueuedAt: nil)
             }
         }
-        return run.places.isEmpty ? runs : runs + [run]
+        // Rows that were in flight precede all others of their order keys.
+        return self.runs(of: batches, &found) + runs + (run.places.isEmpty ? [] : [run])
+    }
+
+    /// One run for each batch that still has rows. The other batches are deleted.
+    private func runs(
+        of batches: [SavedBatches.Entry], _ found: inout [SavedBatches.Row: Leftover.Record]
+    ) -> [RecordOverflow.Run] {
+        var empty = StoredRanges()
+        defer { remove(empty) }
+        return batches.compactMap { batch in
+            var run = RecordOverflow.Run(enqueuedAt: nil)
+            run.batchKey = batch.key
+            for (place, use, bytes) in batch.rows.compactMap({ found.removeValue(forKey: $0) }) {
+                run.places.append(place)
+                run.count(use, bytes: bytes)
+            }
+            if run.places.isEmpty { empty.batchKeys.append(batch.key) }
+            return run.places.isEmpty ? nil : run
+        }
     }
 
     /// A queue's records, oldest first.
@@ -174,20 +212,13 @@ final class StoredRecords {
 
     /// What an earlier life has left is as old as its events are: rows that came in days may be in one chunk.
     private func renew(_ chunk: RecordChunk) {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        let wall = Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
+        let wall = WallClock.microseconds / 1000
         let now = MonotonicClock.nanoseconds
         var times: [Int64] = []
         chunk.forEachRecord { record in
-            var header = record.header
-            let age = max(0, wall.subtractingReportingOverflow(header.eventMilliseconds).partialValue)
+            let age = max(0, wall.subtractingReportingOverflow(record.eventMilliseconds).partialValue)
             // The first one is looked at for what is too old: none counts as older than the one in front of it.
             times.append(max(times.last ?? .min, now - min(age, 1 << 40) * 1_000_000))
-            guard isJoined else { return }
-            lastNewID += 1
-            header.id = DeliveryID(high: newIDs, low: lastNewID)
-            record.replace(header)
         }
         chunk.enqueuedAt = times.first ?? now
         chunk.times = times
@@ -196,6 +227,8 @@ final class StoredRecords {
 
 /// What an earlier life of the node has left in one queue.
 private struct Leftover {
+    typealias Record = (place: StoredPlace, use: Int, bytes: Int)
+
     struct Entry {
         var position: UInt64
         var note: UInt32
@@ -217,7 +250,7 @@ private struct Leftover {
     /// Of the next one; `.max` when there is none.
     var time: UInt64 { next < entries.count ? entries[next].time : .max }
 
-    mutating func take() -> (place: StoredPlace, use: Int, bytes: Int) {
+    mutating func take() -> Record {
         let entry = entries[next]
         next += 1
         let use = uses.indices.contains(Int(entry.note)) ? uses[Int(entry.note)] : 0

@@ -1,48 +1,73 @@
 package import ConfigSchema
+package import HTTPClient
 package import RuleEngine
 
-/// TLS towards a webhook's receiver.
-package struct WebhookTLS: Sendable {
-    /// Whether the certificate must be right for the host.
-    package var verifies = true
-    /// PEM file of trusted authorities; nil for the system's.
-    package var caFile: String?
-    package var certificateFile: String?
-    package var keyFile: String?
+package enum HTTPMethod: String, Sendable, CaseIterable {
+    case get, post, put, patch, delete
 
-    package init() {}
+    package var hasBody: Bool { self != .get && self != .delete }
+}
+
+/// What a request's body is made of.
+package enum HTTPBodySource: Sendable {
+    /// The whole row.
+    case row
+    case text(String)
+    case json(JSONTemplateNode)
+}
+
+/// The kind of body that a content type announces.
+enum BodyFormat {
+    case json, form, other
+
+    init(contentType: String) {
+        let type = contentType.lowercased()
+        if type.contains("${") {
+            self = .other
+        } else {
+            self = type.contains("json") ? .json : type.contains("x-www-form-urlencoded") ? .form : .other
+        }
+    }
+}
+
+/// [RFC 6749 §4.4]
+package struct OAuth2Settings: Sendable {
+    /// Where the client's id and secret go. [RFC 6749 §2.3.1]
+    package enum CredentialsPlace: String, Sendable, CaseIterable { case header, body }
+
+    package var tokenURL: String
+    package var clientID: String
+    package var clientSecret: SecretString
+    package var scope: String?
+    package var audience: String?
+    package var caFile: String?
+    package var credentialsPlace = CredentialsPlace.header
 }
 
 package enum WebhookAuthentication: Sendable {
     case none
     case basic(username: String, password: SecretString)
     case bearer(SecretString)
-}
-
-package enum HTTPVersionChoice: String, Sendable, CaseIterable {
-    case auto
-    case http1 = "1.1"
-    case http2 = "2"
+    case oauth2(OAuth2Settings)
 }
 
 /// A webhook: EMQX's connector and action together.
 package struct WebhookSettings: Sendable {
-    /// `scheme://host[:port][/base]`, http or https, no user info, no placeholders. A query may follow when ``path`` is
-    /// empty, with placeholders.
+    /// `scheme://host[:port][/path]`. A query may follow if ``path`` is empty. Path and query may hold placeholders.
     package var url: String
     package var method = HTTPMethod.post
     /// Appended to the URL's path with one slash between; `?…` as it is.
     package var path = ""
-    /// The connector's, then the action's, which win over those of the same name (in any case).
+    /// The connector's, then the action's, which replace those of the same name in any letter case.
     package var headers: [(name: String, value: String)] = []
     package var body = HTTPBodySource.row
-    /// Whether templates know what EMQX's do not.
+    /// Whether templates may use what EMQX does not know.
     package var extensions = true
     package var missing = MissingPolicy.compat
-    /// Connections per node; with HTTP/1.1 also the requests under way.
-    package var poolSize = 8
+    /// The most HTTP/1.1 connections; nil for as many as the worker's window allows.
+    package var poolSize: Int?
     package var version = HTTPVersionChoice.auto
-    package var tls = WebhookTLS()
+    package var tls = ClientTLS()
     package var authentication = WebhookAuthentication.none
     package var proxy = ""
     /// Hosts that may resolve to private addresses.
@@ -50,34 +75,88 @@ package struct WebhookSettings: Sendable {
     package var connectTimeout: Duration = .seconds(15)
     package var totalTimeout: Duration = .seconds(30)
     package var policy = HTTPRetryPolicy()
+    /// A condition over `status`, `headers` and `body` that a successful status must meet too.
+    package var successCondition: RowCondition?
     /// Whether `Idempotency-Key` and `webhook-id` are sent.
     package var sendsDeliveryID = true
+    package var signer: WebhookSigner?
+    package var compresses = false
+    package var maxRedirects = 0
+    /// What variables and files brought into the rule files.
+    package var interpolatedSecrets: SecretValues?
 
-    /// Where ``headers`` say nothing else.
-    var contentType = "application/json"
+    /// For requests whose headers name no content type.
+    var defaultContentType = "application/json"
 
     package init(url: String) { self.url = url }
 
-    /// The URL without its query.
-    var base: String { String(url.prefix { $0 != "?" }) }
-    /// The action's path; the URL's query stands for an empty one.
-    var effectivePath: String { path.isEmpty ? String(url.drop { $0 != "?" }) : path }
-
-    /// What EMQX's connector sends by default and HTTP/2 does not forbid.
-    private var defaultHeaders: [(name: String, value: String)] {
-        [(name: "accept", value: "application/json"), (name: "content-type", value: contentType)]
+    /// The last header of each name.
+    var uniqueHeaders: [(name: String, value: String)] {
+        var seen: Set<String> = []
+        return headers.reversed().filter { seen.insert($0.name.lowercased()).inserted }.reversed()
     }
 
-    /// All headers in effect, each name once.
-    var effectiveHeaders: [(name: String, value: String)] {
-        var result: [(name: String, value: String)] = []
-        for header in defaultHeaders + headers {
-            if let index = result.firstIndex(where: { $0.name.lowercased() == header.name.lowercased() }) {
-                result[index] = header
-            } else {
-                result.append(header)
-            }
+    var contentType: String { headers.last { $0.name.lowercased() == "content-type" }?.value ?? defaultContentType }
+
+    var bodyFormat: BodyFormat { BodyFormat(contentType: contentType) }
+
+    /// The values that must not be shown, in the forms in which a receiver may echo them.
+    var secrets: [String] {
+        var secrets = interpolatedSecrets?.longValues ?? []
+        secrets += headers.filter { CredentialName.isOne($0.name) }.flatMap {
+            [$0.value, String($0.value.drop { $0 != " " }.dropFirst())]
         }
-        return result
+        switch authentication {
+        case .none: break
+        case .basic(let username, let password):
+            secrets += [password.revealed, ByteEncodings.base64(Array("\(username):\(password.revealed)".utf8))]
+        case .bearer(let token): secrets.append(token.revealed)
+        case .oauth2(let oauth):
+            let pair = [oauth.clientID, oauth.clientSecret.revealed].map(ByteEncodings.percentEncoded)
+            secrets += [oauth.clientSecret.revealed, ByteEncodings.base64(Array(pair.joined(separator: ":").utf8))]
+        }
+        return secrets + secrets.map(ByteEncodings.percentEncoded) + secrets.map { $0.replacing("/", with: "\\/") }
     }
+
+    /// How to connect to an address with these settings.
+    func endpoint(_ address: HTTPAddress) -> HTTPEndpoint {
+        var endpoint = HTTPEndpoint(address)
+        endpoint.tls = tls
+        endpoint.version = version
+        endpoint.proxy = proxy
+        endpoint.addressGuard = AddressGuard(host: address.host, allowHosts: allowHosts)
+        return endpoint
+    }
+}
+
+extension SinkDefinition {
+    /// A webhook. [EMQX rule-sql: http action]
+    /// - Throws: what is wrong with the settings.
+    package static func webhook(
+        _ name: String, _ settings: WebhookSettings, worker: WorkerSettings = .webhook
+    ) throws(SinkFailure) -> SinkDefinition {
+        var (settings, worker) = (settings, worker)
+        // Neither a form nor a request without a body has room for a second row.
+        if !settings.method.hasBody || settings.bodyFormat == .form { worker.batch.maxMessages = 1 }
+        if worker.batch.isJoined, worker.batch.format == .ndjson {
+            settings.defaultContentType = "application/x-ndjson"
+        }
+        let renderer = try WebhookRenderer(settings)
+        return SinkDefinition(
+            name: name, type: "http", worker: worker, renderer: renderer,
+            kind: .http { [batches = worker.batch] context throws(SinkFailure) in
+                try WebhookSink(renderer, batches, context)
+            })
+    }
+}
+
+extension WorkerSettings {
+    /// A webhook's defaults.
+    package static let webhook: WorkerSettings = {
+        var settings = WorkerSettings()
+        settings.inflightWindow = 512
+        settings.batchesAreRequests = true
+        settings.keepsDeadLetters = true
+        return settings
+    }()
 }

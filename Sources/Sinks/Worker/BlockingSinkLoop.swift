@@ -46,15 +46,10 @@ final class BlockingSinkLoop: Sendable {
         let end = MonotonicClock.nanoseconds + 100_000_000
         for _ in 0..<64 {
             let now = MonotonicClock.nanoseconds
-            guard now < end, let batch = worker.scheduler.nextBatch(now) else { return }
-            switch worker.sink.write(batch, now: now) {
-            case .finished(let verdict, let delivered, let except, let refusal):
-                worker.complete(
-                    batch, verdict, delivered: delivered, except: except, refusal: refusal,
-                    now: MonotonicClock.nanoseconds)
-            case .started:
-                preconditionFailure("A sink on a thread of its own answers at once.")
-            }
+            guard now < end, let batch = worker.nextBatch(now) else { return }
+            let outcome = worker.sink.write(batch, now: now)
+            precondition(outcome != .started, "A sink on a thread of its own answers at once.")
+            worker.complete(batch, outcome, now: MonotonicClock.nanoseconds)
             worker.publish()
         }
     }

@@ -23,7 +23,24 @@ extension DeliveryScheduler {
                 $0.failed -= 1
             }
         }
+        if let key = run.batchKey {
+            if restoreBatch(chunk, key: key, count: run.places.count) { return }
+            settled.batchKeys.append(key)
+        }
         if chunk.buffer.isEmpty { queue.spent.append(chunk) } else { queue.admit(chunk) }
+    }
+
+    /// Makes the records of a batch that was sent before the restart a batch again, due for a retry.
+    /// - Returns: false if the settings do not allow that batch any more.
+    private func restoreBatch(_ chunk: RecordChunk, key: [UInt8], count: Int) -> Bool {
+        let batch = SinkBatch()
+        guard !chunk.buffer.isEmpty, count <= settings.batch.maxMessages, queue.admit(chunk, into: batch) else {
+            return false
+        }
+        batch.attempt = 1
+        batch.savedKey = key
+        scheduleRetry(batch)
+        return true
     }
 
     /// Takes what another sink had, or an earlier life of the node, behind all that is here.
@@ -60,5 +77,6 @@ extension DeliveryScheduler {
             }
         }
         settled.append(run.places)
+        if let key = run.batchKey { settled.batchKeys.append(key) }
     }
 }

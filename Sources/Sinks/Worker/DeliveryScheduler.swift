@@ -7,10 +7,18 @@ internal import RuleEngine
 /// takes over into the published counters.
 final class DeliveryScheduler {
     let settings: WorkerSettings
-    /// Whether all records of a batch must agree in target and headers: for sinks whose batch is one request.
-    private let sameTarget: Bool
-    /// Most batches under way; the sink may lower it.
-    var window: Int
+    private var concurrency: AdaptiveConcurrency
+    private var pacer: RequestPacer
+    /// See ``Sink/maxInflight``.
+    var sinkLimit = Int.max
+    var isPaused = false
+    private let hasDeadLetters: Bool
+    /// Records that have become dead letters since the owner took the last ones.
+    private var failed: [FailedRecord] = []
+    /// Dead letters are made on the thread that all webhooks share.
+    private static let maxLettersPerRound = 256
+    /// Whether expired records are left for the next round.
+    private var isExpiring = false
     var queue: RecordQueue
     private(set) var breaker: CircuitBreaker
     var waiting: [ObjectIdentifier: SinkBatch] = [:]
@@ -24,8 +32,8 @@ final class DeliveryScheduler {
     /// What has been dropped in all, but for that in ``deltas``.
     private var droppedBefore = SinkTrouble.Loss()
     var waitingBytes = 0
-    /// Of what waits for a retry; looked up anew once a second, since it may have been delivered meanwhile.
-    private var waitingOldest: Int64?
+    /// Of the batches that are in flight or await a retry. Recomputed once a second, so it may lag.
+    private var batchesOldest: Int64?
     private var nextWaitingCheck: Int64 = 0
     /// True while draining: nothing waits for a fuller batch.
     private var isFlushing = false
@@ -45,15 +53,18 @@ final class DeliveryScheduler {
     /// Records with their final outcome that are in the log still.
     var settled = StoredRanges()
 
-    init(settings: WorkerSettings, sameTarget: Bool, random: RandomSource = .system) {
+    init(settings: WorkerSettings, hasDeadLetters: Bool, random: RandomSource = .system) {
         self.settings = settings
-        self.sameTarget = sameTarget
+        self.hasDeadLetters = hasDeadLetters
         self.random = random
-        window = max(1, settings.inflightWindow)
+        concurrency = AdaptiveConcurrency(maxLimit: settings.inflightWindow)
+        pacer = RequestPacer(settings.rateLimit)
         queue = RecordQueue(order: settings.order)
         breaker = CircuitBreaker(settings.breaker, firstPause: settings.retry.initial)
     }
 
+    /// The most batches in flight at this moment.
+    var window: Int { min(concurrency.limit, sinkLimit) }
     var isEmpty: Bool { queue.count == 0 && waiting.isEmpty && outstanding.isEmpty && overflow.isEmpty }
     /// Of all records, those under way and those on disk alone included.
     var heldBytes: Int { memoryBytes + overflow.bytes }
@@ -73,7 +84,7 @@ final class DeliveryScheduler {
 
     /// The next batch to deliver, which counts as under way until ``complete(_:_:delivered:except:now:)``.
     func nextBatch(_ now: Int64) -> SinkBatch? {
-        guard outstanding.count < window, breaker.blockedUntil(now) == nil else { return nil }
+        guard !isExpiring, !isBlocked(now) else { return nil }
         let hasNew = queue.hasReady && isWorthABatch(now)
         // New ones and those that have failed take turns to see whether the other side is back: it may refuse one of them for ever.
         if !(hasNew && hasProbedOld && !breaker.isClosed), let batch = dueRetry(now) ?? probe(now) {
@@ -85,7 +96,7 @@ final class DeliveryScheduler {
         let batch = pool.popLast() ?? SinkBatch()
         queue.fill(
             batch, maxMessages: max(1, settings.batch.maxMessages), maxBytes: settings.batch.maxBytes,
-            sameTarget: sameTarget)
+            sameTarget: settings.batchesAreRequests)
         guard batch.count > 0 else {
             pool.append(batch)
             return nil
@@ -111,6 +122,10 @@ final class DeliveryScheduler {
         case .delivered:
             lastFailure = nil
             succeeded(now)
+            if let timings = batch.lastAttempt?.timings {
+                let latency = Int64(timings.total - timings.requestStarted) * 1000
+                concurrency.requestSucceeded(latency: latency, startedAt: batch.startedAt, now: now)
+            }
             end(batch) { [isRetry = batch.attempt > 1] in
                 $0.success += 1
                 if isRetry { $0.retriedSuccess += 1 }
@@ -118,8 +133,9 @@ final class DeliveryScheduler {
         case .permanent(let reason):
             lastFailure = reason
             succeeded(now)
-            fail(batch)
+            fail(batch, .refused)
         case .retryable(let reason, let after):
+            concurrency.requestFailed(startedAt: batch.startedAt, now: now)
             let asked = time(askedFor: after, now)
             breaker.failed(now, notBefore: asked, opens: false, isOwn: hasOwnFault(batch))
             retry(batch, reason, notBefore: asked, now)
@@ -132,22 +148,24 @@ final class DeliveryScheduler {
         }
     }
 
-    /// Drops what is too old.
+    /// Counts a further request of one attempt, such as a redirect, against the rate limit.
+    func countFollowUpRequest(_ now: Int64) { pacer.requestStarted(now) }
+
+    /// Ends the records that are too old. Those on disk alone follow once they have been read back.
     func expire(_ now: Int64) {
         let maxAge = settings.maxAge?.nanoseconds ?? .max
         while let oldest = queue.oldestEnqueuedAt, oldest.addingSaturating(maxAge) <= now {
-            dropOldest { $0.droppedExpired += 1 }
+            isExpiring = failed.count >= Self.maxLettersPerRound
+            if isExpiring { return }
+            dropOldest(hasExpired: true) { $0.droppedExpired += 1 }
         }
-        while let oldest = overflow.runs.first?.enqueuedAt, oldest.addingSaturating(maxAge) <= now,
-            let run = overflow.removeFirst()
-        {
-            drop(run) { $0.droppedExpired += 1 }
-        }
+        isExpiring = false
         guard now >= nextWaitingCheck else { return }
         for batch in waiting.values where batch.enqueuedAt.addingSaturating(maxAge) <= now {
+            for item in batch.items { addDeadLetter(item.record, .expired, of: batch) }
             drop(waiting: batch) { $0.droppedExpired += 1 }
         }
-        waitingOldest = waiting.values.lazy.map(\.enqueuedAt).min()
+        batchesOldest = [waiting, outstanding].lazy.flatMap(\.values).map(\.enqueuedAt).min()
         nextWaitingCheck = now.addingSaturating(min(1_000_000_000, max(1_000_000, maxAge / 8)))
     }
 
@@ -173,14 +191,14 @@ final class DeliveryScheduler {
         hurryRetries(now, all: true)
     }
 
-    /// Calls `body` for each record that has no final outcome, with the time of its coming and whether it was tried; those of one order key
-    /// in their order.
-    func forEachRecord(_ body: (SinkRecord, _ enqueuedAt: Int64, _ wasTried: Bool) -> Void) {
+    /// Calls `body` for each record that has no final outcome, with its time of arrival. Records of one order key
+    /// come in their order.
+    func forEachRecord(_ body: (SinkRecord, _ enqueuedAt: Int64) -> Void) {
         let tried = Array(outstanding.values) + waiting.values
         for batch in tried.sorted(by: { $0.enqueuedAt < $1.enqueuedAt }) {
-            for item in batch.items { body(item.record, batch.enqueuedAt, true) }
+            for item in batch.items { body(item.record, batch.enqueuedAt) }
         }
-        queue.forEachRecord { body($0, $1, false) }
+        queue.forEachRecord(body)
     }
 
     /// Gives everything up, also what is under way.
@@ -202,12 +220,12 @@ final class DeliveryScheduler {
         if let maxAge = settings.maxAge?.nanoseconds, let oldest = queue.oldestEnqueuedAt {
             wake = oldest.addingSaturating(maxAge)
         }
-        if let maxAge = settings.maxAge?.nanoseconds, !waiting.isEmpty, let oldest = waitingOldest {
+        if let maxAge = settings.maxAge?.nanoseconds, !waiting.isEmpty, let oldest = batchesOldest {
             wake = min(wake, max(nextWaitingCheck, oldest.addingSaturating(maxAge)))
         }
-        guard outstanding.count < window else { return wake }
         if readsBack { wake = min(wake, readsAgainAt) }
-        if let until = breaker.blockedUntil(now) { return isEmpty ? wake : min(wake, until) }
+        guard outstanding.count < window else { return wake }
+        if let until = blockedUntil(now) { return isEmpty ? wake : min(wake, until) }
         if let retry = nextRetry() { wake = min(wake, retry) }
         if let probe = nextProbe { wake = min(wake, probe) }
         if queue.hasReady, let oldest = queue.oldestEnqueuedAt {
@@ -219,8 +237,7 @@ final class DeliveryScheduler {
     /// When the oldest record was handed over that has no final outcome.
     var oldestEnqueuedAt: Int64? {
         var oldest = queue.oldestEnqueuedAt ?? overflow.runs.first?.enqueuedAt ?? .max
-        if !waiting.isEmpty, let first = waitingOldest { oldest = min(oldest, first) }
-        for batch in outstanding.values { oldest = min(oldest, batch.enqueuedAt) }
+        if !waiting.isEmpty || !outstanding.isEmpty, let first = batchesOldest { oldest = min(oldest, first) }
         return oldest == .max ? nil : oldest
     }
 
@@ -229,8 +246,17 @@ final class DeliveryScheduler {
 
     /// Whether nothing that is handed over could be delivered at once.
     func isBlocked(_ now: Int64) -> Bool {
-        outstanding.count >= window || breaker.blockedUntil(now) != nil
+        outstanding.count >= window || blockedUntil(now) != nil
     }
+
+    /// When a delivery may start next; nil for now.
+    private func blockedUntil(_ now: Int64) -> Int64? {
+        let until = isPaused ? .max : max(breaker.blockedUntil(now) ?? now, pacer.nextStart)
+        return until > now ? until : nil
+    }
+
+    /// The records that have become dead letters since the last call. They are among the settled ones too.
+    func takeFailed() -> [FailedRecord] { failed.isEmpty ? [] : exchange(&failed, with: []) }
 
     /// How many records were given up after their last attempt since the last call.
     func takeGivenUp() -> Int {
@@ -285,9 +311,14 @@ extension DeliveryScheduler {
 
     private func begin(_ batch: SinkBatch, _ now: Int64) -> SinkBatch {
         breaker.attempt(now)
+        pacer.requestStarted(now)
         triedAt = now
+        batch.startedAt = now
         batch.attempt += 1
+        batchesOldest =
+            waiting.isEmpty && outstanding.isEmpty ? batch.enqueuedAt : min(batchesOldest ?? .max, batch.enqueuedAt)
         outstanding[ObjectIdentifier(batch)] = batch
+        concurrency.requestStarted(inflight: outstanding.count)
         outstandingBytes += batch.bytes
         count(batch.items[...]) { [isRetry = batch.attempt > 1] in
             $0.queuing -= 1
@@ -319,15 +350,19 @@ extension DeliveryScheduler {
         lastFailure = reason
         if let most = settings.retry.maxAttempts, batch.attempt >= most {
             givenUp += batch.count
-            return fail(batch)
+            return fail(batch, .outOfAttempts)
         }
         batch.isServerPaced = asked > 0
         batch.notBefore = max(asked, now.addingSaturating(delay(afterAttempt: batch.attempt)))
         count(batch.items[...]) { $0.queuing += 1 }
         if batch.attempt == 2 { detach(batch) }
+        scheduleRetry(batch)
+    }
+
+    func scheduleRetry(_ batch: SinkBatch) {
         waiting[ObjectIdentifier(batch)] = batch
         waitingBytes += batch.bytes
-        waitingOldest = min(waitingOldest ?? .max, batch.enqueuedAt)
+        batchesOldest = min(batchesOldest ?? .max, batch.enqueuedAt)
         retries.insert(RetryTurn(batch))
     }
 
@@ -364,7 +399,18 @@ extension DeliveryScheduler {
         batch.ownChunk = copy
     }
 
-    private func fail(_ batch: SinkBatch) {
+    private func addDeadLetter(_ record: SinkRecord, _ cause: FailedRecord.Cause, of batch: SinkBatch?) {
+        guard hasDeadLetters else { return }
+        let refusal = batch?.refusals[record.id]
+        failed.append(
+            FailedRecord(
+                frame: Array(UnsafeRawBufferPointer(start: record.start, count: record.length)),
+                cause: refusal == nil ? cause : .refused, attempts: batch?.attempt ?? 0,
+                lastAttempt: refusal ?? batch?.lastAttempt, sinkFailure: lastFailure))
+    }
+
+    private func fail(_ batch: SinkBatch, _ cause: FailedRecord.Cause) {
+        for item in batch.items { addDeadLetter(item.record, cause, of: batch) }
         end(batch) { [isRetry = batch.attempt > 1] in
             $0.failed += 1
             if isRetry { $0.retriedFailed += 1 }
@@ -388,6 +434,7 @@ extension DeliveryScheduler {
         }
         count(arrived[...]) { $0.success += 1 }
         count(refused[...]) { $0.failed += 1 }
+        for item in refused { addDeadLetter(item.record, .refused, of: batch) }
         var done = arrived + refused
         for item in done {
             batch.bytes -= item.record.length
@@ -408,7 +455,9 @@ extension DeliveryScheduler {
         queue.release(batch.items[...], isLast: true)
         batch.items.removeAll(keepingCapacity: true)
         batch.attempt = 0
-        batch.bytes = 0
+        (batch.bytes, batch.requestBytes, batch.lastAttempt) = (0, 0, nil)
+        if !batch.refusals.isEmpty { batch.refusals = [:] }
+        if let key = batch.savedKey.take() { settled.batchKeys.append(key) }
         batch.generation += 1
         batch.ownChunk = nil
         if pool.count < 256 { pool.append(batch) }
@@ -423,9 +472,10 @@ extension DeliveryScheduler {
 
     /// - Returns: the bytes that became free.
     @discardableResult
-    private func dropOldest(_ outcome: (inout SinkCounters) -> Void) -> Int {
+    private func dropOldest(hasExpired: Bool = false, _ outcome: (inout SinkCounters) -> Void) -> Int {
         var length = 0
         queue.dropOldest { record in
+            if hasExpired { addDeadLetter(record, .expired, of: nil) }
             length = record.length
             change(record) {
                 $0.queuing -= 1

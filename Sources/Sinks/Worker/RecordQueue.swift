@@ -99,6 +99,29 @@ struct RecordQueue {
         }
     }
 
+    /// Makes a chunk's records an empty batch's, bypassing the lanes' queues.
+    /// - Returns: false, and changes nothing, if that would overtake other records of their lanes.
+    mutating func admit(_ chunk: RecordChunk, into batch: SinkBatch) -> Bool {
+        var isFirstInLanes = true
+        chunk.forEachRecord { record in
+            guard holdsLanes, let index = laneOfKey[hasKeys ? record.header.orderKey : 0] else { return }
+            let lane = lanes[Int(index)]
+            if lane.isHeld || lane.isReady || lane.count > 0 { isFirstInLanes = false }
+        }
+        guard isFirstInLanes else { return false }
+        let slot = store(chunk)
+        chunk.times = []
+        batch.enqueuedAt = chunk.enqueuedAt
+        chunk.forEachRecord { record in
+            let lane = laneIndex(record.header.orderKey)
+            lanes[Int(lane)].isHeld = holdsLanes
+            batch.items.append(SinkBatch.Item(record: record, chunk: slot, lane: lane))
+            batch.bytes += record.length
+            chunk.live += 1
+        }
+        return true
+    }
+
     /// Calls `body` for each record, with the time of its coming, oldest first.
     func forEachRecord(_ body: (SinkRecord, _ enqueuedAt: Int64) -> Void) {
         var index = oldest
@@ -182,7 +205,7 @@ struct RecordQueue {
 extension RecordQueue {
     private func fits(_ record: SinkRecord, _ batch: SinkBatch, _ maxBytes: Int, _ sameTarget: Bool) -> Bool {
         guard let first = batch.items.first?.record else { return true }
-        guard batch.bytes + record.length <= maxBytes else { return false }
+        guard batch.requestBytes + record.requestLength <= maxBytes else { return false }
         return !sameTarget
             || (compareBytes(record.target, first.target) == 0 && compareBytes(record.headers, first.headers) == 0)
     }
@@ -196,6 +219,7 @@ extension RecordQueue {
             let node = removeHead(of: lane)
             batch.enqueuedAt = batch.items.isEmpty ? node.enqueuedAt : min(batch.enqueuedAt, node.enqueuedAt)
             batch.bytes += record.length
+            batch.requestBytes += record.requestLength
             batch.items.append(SinkBatch.Item(record: record, chunk: node.chunk, lane: lane))
         }
     }

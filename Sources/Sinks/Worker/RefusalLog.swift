@@ -6,12 +6,15 @@ struct RefusalLog {
     /// Deliveries in a row, over so long a time, after which nobody takes it for the records' own fault.
     private static let lasting = (count: 3, time: Int64(1_000_000_000))
 
+    let hasDeadLetters: Bool
     private var inARow = 0
     private var since: Int64 = 0
     private(set) var isLasting = false
     private var records = 0
     private var reason = ""
     private var nextLine = Int64.min
+
+    init(hasDeadLetters: Bool) { self.hasDeadLetters = hasDeadLetters }
 
     mutating func add(_ count: Int, _ reason: String, _ now: Int64, _ logger: Logger) {
         if inARow == 0 { since = now }
@@ -52,7 +55,8 @@ struct RefusalLog {
         guard records > 0 else { return }
         nextLine = now + Self.pause
         logger.warning(
-            "Records were refused for good and are lost.",
+            hasDeadLetters
+                ? "Records were refused for good and are dead letters." : "Records were refused for good and are lost.",
             metadata: ["sink.reason": "\(reason)", "sink.lost": "\(records)"])
         records = 0
     }

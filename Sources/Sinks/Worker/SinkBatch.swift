@@ -1,7 +1,7 @@
 /// Records that are delivered together: what one request or one write carries.
 ///
 /// Confined to the worker's thread; pooled by the scheduler. Over all attempts a batch stays as it is, so that
-/// its ``id`` names the same bytes each time.
+/// its id names the same records each time.
 package final class SinkBatch {
     struct Item {
         var record: SinkRecord
@@ -22,6 +22,18 @@ package final class SinkBatch {
     /// Of the oldest record.
     var enqueuedAt: Int64 = 0
     var bytes = 0
+    /// Without the records' origins; while the batch is being filled.
+    var requestBytes = 0
+    /// When the current attempt started, in monotonic nanoseconds.
+    var startedAt: Int64 = 0
+    /// Set by sinks that record their attempts.
+    var lastAttempt: DeliveryAttempt?
+    /// The attempts in which single records were refused.
+    var refusals: [DeliveryID: DeliveryAttempt] = [:]
+    /// Its entry in ``SavedBatches``.
+    var savedKey: [UInt8]?
+    /// Set for a ``TestDelivery``, which the scheduler does not know.
+    var testCompletion: (() -> Void)?
     /// Tells a pooled batch's lives apart in the retry heap.
     var generation = 0
     /// Where the records lie once they no longer pin the shards' chunks.
@@ -29,14 +41,19 @@ package final class SinkBatch {
 
     package var count: Int { items.count }
     package subscript(index: Int) -> SinkRecord { items[index].record }
-    /// The first record's.
-    package var id: DeliveryID { items.first?.record.id ?? DeliveryID(high: 0, low: 0) }
 
-    /// What a request with a part of the records is called: those of other parts, and of the whole, have other names.
-    func id(of rows: Range<Int>) -> DeliveryID {
-        guard rows.count < count else { return id }
-        var id = self[rows.lowerBound].id
-        id.low ^= UInt64(rows.count) &* 0x9E37_79B9_7F4A_7C15
-        return id
+    /// The id of a request with these records: a single record's own, or a hash of all of theirs. It depends on nothing
+    /// else, so a receiver never sees one id with different records.
+    /// - Parameter rows: positions in the batch; at least one.
+    func id(of rows: [Int]) -> DeliveryID {
+        guard rows.count > 1 else { return self[rows[0]].id }
+        var sum = DeliveryID(high: 0, low: 0)
+        for row in rows {
+            withUnsafeBytes(of: self[row].id) { bytes in
+                sum.high &+= orderHash(bytes, seed: 1)
+                sum.low &+= orderHash(bytes, seed: 2)
+            }
+        }
+        return sum
     }
 }

@@ -87,6 +87,13 @@ package struct SinkStatus: Sendable {
     package let trouble: SinkTrouble
     /// It was removed, and delivers what it has.
     package let isDraining: Bool
+    package let isPaused: Bool
+    /// How many deliveries may be in flight at this moment.
+    package let concurrencyLimit: Int
+    /// Nil for a sink that sends no requests.
+    package let deliveries: DeliveryLog?
     /// By rule.
     package let rules: [(ruleID: String, counters: SinkCounters)]
+
+    package var id: String { "\(type):\(name)" }
 }

@@ -38,6 +38,12 @@ final class SinkInbox: Sendable {
         var uses: [SinkCounters] = []
         var useKeys: [UseKey] = []
         var phase = Phase.running
+        var isPaused = false
+        /// Requests that an operator is waiting for.
+        var tests: [TestDelivery] = []
+        /// Set when either has changed since the last round began.
+        var hasCommands = false
+        var concurrencyLimit = 1
         /// Monotonic nanoseconds until which the worker takes nothing, since older records may still come from a sink before this one.
         var heldUntil: Int64 = 0
         /// Of these older records, when it began to wait.
@@ -98,6 +104,26 @@ final class SinkInbox: Sendable {
 
     /// Monotonic nanoseconds; nil unless it drains.
     var drainEnd: Int64? { state.withLock { if case .draining(let until) = $0.phase { until } else { nil } } }
+
+    var isRunning: Bool { state.withLock { $0.phase == .running } }
+
+    var isPaused: Bool { state.withLock { $0.isPaused } }
+
+    /// Whether that many more bytes leave a tenth of the buffer for new rows. An empty buffer takes anything.
+    func hasRoom(for bytes: Int) -> Bool {
+        let held = heldBytes
+        return held + bytes <= maxBytes / 10 * 9 || held == 0 && bytes <= maxBytes
+    }
+
+    /// Changes what an operator controls, and wakes the worker.
+    func command(_ change: (inout State) -> Void) {
+        state.withLock { state in
+            change(&state)
+            state.hasCommands = true
+            state.sleep = .none
+        }
+        wakeUp()
+    }
 
     var sources: Set<Int> { state.withLock { $0.sources } }
 
@@ -321,6 +347,8 @@ extension SinkInbox {
         /// See ``State``.
         var droppedFull: Int
         var congestedSince: Int64
+        var isPaused: Bool
+        var tests: [TestDelivery]
     }
 
     /// Publishes what the scheduler counted and takes what shards handed over.
@@ -336,7 +364,8 @@ extension SinkInbox {
             if !settled.isEmpty { state.settled = StoredRanges() }
             var round = Round(
                 chunks: [], dropBytes: 0, phase: state.phase, settled: settled, droppedFull: state.droppedFull,
-                congestedSince: state.congestedSince)
+                congestedSince: state.congestedSince, isPaused: state.isPaused, tests: exchange(&state.tests, with: []))
+            state.hasCommands = false
             guard isLast || !isHeld(state) else {
                 round.heldUntil = state.heldUntil
                 return round
@@ -381,7 +410,9 @@ extension SinkInbox {
     ) -> Bool {
         state.withLock { state in
             publish(scheduler, connection, &state)
-            guard state.phase == knownPhase, !state.hasNewTrouble, state.pendingDrop == 0 || isHeld(state) else {
+            guard state.phase == knownPhase, !state.hasNewTrouble, !state.hasCommands,
+                state.pendingDrop == 0 || isHeld(state)
+            else {
                 return false
             }
             state.sleep = sleep
@@ -395,6 +426,7 @@ extension SinkInbox {
         scheduler.takeDeltas { state.uses[$0] += $1 }
         state.takenBytes = scheduler.heldBytes
         state.oldestTaken = scheduler.oldestEnqueuedAt
+        state.concurrencyLimit = scheduler.window
         if let connection { state.state = connection }
         if let failure = scheduler.lastFailure { state.lastError = failure }
         for chunk in scheduler.takeSpent() { recycle(chunk, &state) }
@@ -479,7 +511,7 @@ extension SinkInbox {
         congested.store(false, ordering: .relaxed)
     }
 
-    func status(name: String, type: String) -> SinkStatus {
+    func status(name: String, type: String, deliveries: DeliveryLog?) -> SinkStatus {
         state.withLock { state in
             var sum = SinkCounters()
             for use in state.uses { sum += use }
@@ -491,7 +523,8 @@ extension SinkInbox {
                 lastError: state.lastError,
                 isCongested: isCongested,
                 trouble: state.trouble,
-                isDraining: state.phase != .running,
+                isDraining: state.phase != .running, isPaused: state.isPaused,
+                concurrencyLimit: state.concurrencyLimit, deliveries: deliveries,
                 rules: Self.byRule(state.useKeys, state.uses))
         }
     }

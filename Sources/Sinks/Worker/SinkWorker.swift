@@ -18,6 +18,11 @@ package final class SinkWorker: @unchecked Sendable {
     private let renderer: any RecordRenderer
     private let records: RecordStore
     private let stored: StoredRecords
+    private let directory: SinkDirectory
+    private let deliveries: DeliveryLog?
+    private let deadLetters: DeadLetterRouter
+    let injector: RecordInjector
+    private var tests: [TestDelivery] = []
     /// ``RecordStore/offers`` when it last looked for leftovers.
     private var knownOffers = 0
     /// What an earlier sink had on disk alone.
@@ -31,8 +36,8 @@ package final class SinkWorker: @unchecked Sendable {
     private let succession = Mutex(Succession.open)
     private var connection = SinkStatus.State.connecting
     private let troubleObserver: (@Sendable (SinkTrouble) -> Void)?
-    private var refusals = RefusalLog()
-    private var trouble = TroubleWatch()
+    private var refusals: RefusalLog
+    private var trouble: TroubleWatch
     /// See ``SinkInbox/Round``, of the latest one.
     private var droppedFull = 0
     private var congestedSince: Int64 = 0
@@ -47,7 +52,7 @@ package final class SinkWorker: @unchecked Sendable {
     private var silence: Int64 { connection == .connected ? 10_000_000_000 : 1_000_000_000 }
 
     init(
-        _ definition: SinkDefinition, sink: any Sink, sameTarget: Bool, records: RecordStore, logger: Logger,
+        _ definition: SinkDefinition, sink: any Sink, deliveries: DeliveryLog?, services: SinkServices,
         wakeUp: @escaping @Sendable () -> Void
     ) throws(SinkFailure) {
         name = definition.name
@@ -57,14 +62,23 @@ package final class SinkWorker: @unchecked Sendable {
         stateObserver = definition.stateObserver
         troubleObserver = definition.troubleObserver
         self.sink = sink
-        var logger = logger
-        logger[metadataKey: "sink.name"] = "\(definition.type):\(definition.name)"
+        self.deliveries = deliveries
+        directory = services.directory
+        var logger = services.logger
+        logger[metadataKey: "sink.name"] = "\(definition.id)"
         self.logger = logger
         inbox = SinkInbox(settings: settings, wakeUp: wakeUp)
-        scheduler = DeliveryScheduler(settings: settings, sameTarget: sameTarget)
-        self.records = records
-        stored = StoredRecords(
-            records, inbox: inbox, needsTarget: renderer.constantTarget == nil, isJoined: settings.batch.isJoined)
+        scheduler = DeliveryScheduler(settings: settings, hasDeadLetters: definition.hasDeadLetters)
+        refusals = RefusalLog(hasDeadLetters: definition.hasDeadLetters)
+        trouble = TroubleWatch(hasDeadLetters: definition.hasDeadLetters)
+        records = services.records
+        stored = StoredRecords(records, inbox: inbox, needsTarget: renderer.constantTarget == nil)
+        deadLetters = DeadLetterRouter(definition, inbox: inbox, services: services)
+        injector = RecordInjector(inbox: inbox, records: records) { [inbox, records] in
+            SinkAppender(
+                inbox: inbox, renderer: definition.renderer, settings: definition.worker, records: records,
+                sink: definition.id)
+        }
         done = try EventSignal()
         records.watch(for: ObjectIdentifier(self), wakeUp)
     }
@@ -97,7 +111,22 @@ package final class SinkWorker: @unchecked Sendable {
     }
 
     /// Any thread.
-    package func status() -> SinkStatus { inbox.status(name: name, type: type) }
+    package func status() -> SinkStatus { inbox.status(name: name, type: type, deliveries: deliveries) }
+
+    /// Stops or continues deliveries; rows are buffered meanwhile. A pause lasts across reloads and restarts. Any thread.
+    package func setPaused(_ isPaused: Bool) {
+        records.setPaused(isPaused, id)
+        inbox.command { $0.isPaused = isPaused }
+    }
+
+    /// Sends one request for a row, a JSON object, and waits for its outcome. Not for event loops.
+    package func sendTest(row: String) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt) {
+        guard deliveries != nil else { throw SinkFailure("\(id) sends no requests") }
+        let test = try TestDelivery(row: row, renderer, makeAppender())
+        inbox.command { $0.tests.append(test) }
+        guard let attempt = test.wait(seconds: 120) else { throw SinkFailure("the request had no outcome in 120 s") }
+        return (test.request, attempt)
+    }
 
     /// Whether its records are in the log until they have their outcome.
     package var isStored: Bool { settings.isStored }
@@ -150,6 +179,7 @@ package final class SinkWorker: @unchecked Sendable {
             return true
         }
         if !isSuccessor { inbox.hold(until: 0) }
+        if isSuccessor, other.inbox.isPaused { setPaused(true) }
         return isSuccessor
     }
 
@@ -179,6 +209,14 @@ extension SinkWorker {
         removeSettled()
         let round = inbox.beginRound(scheduler, connection)
         stored.remove(round.settled)
+        tests += round.tests
+        let isFirstOffer = knownOffers == 0 && records.offers != 0
+        let wasPaused = isFirstOffer && records.isPaused(id)
+        if wasPaused {
+            inbox.command { $0.isPaused = true }
+            logger.warning("The sink is paused; `sluice ctl sinks resume` continues it.")
+        }
+        scheduler.isPaused = (round.isPaused || wasPaused) && (round.phase == .running || keepsUndelivered)
         takeLeftovers(isRunning: round.phase == .running)
         if round.heldUntil == 0 { admit(round.chunks) }
         if round.dropBytes > 0 { scheduler.dropOldest(bytes: round.dropBytes) }
@@ -196,6 +234,18 @@ extension SinkWorker {
         guard case .draining = phase else { return }
         scheduler.flush(now)
         publish()
+    }
+
+    /// Whether rows outlive this worker. If they do not, a paused worker delivers them when it drains.
+    private var keepsUndelivered: Bool { hasSuccessor || settings.isStored && keepsStored.load(ordering: .relaxed) }
+
+    /// The next batch to write, which is in flight until ``complete(_:_:now:)`` reports its outcome.
+    func nextBatch(_ now: Int64) -> SinkBatch? {
+        if let test = tests.popLast() { return test.batch }
+        scheduler.sinkLimit = sink.maxInflight
+        guard let batch = scheduler.nextBatch(now) else { return nil }
+        if batch.attempt == 1, settings.batchesAreRequests, settings.batch.isJoined { stored.save(batch) }
+        return batch
     }
 
     /// What an earlier sink had comes before what has been handed over since.
@@ -258,17 +308,19 @@ extension SinkWorker {
         troubleObserver?(trouble.trouble)
     }
 
-    private func removeSettled() { stored.remove(scheduler.takeSettled()) }
+    private func removeSettled() {
+        let failed = scheduler.takeFailed()
+        if !failed.isEmpty { deadLetters.route(failed) }
+        stored.remove(scheduler.takeSettled())
+    }
 
-    /// The target has answered for a part of a batch.
-    func noteAnswer(_ now: Int64) { heardAt = now }
-
-    /// See ``WriteOutcome/finished(_:delivered:except:refusal:)``.
-    func complete(
-        _ batch: SinkBatch, _ verdict: Verdict, delivered: Int = 0, except: [Int] = [], refusal: String? = nil,
-        now: Int64
-    ) {
+    /// - Parameter outcome: ``WriteOutcome/started`` if the target has answered for a part of the batch.
+    func complete(_ batch: SinkBatch, _ outcome: WriteOutcome, now: Int64) {
         heardAt = now
+        guard case .finished(let verdict, let delivered, let except, let refusal) = outcome else {
+            return scheduler.countFollowUpRequest(now)
+        }
+        if let testCompletion = batch.testCompletion { return testCompletion() }
         let count = batch.count - delivered + (refusal == nil ? except.count : 0)
         scheduler.complete(
             batch, verdict, delivered: delivered, except: except, areRefused: refusal != nil, now: now)
@@ -356,7 +408,9 @@ extension SinkWorker {
     private var hasSuccessor: Bool { successor != nil }
 
     private var isStuck: Bool {
-        if case .disconnected = connection, scheduler.outstandingBytes == 0 { true } else { scheduler.isStuck }
+        guard scheduler.outstandingBytes == 0 else { return false }
+        if case .disconnected = connection { return true }
+        return scheduler.isPaused || scheduler.isStuck
     }
 
     /// Gives another sink what is left, in order.
@@ -374,14 +428,13 @@ extension SinkWorker {
         }
         // A record that brings no path would have none there.
         let target = successor.renderer.constantTarget == nil ? renderer.constantTarget ?? [] : []
-        let newIDs = UInt64.random(in: .min ... .max)
         func theirs(_ use: UInt32) -> Int {
             if let known = uses[use] { return known }
             let made = successor.inbox.use(inbox.key(ofUse: Int(use)))
             uses[use] = made
             return made
         }
-        scheduler.forEachRecord { record, enqueuedAt, wasTried in
+        scheduler.forEachRecord { record, enqueuedAt in
             // A chunk's records count as of the first one's time, and are younger by a sixteenth of its age at most: with one for each time
             // they would take more memory than they have bytes.
             if tally.isEmpty {
@@ -394,10 +447,6 @@ extension SinkWorker {
             let use = theirs(header.use)
             header.use = UInt32(use)
             if renderer.attempt == AttemptNumber.mark { header.holdsAttempt = 1 }
-            // The receiver may know the id, with other records behind it than it will stand for there: it would take these for known.
-            if wasTried, successor.settings.batch.maxMessages > 1 {
-                header.id = DeliveryID(high: newIDs, low: UInt64(count))
-            }
             chunk.append(record, header, target: header.targetLength == 0 ? target : [])
             tally.add(use)
             count += 1
@@ -413,8 +462,10 @@ extension SinkWorker {
         }
         successor.inherited.withLock { $0 += runs }
         scheduler.abandonAll { $0.received -= 1 }
-        // They are in the log for the successor.
-        _ = scheduler.takeSettled()
+        // The rows stay in the WAL for the successor, which forms its own batches.
+        var batches = StoredRanges()
+        batches.batchKeys = scheduler.takeSettled().batchKeys
+        stored.remove(batches)
         successor.inbox.hold(until: 0)
         if count > 0 {
             logger.notice(
@@ -425,6 +476,7 @@ extension SinkWorker {
 
     /// The end, after the sink was closed.
     func finish() {
+        directory.remove(self)
         removeSettled()
         refusals.finish(logger)
         let round = inbox.beginRound(scheduler, connection, isLast: true)
@@ -437,6 +489,10 @@ extension SinkWorker {
             return succession.successor
         }
         if let successor { handOver(to: successor) }
+        // A later sink may get the id of a removed one.
+        if round.isPaused, successor?.id != id, !keepsStored.load(ordering: .relaxed), directory.running(id) == nil {
+            records.setPaused(false, id)
+        }
         scheduler.abandonAll()
         inbox.stop(scheduler)
         let dropped = status().counters.droppedStopped - leaveStored()

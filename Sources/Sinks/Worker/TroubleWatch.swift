@@ -25,7 +25,7 @@ package struct TroubleWatch {
     private var heldSince: Int64 = 0
     private var lastHeldAt: Int64 = 0
 
-    package init() {}
+    package init(hasDeadLetters: Bool = false) { trouble.hasDeadLetters = hasDeadLetters }
 
     /// The other side has refused records for good. ``RefusalLog`` has the lines about them.
     package mutating func refused(_ count: Int, _ reason: String, _ now: Int64) {
@@ -99,7 +99,9 @@ package struct TroubleWatch {
         if untold.expired > 0 {
             metadata["sink.lost"] = "\(untold.expired)"
             logger.warning(
-                "Records have waited for longer than the buffer's max_age: they were dropped and are lost.",
+                trouble.hasDeadLetters
+                    ? "Records have waited for longer than the buffer's max_age and are dead letters."
+                    : "Records have waited for longer than the buffer's max_age: they were dropped and are lost.",
                 metadata: metadata)
         }
         untold = SinkTrouble.Loss()

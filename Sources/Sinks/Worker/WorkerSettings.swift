@@ -1,3 +1,4 @@
+package import ConfigSchema
 package import RuleEngine
 
 /// Which records of a sink keep their order among each other: at most one request of a key is under way.
@@ -76,8 +77,14 @@ package struct WorkerSettings: Sendable {
     /// Counted from the hand-over; nil for no limit.
     package var maxAge: Duration? = .seconds(86_400)
     package var order = DeliveryOrder.client
-    /// Most deliveries under way at a time.
+    /// The most concurrent deliveries. Below it, the limit adapts to the receiver.
     package var inflightWindow = 100
+    /// Deliveries that may start in a time.
+    package var rateLimit: Rate?
+    /// Whether a batch is one request: its records agree in target and headers, and it keeps its id across a restart.
+    package var batchesAreRequests = false
+    /// Whether rows that are refused, out of attempts or too old become dead letters.
+    package var keepsDeadLetters = false
     package var batch = BatchSettings()
     package var retry = RetrySettings()
     package var breaker = BreakerSettings()

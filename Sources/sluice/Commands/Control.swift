@@ -38,6 +38,8 @@ struct Control: ParsableCommand {
 
     @OptionGroup var moving: MovingOptions
 
+    @OptionGroup var delivery: DeliveryOptions
+
     @Argument(help: "The command and its arguments.")
     var words: [String] = []
 
@@ -63,8 +65,7 @@ struct Control: ParsableCommand {
             let path = AdminServer.path(dataDirectory: configuration.node.dataDirectory)
             var answer = try AdminClient.run(
                 path: path, command: command, arguments: arguments,
-                // What the cluster has to agree to takes its time when nodes are missing.
-                seconds: command.hasPrefix("cluster ") || command == "rules reload" ? 90 : 10)
+                seconds: Self.timeout(for: command))
             if moving.wait { answer = try MovingProgress(path: path, command: command).wait() }
             if json {
                 Console.write(answer.data.encoded(pretty: true) + "\n".utf8)
@@ -74,6 +75,12 @@ struct Control: ParsableCommand {
         } catch {
             throw error.reported(json: json)
         }
+    }
+
+    /// In seconds. A cluster is slow to agree when nodes are down, and `dlq` reads up to its whole queue from disk.
+    private static func timeout(for command: String) -> Int {
+        if command.hasPrefix("dlq ") || command == "sinks test" { return 600 }
+        return command.hasPrefix("cluster ") || command == "rules reload" ? 90 : 10
     }
 
     /// Secrets come from standard input, so that no list of processes shows them; the node's folder is not ours.
@@ -103,7 +110,7 @@ struct Control: ParsableCommand {
         if moving.wait, !["node drain", "cluster rebalance"].contains(command) {
             throw .usage("--wait is for node drain and cluster rebalance")
         }
-        return arguments + moving.arguments
+        return arguments + moving.arguments + delivery.arguments
     }
 
     /// The longest command that the words begin with, and the rest.

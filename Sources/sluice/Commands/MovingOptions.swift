@@ -27,7 +27,7 @@ struct MovingOptions: ParsableArguments {
     @Flag(help: "With node drain: have connections refused, for proxies without health checks.")
     var closeListeners = false
 
-    @Flag(help: "With cluster rebalance: only say what would be done.")
+    @Flag(help: "With cluster rebalance, dlq replay and dlq purge: only say what would be done.")
     var dryRun = false
 
     @Flag(help: "With cluster leave: without moving the node's clients first.")

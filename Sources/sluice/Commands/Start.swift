@@ -214,6 +214,7 @@ struct RunningNode {
             dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path)
         options.readsFiles = configuration.rules.source == .files
         options.requiresValid = configuration.rules.requiresValid
+        options.deadLetters = configuration.rules.deadLetters
         options.storesRows = configuration.durability != .none
         return options
     }

@@ -1,5 +1,6 @@
 import Buffers
 import RuleEngine
+import Sinks
 
 /// The cases of templates and actions: each function says what is wrong with a case, empty when nothing is.
 enum ActionVectors {
@@ -31,16 +32,16 @@ enum ActionVectors {
     }
 
     static func request(_ bench: Workbench, _ vector: Value) throws -> String {
-        let action = vector.at("http").at("action")
-        let template = try HTTPRequestTemplate(
-            connector: parts(vector.at("http").at("connector")), action: parts(action),
-            method: action.at("method").string,
-            body: action.at("body").isPresent ? .text(action.at("body").string) : .row, options: .emqx)
-        let row = try bench.material(vector.at("row"))
-        var request: HTTPRequest?
-        let error = failure { request = try template.request(row: row, context: TemplateContext(arena: bench.arena)) }
-        if vector.at("expect").at("error").isPresent { return error == nil ? "gave a request" : "" }
-        guard let request else { return "raised \(String(describing: error))" }
+        let (connector, action) = (vector.at("http").at("connector"), vector.at("http").at("action"))
+        var settings = WebhookSettings(url: origin + connector.at("path").string)
+        guard let method = HTTPMethod(rawValue: action.at("method").string.lowercased()) else { return "method" }
+        settings.method = method
+        settings.path = action.at("path").string
+        settings.headers = headers(connector) + headers(action)
+        settings.body = action.at("body").isPresent ? .text(action.at("body").string) : .row
+        settings.extensions = false
+        let request = try RenderedRequest.make(settings, row: try bench.material(vector.at("row")), bench)
+        if vector.at("expect").at("error").isPresent { return "gave a request" }
         return try difference(request, vector.at("expect").at("request"), bench)
     }
 
@@ -117,22 +118,24 @@ extension ActionVectors {
         return ""
     }
 
-    private static func parts(_ input: Value) -> HTTPRequestParts {
-        HTTPRequestParts(
-            path: input.at("path").string,
-            headers: input.at("headers").members.map { (String(decoding: $0.key, as: UTF8.self), $0.value.string) })
+    private static let origin = "http://receiver"
+
+    private static func headers(_ input: Value) -> [(name: String, value: String)] {
+        input.at("headers").members.map { (String(decoding: $0.key, as: UTF8.self), $0.value.string) }
     }
 
-    private static func difference(_ request: HTTPRequest, _ expected: Value, _ bench: Workbench) throws -> String {
-        if request.method.rawValue != expected.at("method").string { return "method" }
-        let target = String(decoding: request.target, as: UTF8.self)
-        if target != expected.at("path").string { return "path \(target)" }
+    private static func difference(_ request: RequestPreview, _ expected: Value, _ bench: Workbench) throws -> String {
+        if request.method.lowercased() != expected.at("method").string { return "method" }
+        if request.url != origin + expected.at("path").string { return "URL \(request.url)" }
         let headers = expected.at("headers").elements.map { "\($0.elements[0].string): \($0.elements[1].string)" }
-        let actual = request.headers.map {
-            "\(String(decoding: $0.name, as: UTF8.self)): \(String(decoding: $0.value, as: UTF8.self))"
+        // The vectors list the configured headers, without the defaults.
+        let defaults = ["accept: application/json", "content-type: application/json"]
+        let actual = request.headers.map { "\($0.name): \($0.value)" }.filter {
+            headers.contains($0) || !defaults.contains($0.lowercased())
         }
         if headers.sorted() != actual.sorted() { return "headers \(actual)" }
         guard let body = request.body else { return expected.at("body").isPresent ? "no body" : "" }
-        return try expected.at("body").isPresent && bench.matches(body, expected.at("body")) ? "" : "body"
+        let matches = try body.withUnsafeBytes { try bench.matches($0, expected.at("body")) }
+        return expected.at("body").isPresent && matches ? "" : "body"
     }
 }

@@ -1,5 +1,6 @@
 import Buffers
 import RuleEngine
+import Sinks
 import Testing
 
 /// Values that try to leave the place where a template puts them.
@@ -110,8 +111,14 @@ import Testing
     @Test(arguments: hostile)
     func `a value in a header stays on its line [RFC 9110 §5.5]`(value: String) throws {
         for template in ["x ${v}", "${url:v}", "${json:v}", "${v:-d}"] {
-            let line = try text(template, value, .header)
-            #expect(!line.utf8.contains { $0 == 0 || $0 == 10 || $0 == 13 })
+            let bench = Workbench()
+            var settings = WebhookSettings(url: "http://h")
+            settings.headers = [("x-v", template)]
+            let row = try bench.arena.object([Member(key: try bench.bytes("v"), value: try bench.arena.string(value))])
+            var lines: [String] = []
+            let error = failure { lines = try RenderedRequest.make(settings, row: row, bench).headers.map(\.value) }
+            #expect(error?.name == "bad_argument" || lines.count == 3)
+            #expect(!lines.joined().utf8.contains { $0 == 0 || $0 == 10 || $0 == 13 })
         }
     }
 

@@ -104,9 +104,6 @@ import Testing
 
     static let escaped: [(TemplateEscaping, String, String)] = [
         (.percent, "/x/${path}?q=${b}", "/x/..%2Fa%20b%2F%C3%A9?q=text"), (.percent, "a b/${a}", "a b/1"),
-        (.header, "v ${crlf}", "v a  Set-Cookie: x "),
-        (.header, "a\r\nb: ${b}", "a  b: text"), (.requestTarget, "/a b/${path}", "/a%20b/../a%20b/%C3%A9"),
-        (.requestTarget, "/${crlf}", "/a%0D%0ASet-Cookie:%20x%00"),
         (.fileName, "${path}/${dot}-${b}", "%2E.%2Fa%20b%2F%C3%A9/%2Ehidden-text"),
         (.jsonString, "\"${q}", #"\"say \"hi\""#), (.jsonString, "${m}", #"{\"k\":\"v\",\"o\":{\"x\":1}}"#),
         (.none, "${q}", "say \"hi\""),
@@ -143,22 +140,6 @@ import Testing
                     #expect(span.starts(with: "${".utf8) && span.last == UInt8(ascii: "}"))
                 }
             }
-        }
-    }
-
-    @Test func `no value can end a header field [RFC 9110 §5.5]`() throws {
-        let bench = Workbench()
-        let context = TemplateContext(arena: bench.arena)
-        var random = RandomSource(seed: 1)
-        for _ in 0..<300 {
-            bench.arena.reset()
-            bench.output.removeAll()
-            let bytes = (0..<20).map { _ in UInt8.random(in: 0...15, using: &random) }
-            let row = try bench.arena.object([Member(key: try bench.bytes("v"), value: .string(try bench.bytes(bytes)))]
-            )
-            try Template.compile("${v}${url:v}", extensions: true).render(
-                row: row, into: bench.output, context: context, escaping: .header)
-            #expect(!bench.output.bytes.contains { $0 == 0 || $0 == 10 || $0 == 13 })
         }
     }
 

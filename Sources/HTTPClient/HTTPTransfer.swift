@@ -1,0 +1,174 @@
+package import Buffers
+import CCurl
+import Glibc
+
+/// A reusable libcurl handle that runs one request at a time. Confined to its loop's thread.
+///
+/// libcurl's callbacks hold it unretained. Its user keeps it alive while it runs; releasing it cancels the request.
+package final class HTTPTransfer {
+    package struct Options: Sendable {
+        /// In upper case.
+        package var method = "GET"
+        package var connectTimeout = Duration.seconds(15)
+        /// A longer response body ends the transfer.
+        package var maxResponseBytes = 64 * 1024
+        package var basicCredentials: (username: String, password: String)?
+
+        package init() {}
+    }
+
+    package enum StartError: Error, Sendable {
+        /// URL and headers exceed what libcurl can send.
+        case headTooLarge(bytes: Int, limit: Int)
+        case outOfMemory
+    }
+
+    /// The next request's URL and headers. Not to be changed while a request runs.
+    package let url = OutputBuffer()
+    package let headers = HeaderLines()
+    /// Called on the loop's thread. It may start the transfer again.
+    package var completion: ((HTTPResponse) -> Void)?
+
+    private let easy: UnsafeMutableRawPointer
+    private let connector: HTTPConnector
+    private let options: Options
+    private let received = OutputBuffer()
+    private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+    /// Set while a request runs.
+    private var pool: ConnectionPool?
+    private var wasAddressRefused = false
+
+    package init(_ connector: HTTPConnector, _ options: Options) throws(StartError) {
+        guard let easy = curl_easy_init() else { throw .outOfMemory }
+        self.easy = easy
+        self.connector = connector
+        self.options = options
+        configure()
+    }
+
+    deinit {
+        pool?.remove(easy)
+        curl_easy_cleanup(easy)
+        errorText.deallocate()
+    }
+
+    /// - Parameter body: nil for none. It must stay valid until the completion is called.
+    package func start(body: Bytes?, timeout: Duration) throws(StartError) {
+        assert(pool == nil, "A transfer runs one request at a time.")
+        // libcurl builds an HTTP/1 head in 1 MiB and an HTTP/2 head in 64 KiB, with headers of its own.
+        let limit = connector.endpoint.mayMultiplex || connector.endpoint.version == .http2 ? 60_000 : 1_000_000
+        let size = url.count + headers.byteCount
+        guard size <= limit else { throw .headTooLarge(bytes: size, limit: limit) }
+        received.removeAll()
+        errorText.pointee = 0
+        wasAddressRefused = false
+        url.append(UInt8(0))
+        sluice_curl_set_string(easy, CURLOPT_URL, url.bytes.baseAddress?.assumingMemoryBound(to: CChar.self))
+        url.truncate(to: url.count - 1)
+        sluice_curl_set_list(easy, CURLOPT_HTTPHEADER, headers.list())
+        sluice_curl_set_long(easy, CURLOPT_TIMEOUT_MS, Self.milliseconds(timeout))
+        if let body {
+            sluice_curl_set_off(easy, CURLOPT_POSTFIELDSIZE_LARGE, curl_off_t(body.count))
+            // Without a pointer libcurl would read the body from standard input.
+            let start = body.baseAddress ?? UnsafeRawPointer(errorText)
+            sluice_curl_set_pointer(easy, CURLOPT_POSTFIELDS, UnsafeMutableRawPointer(mutating: start))
+        } else {
+            sluice_curl_set_long(easy, CURLOPT_HTTPGET, 1)
+        }
+        guard let pool = connector.currentPool(), pool.add(easy) else { throw .outOfMemory }
+        self.pool = pool
+    }
+
+    static func owner(of easy: UnsafeMutableRawPointer) -> HTTPTransfer? {
+        var owner: UnsafeMutableRawPointer?
+        sluice_curl_get_pointer(easy, CURLINFO_PRIVATE, &owner)
+        return owner.map { Unmanaged<HTTPTransfer>.fromOpaque($0).takeUnretainedValue() }
+    }
+
+    func finish(_ code: CURLcode) {
+        // libcurl would keep using a multiplexed connection that has gone silent.
+        if code == CURLE_OPERATION_TIMEDOUT, connector.endpoint.mayMultiplex { pool?.isRetired = true }
+        pool?.remove(easy)
+        pool = nil
+        var status = 0
+        sluice_curl_get_long(easy, CURLINFO_RESPONSE_CODE, &status)
+        completion?(
+            HTTPResponse(easy: easy, status: status >= 200 ? status : nil, body: received.bytes, failure: failure(code))
+        )
+    }
+
+    private func failure(_ code: CURLcode) -> HTTPResponse.Failure? {
+        var reason = code == CURLE_OK ? "" : String(cString: curl_easy_strerror(code))
+        switch code {
+        case CURLE_OK: return nil
+        case CURLE_COULDNT_CONNECT where wasAddressRefused:
+            reason = "the host's name leads to a private address; name the host in allow_hosts if that is meant"
+        case CURLE_WRITE_ERROR: reason = "the response is longer than \(options.maxResponseBytes) bytes"
+        case CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CONNECT_ERROR, CURLE_SSL_CACERT_BADFILE, CURLE_SSL_CERTPROBLEM,
+            CURLE_SSL_ISSUER_ERROR, CURLE_SSL_CIPHER:
+            if errorText.pointee != 0 { reason += ": \(String(cString: errorText))" }
+        default: break
+        }
+        return HTTPResponse.Failure(
+            reason: reason, isTimeout: code == CURLE_OPERATION_TIMEDOUT,
+            isInvalidRequest: code == CURLE_URL_MALFORMAT || code == CURLE_BAD_FUNCTION_ARGUMENT)
+    }
+
+    private func configure() {
+        let context = Unmanaged.passUnretained(self).toOpaque()
+        sluice_curl_set_pointer(easy, CURLOPT_PRIVATE, context)
+        sluice_curl_set_pointer(easy, CURLOPT_ERRORBUFFER, errorText)
+        sluice_curl_set_long(easy, CURLOPT_NOSIGNAL, 1)
+        // Do not wait for a resolver thread whose name server is silent: that would block the whole loop.
+        sluice_curl_set_long(easy, CURLOPT_QUICK_EXIT, 1)
+        // In seconds. A new connection resolves the name again, and so finds a service that has moved.
+        sluice_curl_set_long(easy, CURLOPT_MAXLIFETIME_CONN, 300)
+        sluice_curl_set_long(easy, CURLOPT_TCP_KEEPALIVE, 1)
+        sluice_curl_set_long(easy, CURLOPT_PATH_AS_IS, 1)
+        sluice_curl_set_string(easy, CURLOPT_PROTOCOLS_STR, "http,https")
+        sluice_curl_set_string(easy, CURLOPT_USERAGENT, "sluice")
+        sluice_curl_set_string(easy, CURLOPT_CUSTOMREQUEST, options.method)
+        sluice_curl_set_long(easy, CURLOPT_CONNECTTIMEOUT_MS, Self.milliseconds(options.connectTimeout))
+        if let (username, password) = options.basicCredentials {
+            sluice_curl_set_string(easy, CURLOPT_USERNAME, username)
+            sluice_curl_set_string(easy, CURLOPT_PASSWORD, password)
+        }
+        connector.endpoint.configure(easy)
+        sluice_curl_set_pointer(easy, CURLOPT_WRITEDATA, context)
+        sluice_curl_set_write(easy, CURLOPT_WRITEFUNCTION) { data, _, count, context in
+            guard let context else { return 0 }
+            return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().receive(
+                Bytes(start: data, count: count))
+        }
+        guard connector.endpoint.addressGuard != nil, connector.endpoint.proxy.isEmpty else { return }
+        sluice_curl_set_pointer(easy, CURLOPT_OPENSOCKETDATA, context)
+        sluice_curl_set_open_socket(easy) { context, _, address in
+            guard let context, let address else { return -1 }
+            return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().openSocket(address)
+        }
+    }
+
+    /// - Returns: the bytes taken; fewer than were given end the transfer.
+    private func receive(_ bytes: Bytes) -> Int {
+        let count = min(bytes.count, options.maxResponseBytes - received.count)
+        received.append(Bytes(rebasing: bytes.prefix(count)))
+        return count
+    }
+
+    private func openSocket(_ address: UnsafeMutablePointer<curl_sockaddr>) -> Int32 {
+        // The address may be longer than the member's type: libcurl's is a union of all kinds.
+        guard let offset = MemoryLayout<curl_sockaddr>.offset(of: \.addr),
+            connector.endpoint.addressGuard?.allows(UnsafeRawPointer(address) + offset, family: address.pointee.family)
+                == true
+        else {
+            wasAddressRefused = true
+            return -1
+        }
+        return socket(
+            address.pointee.family, address.pointee.socktype | Int32(SOCK_CLOEXEC.rawValue), address.pointee.`protocol`)
+    }
+
+    private static func milliseconds(_ duration: Duration) -> Int {
+        max(1, Int(min(duration, .seconds(2_000_000)) / .milliseconds(1)))
+    }
+}

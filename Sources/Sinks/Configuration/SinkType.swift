@@ -1,0 +1,96 @@
+package import ConfigSchema
+
+/// An action of a rule file, read by its type's fields.
+package struct SinkConfiguration: Sendable {
+    package let name: String
+    package let values: ConfigValues
+    /// Present if and only if the type has ``SinkType/connectorFields``.
+    package let connector: ConfigValues?
+    /// Whether its templates may use what EMQX does not know.
+    package let extensions: Bool
+    /// What variables and files brought into the rule files.
+    package let secrets: SecretValues
+
+    package init(name: String, values: ConfigValues, connector: ConfigValues?, extensions: Bool, secrets: SecretValues)
+    {
+        self.name = name
+        self.values = values
+        self.connector = connector
+        self.extensions = extensions
+        self.secrets = secrets
+    }
+
+    /// For types that have a connector.
+    var requiredConnector: ConfigValues {
+        guard let connector else { preconditionFailure("The loader passes no action without its connector.") }
+        return connector
+    }
+}
+
+/// What the node offers its sinks.
+package struct SinkEnvironment: Sendable {
+    /// Absolute. Relative paths are below it.
+    package let dataDirectory: String
+    /// Whether the node has a WAL for buffered rows and dead letters.
+    package let hasStore: Bool
+
+    package init(dataDirectory: String, hasStore: Bool = true) {
+        self.dataDirectory = dataDirectory
+        self.hasStore = hasStore
+    }
+}
+
+/// A template that is expected to give JSON.
+package struct ExpectedJSON {
+    package let node: YAMLNode
+    /// Completes "this is not JSON; …".
+    package let reason: String
+    /// Whether an unescaped value inside a string earns a warning.
+    package let requiresEscaping: Bool
+
+    package init(_ node: YAMLNode, because reason: String, requiresEscaping: Bool = false) {
+        self.node = node
+        self.reason = reason
+        self.requiresEscaping = requiresEscaping
+    }
+
+    /// Nil unless the text starts like a JSON object.
+    package init?(guessing node: YAMLNode?) {
+        guard let node, let text = node.text, text.first == "{",
+            text.dropFirst().drop(while: { " \n\t".contains($0) }).first == "\""
+        else { return nil }
+        self.init(node, because: "it begins like JSON")
+    }
+}
+
+/// All that rule files need to know about a kind of sink. `rules test` renders rows with the definition's own renderer.
+package protocol SinkType: Sendable {
+    var name: String { get }
+    var aliases: [String] { get }
+    /// Nil if its actions need no connector. Includes ``DeliveryFields/enable``.
+    var connectorFields: FieldSet? { get }
+    /// Includes ``DeliveryFields/enable``, and ``DeliveryFields/connector`` if there are connector fields.
+    var actionFields: FieldSet { get }
+    /// The action's keys that hold a condition in rule SQL, each with the columns that it may use.
+    var conditions: [(key: String, columns: Set<String>)] { get }
+
+    /// The values that hold templates, to be checked against what a rule selects.
+    func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?]
+    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON?
+    /// What is legal but probably not meant, beyond what the fields check.
+    func warnings(_ action: SinkConfiguration) -> [ConfigProblem]
+    /// The path of a file that only one action may write.
+    func exclusivePath(_ action: SinkConfiguration) -> YAMLNode?
+    /// For `rules explain`.
+    func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)])
+    /// - Throws: what the fields alone cannot tell, such as a path that leaves its directory.
+    func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition
+}
+
+extension SinkType {
+    package var aliases: [String] { [] }
+    package var connectorFields: FieldSet? { nil }
+    package var conditions: [(key: String, columns: Set<String>)] { [] }
+    package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
+    package func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? { nil }
+}

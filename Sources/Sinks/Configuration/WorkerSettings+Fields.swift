@@ -1,0 +1,52 @@
+import ConfigSchema
+import RuleEngine
+
+/// Reads ``DeliveryFields``. A sink type calls the methods for the fields that it has.
+extension WorkerSettings {
+    /// EMQX's `resource_opts`.
+    mutating func readResourceOptions(_ values: ConfigValues) {
+        typealias Fields = DeliveryFields.Resource
+        let resource = values[DeliveryFields.resource]
+        if let window = resource[Fields.inflightWindow] { inflightWindow = window }
+        if let size = resource[Fields.maximumBufferBytes] { maxBytes = size.bytes }
+        if let size = resource[Fields.batchSize] { batch.maxMessages = size }
+        if let time = resource[Fields.batchTime] { batch.maxWait = time }
+    }
+
+    mutating func readBufferAndBatch(_ values: ConfigValues, _ environment: SinkEnvironment) {
+        typealias Fields = DeliveryFields
+        let (buffer, batches) = (values[Fields.memoryBuffer], values[Fields.batch])
+        if buffer[Fields.Buffer.mode] == "disk" { isStored = environment.hasStore }
+        if let size = buffer[Fields.Buffer.maximumBytes] { maxBytes = size.bytes }
+        if let age = buffer[Fields.Buffer.maximumAge] { maxAge = age.finite }
+        onFull = buffer[Fields.Buffer.onFull]
+        if let messages = batches[Fields.Batch.maximumMessages] { batch.maxMessages = messages }
+        if let wait = batches[Fields.Batch.maximumWait] { batch.maxWait = wait }
+        batch.maxBytes = batches[Fields.Batch.maximumBytes].bytes
+        batch.format = batches[Fields.Batch.format]
+    }
+
+    /// `order`, `rate_limit`, `retry` and `circuit_breaker`.
+    mutating func readScheduling(_ values: ConfigValues, extensions: Bool) {
+        order =
+            switch values[DeliveryFields.order] {
+            case .none: .none
+            case .client: .client
+            case .topic: .topic
+            case .total: .total
+            case .key: .key(Template.compile(values[DeliveryFields.orderKey] ?? "", extensions: extensions))
+            }
+        rateLimit = values[DeliveryFields.rateLimit].finite
+        breaker.failures = values[DeliveryFields.breaker][DeliveryFields.Breaker.failures]
+        breaker.openFor = values[DeliveryFields.breaker][DeliveryFields.Breaker.openFor]
+        typealias Fields = DeliveryFields.Retry
+        let retries = values[DeliveryFields.retry]
+        retry.initial = retries[Fields.initial]
+        retry.max = retries[Fields.maximum]
+        retry.multiplier = retries[Fields.multiplier]
+        retry.jitter = retries[Fields.jitter]
+        retry.maxAttempts = retries[Fields.maximumAttempts].finite
+        retry.respectsRetryAfter = retries[Fields.respectRetryAfter]
+        retry.maxRetryAfter = retries[Fields.maximumRetryAfter]
+    }
+}

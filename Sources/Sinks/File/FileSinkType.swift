@@ -1,0 +1,47 @@
+import ConfigSchema
+import RuleEngine
+
+/// `actions.file`.
+struct FileSinkType: SinkType {
+    private typealias Fields = FileActionFields
+
+    let name = "file"
+    var actionFields: FieldSet { Fields.all }
+
+    func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] {
+        [action.values.node(Fields.path), action.values.node(Fields.template)]
+    }
+
+    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? {
+        ExpectedJSON(guessing: action.values.node(Fields.template))
+    }
+
+    func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? {
+        let path = action.values[Fields.path]
+        return path.contains("${") || path.contains("%") ? nil : action.values.node(Fields.path)
+    }
+
+    func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
+        let path = action.values[Fields.path]
+        return (path, [("path", path), ("template", action.values[Fields.template] ?? "${.}")])
+    }
+
+    func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
+        let values = action.values
+        let rotate = values[Fields.rotate]
+        var settings = FileSettings(path: values[Fields.path], baseDirectory: environment.dataDirectory)
+        settings.format = values[Fields.format]
+        settings.template = values[Fields.template]
+        settings.extensions = action.extensions
+        settings.missing = values[DeliveryFields.templates]
+        settings.rotateSize = rotate[Fields.Rotate.size].bytes
+        settings.rotateEvery = rotate[Fields.Rotate.every]
+        settings.usesLocalTime = rotate[Fields.Rotate.timeZone] == "local"
+        settings.maxFiles = values[Fields.retention][Fields.Retention.maximumFiles]
+        settings.sync = values[Fields.fsync]
+        settings.maxOpenFiles = values[Fields.maximumOpenFiles]
+        var worker = WorkerSettings.file
+        worker.readBufferAndBatch(values, environment)
+        return try .file(action.name, settings, worker: worker)
+    }
+}

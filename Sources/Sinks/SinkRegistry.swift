@@ -1,0 +1,14 @@
+/// The sink types that rule files can name. A new type is a folder with a ``SinkType`` and one line here.
+package enum SinkRegistry {
+    package static let all: [any SinkType] = [
+        WebhookSinkType(),
+        FileSinkType(),
+        DiskLogSinkType(),
+    ]
+
+    package static let names = all.map(\.name)
+
+    package static func type(named name: String) -> (any SinkType)? {
+        all.first { $0.name == name || $0.aliases.contains(name) }
+    }
+}

@@ -1,0 +1,36 @@
+import Buffers
+import CZlib
+
+/// Compresses bodies with one reusable zlib stream. Confined to one thread.
+final class GzipEncoder {
+    /// On the heap, because zlib remembers its address.
+    private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
+
+    init() throws(SinkFailure) {
+        stream.initialize(to: z_stream())
+        // 15 bits of window, and 16 for gzip's framing.
+        guard sluice_deflate_init(stream, Z_DEFAULT_COMPRESSION, 15 + 16) == Z_OK else {
+            throw SinkFailure("no memory for gzip")
+        }
+    }
+
+    deinit {
+        deflateEnd(stream)
+        stream.deallocate()
+    }
+
+    /// Replaces the output with the compressed bytes, which are fewer than 4 GiB.
+    func compress(_ bytes: Bytes, into output: OutputBuffer) {
+        deflateReset(stream)
+        let bound = Int(deflateBound(stream, uLong(bytes.count)))
+        output.removeAll()
+        output.reserve(bound)
+        stream.pointee.next_in = UnsafeMutablePointer(mutating: bytes.baseAddress?.assumingMemoryBound(to: UInt8.self))
+        stream.pointee.avail_in = UInt32(bytes.count)
+        stream.pointee.next_out = output.writePointer.assumingMemoryBound(to: UInt8.self)
+        stream.pointee.avail_out = UInt32(bound)
+        let status = deflate(stream, Z_FINISH)
+        precondition(status == Z_STREAM_END, "deflateBound leaves room for the whole stream.")
+        output.advance(bound - Int(stream.pointee.avail_out))
+    }
+}

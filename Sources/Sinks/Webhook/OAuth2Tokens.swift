@@ -1,0 +1,98 @@
+import Buffers
+import ConfigSchema
+import HTTPClient
+import RuleEngine
+
+/// Fetches and caches an access token with the client credentials grant, one request at a time. Confined to the HTTP
+/// loop's thread. [RFC 6749 §4.4]
+final class OAuth2Tokens {
+    struct Failure: Error {
+        let reason: String
+        let response: [UInt8]
+    }
+
+    private let connector: HTTPConnector
+    private let transfer: HTTPTransfer
+    private let form = OutputBuffer()
+    private let timeout: Duration
+    private var token: (text: String, renewAt: Int64)?
+    private var waiters: [(Result<String, Failure>) -> Void] = []
+
+    init(_ oauth: OAuth2Settings, _ settings: WebhookSettings, receiver: HTTPAddress, _ loop: HTTPLoop)
+        throws(SinkFailure)
+    {
+        let address: HTTPAddress
+        do { address = try HTTPAddress(oauth.tokenURL) } catch { throw SinkFailure("token_url: \(error.reason)") }
+        var endpoint = settings.endpoint(address)
+        endpoint.version = .auto
+        // The receiver's `verify_none` and client certificate are not meant for another server.
+        if address.origin != receiver.origin { endpoint.tls = ClientTLS() }
+        if let file = oauth.caFile { endpoint.tls.caFile = file }
+        connector = HTTPConnector(endpoint, on: loop)
+        timeout = settings.totalTimeout
+        var options = HTTPTransfer.Options()
+        options.method = "POST"
+        options.connectTimeout = settings.connectTimeout
+        var fields = [("grant_type", "client_credentials"), ("scope", oauth.scope), ("audience", oauth.audience)]
+        let (id, secret) = (oauth.clientID, oauth.clientSecret.revealed)
+        switch oauth.credentialsPlace {
+        case .header:
+            options.basicCredentials = (ByteEncodings.percentEncoded(id), ByteEncodings.percentEncoded(secret))
+        case .body: fields += [("client_id", id), ("client_secret", secret)]
+        }
+        let pairs = fields.compactMap { name, value in value.map { "\(name)=\(ByteEncodings.percentEncoded($0))" } }
+        form.append(pairs.joined(separator: "&"))
+        do { transfer = try HTTPTransfer(connector, options) } catch { throw SinkFailure("no memory for a request") }
+        transfer.url.append(address.url)
+        transfer.headers.appendMissing("accept") { $0.append("application/json") }
+        transfer.completion = { [unowned self] in finish(read($0)) }
+    }
+
+    /// Nil if there is none or it is about to expire.
+    var current: String? { token.flatMap { MonotonicClock.nanoseconds < $0.renewAt ? $0.text : nil } }
+
+    /// Calls `completion` later, with a new token.
+    /// - Returns: false if no request could be started.
+    func fetch(_ completion: @escaping (Result<String, Failure>) -> Void) -> Bool {
+        if waiters.isEmpty {
+            do { try transfer.start(body: form.bytes, timeout: timeout) } catch { return false }
+        }
+        waiters.append(completion)
+        return true
+    }
+
+    /// The receiver answered 401 to this token.
+    func invalidate(_ text: String) {
+        if token?.text == text { token = nil }
+    }
+
+    private func finish(_ result: Result<String, Failure>) {
+        for waiter in exchange(&waiters, with: []) { waiter(result) }
+    }
+
+    private func read(_ response: HTTPResponse) -> Result<String, Failure> {
+        func failure(_ reason: String, showsBody: Bool = false) -> Result<String, Failure> {
+            let body = showsBody ? Array(response.body.prefix(DeliveryAttempt.capturedLength)) : []
+            return .failure(Failure(reason: "no OAuth2 token: \(reason)", response: body))
+        }
+        guard let status = response.status else { return failure(response.failure?.reason ?? "no response") }
+        guard (200...299).contains(status) else { return failure("HTTP status \(status)", showsBody: true) }
+        let arena = Arena()
+        defer { withExtendedLifetime(arena) {} }
+        guard let answer = try? JSON.decode(response.body, in: arena), answer.kind == .object else {
+            return failure("the response is not a JSON object")
+        }
+        func member(_ name: String) -> Value { Array(name.utf8).withUnsafeBytes { answer.member($0) } }
+        let bytes = member("access_token").bytes
+        guard !bytes.isEmpty, bytes.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
+            return failure("the response has no usable access_token")
+        }
+        // Some servers send the lifetime as text. Without one, the token is used until the receiver refuses it.
+        let expiry = member("expires_in")
+        let seconds = expiry.kind == .integer ? expiry.integer : Int(String(decoding: expiry.bytes, as: UTF8.self))
+        let lifetime = seconds.map { Int64(min(max($0, 1), 1 << 30)) * 1_000_000_000 }
+        let text = String(decoding: bytes, as: UTF8.self)
+        token = (text, lifetime.map { MonotonicClock.nanoseconds + $0 - min($0 / 10, 60_000_000_000) } ?? .max)
+        return .success(text)
+    }
+}

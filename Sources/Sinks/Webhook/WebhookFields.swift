@@ -1,0 +1,253 @@
+package import ConfigSchema
+package import HTTPClient
+import RuleEngine
+
+/// `connectors.http.<name>`. [EMQX http connector]
+package enum HTTPConnectorFields {
+    package enum Verify: String, Sendable, CaseIterable {
+        case none = "verify_none"
+        case peer = "verify_peer"
+    }
+
+    package static let url = Field("url", .httpURL, .required, hotReload: true, doc: "scheme://host[:port][/base]")
+    package static let description = Field(
+        "description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
+    package static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "For searching.")
+    package static let headers = Field(
+        "headers", .headers, default: [], hotReload: true, doc: "Templates, for all actions.")
+    package static let connectTimeout = Field(
+        "connect_timeout", .duration, default: .seconds(15), hotReload: true, doc: "TCP and TLS.")
+    package static let poolSize = Field(
+        "pool_size", .int(1...1024), hotReload: true, doc: "The most HTTP/1.1 connections of an action on a node.")
+    package static let poolType = Field(
+        "pool_type", .choice("random", "hash"), default: "random", noEffect: "the action's \"order\" decides",
+        doc: "Read for EMQX's files.")
+    package static let pipelining = Field(
+        "enable_pipelining", .int(1...65535), default: 100, noEffect: "the action's inflight_window decides",
+        doc: "Read for EMQX's files.")
+    package static let version = Field(
+        "http_version", FieldType<HTTPVersionChoice>.choice, default: .auto, hotReload: true,
+        doc: "auto uses HTTP/2 over TLS with libcurl 8.10 or later.")
+    package static let proxy = Field(
+        "proxy", .url(.string), default: "", hotReload: true, doc: "http:// or socks5h:// URL.")
+    package static let allowHosts = Field(
+        "allow_hosts", .list(.nonEmptyString), default: [], hotReload: true,
+        doc: "Public names that may lead to private addresses.")
+
+    static let followRedirects = Field(
+        "follow_redirects",
+        FieldType<Int>.scalar("a number from 0 to 10, true or false") { _, scalar in
+            switch scalar {
+            case .bool(let follows): follows ? 5 : 0
+            case .int(let count) where (0...10).contains(count): Int(count)
+            default: nil
+            }
+        }, default: 0, hotReload: true, doc: "How many redirects within the same origin are followed.")
+
+    package enum TLS {
+        package static let enable = Field("enable", .bool, default: false, doc: "Implied by https.")
+        package static let verify = Field(
+            "verify", FieldType<Verify>.choice, default: .peer, doc: "Differs from EMQX: verify_peer.")
+        package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM; default the system's.")
+        package static let certificate = Field("certfile", .nonEmptyString, doc: "PEM: this side's certificate.")
+        package static let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
+        static let all = FieldSet(
+            "ssl",
+            [
+                enable, verify, ca, certificate, key, UnsupportedField("password"),
+                UnsupportedField("server_name_indication", accepts: "auto", ""),
+                IgnoredField("versions", because: "TLS 1.2 and 1.3 are used"), UnsupportedField("ciphers"),
+                UnsupportedField("depth", accepts: "10"), UnsupportedField("partial_chain", accepts: "false"),
+                UnsupportedField("verify_peer_ext_key_usage"),
+            ]
+                + ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"].map {
+                    IgnoredField($0, because: "it is about Erlang's TLS")
+                }
+        ) { values, context in
+            if values[certificate] == nil, values[key] != nil {
+                context.report(values.problem(.missingKey, "keyfile needs \"certfile\"", at: key))
+            }
+            if values[certificate] != nil, values[key] == nil {
+                context.report(values.problem(.missingKey, "certfile needs \"keyfile\"", at: certificate))
+            }
+        }
+    }
+    package static let tls = Field(group: "ssl", TLS.all, hotReload: true, doc: "TLS to the server.")
+
+    package enum Basic {
+        package static let username = Field("username", .string, .required, doc: "User.")
+        package static let password = Field("password", .secret, .required, doc: "Password.")
+        static let all = FieldSet("auth.basic", [username, password])
+    }
+    enum OAuth2 {
+        static let tokenURL = Field("token_url", .httpURL, .required, doc: "Where access tokens come from.")
+        static let clientID = Field("client_id", .nonEmptyString, .required, doc: "The client's id.")
+        static let clientSecret = Field("client_secret", .secret, .required, doc: "The client's secret.")
+        static let scope = Field("scope", .nonEmptyString, doc: "Scopes, separated by spaces.")
+        static let audience = Field("audience", .nonEmptyString, doc: "For servers that require it.")
+        static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: the authorities to trust for token_url.")
+        static let credentialsIn = Field(
+            "credentials_in", FieldType<OAuth2Settings.CredentialsPlace>.choice, default: .header,
+            doc: "Whether id and secret are sent as HTTP basic or in the form.")
+        static let all = FieldSet(
+            "auth.oauth2", [tokenURL, clientID, clientSecret, scope, audience, ca, credentialsIn])
+    }
+    package enum Auth {
+        package static let basic = Field("basic", .object(Basic.all), doc: "HTTP basic.")
+        package static let bearer = Field("bearer", .secret, doc: "A token.")
+        static let oauth2 = Field("oauth2", .object(OAuth2.all), doc: "The client credentials grant.")
+        static let all = FieldSet("auth", [basic, bearer, oauth2, UnsupportedField("aws_sigv4")]) { values, context in
+            let given = ([basic, bearer, oauth2] as [any ConfigField]).filter { values.isSet($0) }
+            if given.count > 1 {
+                context.report(
+                    values.problem(
+                        .conflict, "\"\(given[0].name)\" and \"\(given[1].name)\" exclude each other", at: given[1]))
+            }
+            if values[bearer]?.revealed.utf8.contains(where: { $0 < 0x20 || $0 == 0x7F }) == true {
+                context.report(
+                    values.problem(.badValue, "the token has a line break or a control character", at: bearer))
+            }
+        }
+    }
+    package static let auth = Field(group: "auth", Auth.all, hotReload: true, doc: "Credentials.")
+
+    private static let resource = FieldSet(
+        "resource_opts",
+        [
+            Field(
+                "health_check_interval", .duration, default: .seconds(15), noEffect: "deliveries themselves tell",
+                doc: "Read for EMQX's files."),
+            Field(
+                "start_timeout", .duration, default: .seconds(5), noEffect: "starting never waits",
+                doc: "Read for EMQX's files."),
+            Field("start_after_created", .bool, default: true, noEffect: "always", doc: "Read for EMQX's files."),
+            IgnoredField("health_check_interval_jitter", because: "deliveries themselves tell"),
+            IgnoredField("health_check_timeout", because: "deliveries themselves tell"),
+        ])
+
+    package static let all = FieldSet(
+        "connectors.http",
+        [
+            url, DeliveryFields.enable, description, tags, headers, connectTimeout, poolSize, poolType, pipelining,
+            version, proxy,
+            tls, auth, allowHosts,
+            Field(group: "resource_opts", resource, doc: "Read for EMQX's files."), DeliveryFields.createdAt,
+            DeliveryFields.modifiedAt, IgnoredField("max_inactive", because: "libcurl looks after idle connections"),
+            followRedirects, UnsupportedField("health_check"),
+        ]
+    ) { values, context in
+        if values[url].isSecure, values[tls][TLS.verify] == .none {
+            context.report(
+                values[tls].problem(
+                    .unverifiedPeer, "the server's certificate is not verified", severity: .warning,
+                    hint: "set cacertfile for a private CA", at: TLS.verify))
+        }
+    }
+}
+
+/// `parameters` of an http action.
+package enum HTTPParameterFields {
+    package static let method = Field(
+        "method", .method, default: .post, hotReload: true, doc: "In lower or upper case.")
+    package static let path = Field(
+        "path", .string, default: "", hotReload: true, doc: "Template, appended to the connector's URL.")
+    package static let headers = Field(
+        "headers", .headers, default: [], hotReload: true, doc: "Templates, over the connector's.")
+    package static let body = Field(
+        "body", .any, hotReload: true,
+        doc: "A text template, or a mapping or list that becomes JSON; without one the whole row.")
+    package static let maximumRetries = Field(
+        "max_retries", .int(0...1000), default: 2, noEffect: "\"retry\" decides", doc: "Read for EMQX's files.")
+
+    package static let all = FieldSet("parameters", [method, path, headers, body, maximumRetries])
+}
+
+/// `actions.http.<name>`. [EMQX http action]
+package enum HTTPActionFields {
+    package static let parameters = Field(
+        group: "parameters", HTTPParameterFields.all, hotReload: true, doc: "The request.")
+    package static let successStatus = Field(
+        "success_status", .list(.status), default: [200...299], hotReload: true,
+        doc: "Statuses that count as delivered.")
+    package static let idempotency = Field(
+        "idempotency", .bool, default: true, hotReload: true, doc: "Whether requests carry their delivery id.")
+
+    package enum Timeout {
+        package static let connect = Field("connect", .duration, doc: "Default: the connector's connect_timeout.")
+        package static let total = Field(
+            "total", .duration(.milliseconds(10)...(.seconds(86_400))), default: .seconds(30), doc: "Of one request.")
+        static let all = FieldSet("timeout", [connect, total])
+    }
+    package static let timeout = Field(
+        group: "timeout", Timeout.all, hotReload: true, doc: "How long a request may take.")
+
+    static let successWhen = Field(
+        "success_when", .nonEmptyString, hotReload: true,
+        doc: "A condition over status, headers and body that a delivered request meets.")
+    static let compress = Field(
+        "compress", .choice("none", "gzip"), default: "none", hotReload: true, doc: "Of bodies.")
+
+    enum Sign {
+        static let scheme = Field(
+            "scheme", FieldType<WebhookSigner.Scheme>.choice, default: .standard, doc: "Standard Webhooks, or GitHub's."
+        )
+        static let secret = Field("secret", .secret, .required, doc: "whsec_ and base64, or any text.")
+        static let previousSecret = Field("previous_secret", .secret, doc: "Signs too, during a rotation.")
+        static let all = FieldSet("sign", [scheme, secret, previousSecret]) { values, context in
+            if values[scheme] == .github, values[previousSecret]?.isEmpty == false {
+                context.report(
+                    values.problem(
+                        .conflict, "GitHub's scheme carries one signature, so it cannot use \"previous_secret\"",
+                        hint: "let the receiver accept both secrets during the rotation", at: previousSecret))
+            }
+        }
+    }
+    static let sign = Field("sign", .object(Sign.all), hotReload: true, doc: "Signs each request with HMAC-SHA256.")
+
+    package static let all = FieldSet(
+        "actions.http",
+        [
+            DeliveryFields.connector, DeliveryFields.enable, parameters, successStatus, successWhen, idempotency,
+            timeout,
+            sign, compress, DeliveryFields.description, DeliveryFields.tags, DeliveryFields.createdAt,
+            DeliveryFields.modifiedAt, DeliveryFields.retry, DeliveryFields.memoryBuffer, DeliveryFields.order,
+            DeliveryFields.orderKey, DeliveryFields.batch, DeliveryFields.breaker, DeliveryFields.resource,
+            DeliveryFields.templates, DeliveryFields.rateLimit, DeliveryFields.deadLetter,
+            UnsupportedField("format", accepts: "plain"),
+        ]
+    ) { values, context in
+        DeliveryFields.check(values, &context)
+        for finding in values[successWhen].map({ compile(successWhen: $0).diagnostics }) ?? [] {
+            context.report(
+                values.problem(
+                    ProblemCode(finding.code.rawValue), "success_when: \(finding.message)",
+                    severity: finding.severity == .error ? .error : .warning, hint: finding.hint, at: successWhen))
+        }
+    }
+
+    static let responseColumns: Set = ["status", "headers", "body"]
+
+    static func compile(successWhen text: String) -> (condition: RowCondition?, diagnostics: [Diagnostic]) {
+        RowCondition.compile(text, ruleID: "", outputs: responseColumns)
+    }
+}
+
+extension FieldType where Value == HTTPMethod {
+    static var method: FieldType {
+        .scalar("one of \(HTTPMethod.allCases.map(\.rawValue).joined(separator: ", "))", show: { $0.rawValue }) {
+            text, _ in
+            HTTPMethod(rawValue: text.lowercased())
+        }
+    }
+}
+
+extension FieldType where Value == ClosedRange<Int> {
+    /// `404` or `5xx`.
+    static var status: FieldType {
+        .scalar(
+            "a status such as 404 or 5xx", show: { $0.count == 100 ? "\($0.lowerBound / 100)xx" : "\($0.lowerBound)" }
+        ) { text, _ in
+            HTTPStatusSet.range(text)
+        }
+    }
+}

@@ -1,0 +1,61 @@
+import Buffers
+import HTTPClient
+
+/// A reusable transfer with the batch that it is delivering. Confined to the HTTP loop's thread.
+final class WebhookRequest {
+    let transfer: HTTPTransfer
+    /// Nil while idle.
+    var batch: SinkBatch?
+    /// The positions in the batch that the current request carries.
+    var rows: [Int] = []
+    /// Set once the batch is sent in parts.
+    var split: BatchSplit?
+    var redirects = 0
+    /// Whether this attempt was already repeated after a 401.
+    var hasRenewedToken = false
+    /// The OAuth2 token of the current request, and whether it was fetched for this request.
+    var token: (text: String, isNew: Bool)?
+    /// Valid until the request ends.
+    private(set) var body: Bytes?
+
+    private lazy var joined = OutputBuffer()
+    private lazy var compressed = OutputBuffer()
+    /// For the target, the headers and the body.
+    private lazy var numbers = (AttemptNumber(), AttemptNumber(), AttemptNumber())
+
+    init(_ transfer: HTTPTransfer) { self.transfer = transfer }
+
+    /// Builds the request for ``rows``. Generated headers are added only where no header of that name is configured.
+    func build(_ batch: SinkBatch, _ renderer: WebhookRenderer, _ framing: BatchFraming?, _ gzip: GzipEncoder?) {
+        let settings = renderer.settings
+        let headers = transfer.headers
+        let first = batch[rows[0]]
+        let showsAttempt = renderer.attempt != 1 || rows.contains { batch[$0].header.holdsAttempt != 0 }
+        func numbered(_ text: Bytes, _ number: @autoclosure () -> AttemptNumber) -> Bytes {
+            showsAttempt ? number().put(batch.attempt, into: text) : text
+        }
+        renderer.buildHead(
+            target: numbered(first.target, numbers.0), headers: numbered(first.headers, numbers.1), url: transfer.url,
+            into: headers)
+        framing?.join(rows, of: batch, into: joined)
+        body = settings.method.hasBody ? numbered(framing == nil ? first.body : joined.bytes, numbers.2) : nil
+        let id = batch.id(of: rows)
+        if settings.sendsDeliveryID {
+            headers.appendMissing("Idempotency-Key", value: id.append)
+            headers.appendMissing("webhook-id", value: id.append)
+        }
+        if case .bearer(let secret) = settings.authentication, !secret.isEmpty {
+            headers.appendMissing("Authorization") { $0.append("Bearer " + secret.revealed) }
+        } else if let token {
+            headers.appendMissing("Authorization") { $0.append("Bearer " + token.text) }
+        }
+        // The signature covers the uncompressed body, because receivers' libraries verify text.
+        settings.signer?.sign(
+            body ?? Bytes(start: nil, count: 0), id: id, seconds: Int(WallClock.microseconds / 1_000_000), headers)
+        if let gzip, let plain = body, !plain.isEmpty, headers.value(of: "Content-Encoding") == nil {
+            gzip.compress(plain, into: compressed)
+            body = compressed.bytes
+            headers.appendMissing("Content-Encoding") { $0.append("gzip") }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import ConfigSchema
+import RuleEngine
+
+/// `actions.http` and `connectors.http`. [EMQX http action]
+struct WebhookSinkType: SinkType {
+    private typealias Parameters = HTTPParameterFields
+
+    let name = "http"
+    let aliases = ["webhook"]
+    var connectorFields: FieldSet? { HTTPConnectorFields.all }
+    var actionFields: FieldSet { HTTPActionFields.all }
+    let conditions = [(key: HTTPActionFields.successWhen.name, columns: HTTPActionFields.responseColumns)]
+
+    func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] {
+        let (connector, parameters) = (action.requiredConnector, action.values[HTTPActionFields.parameters])
+        return [
+            connector.node(HTTPConnectorFields.url), connector.node(HTTPConnectorFields.headers),
+            parameters.node(Parameters.path), parameters.node(Parameters.headers), body(action),
+            action.values.node(DeliveryFields.orderKey),
+        ]
+    }
+
+    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? {
+        let settings = WebhookSettings(request: action)
+        guard settings.bodyFormat == .json, let body = body(action) else { return nil }
+        return ExpectedJSON(body, because: "its content-type is \(settings.contentType)", requiresEscaping: true)
+    }
+
+    /// Where the body disagrees with the method or the content type.
+    func warnings(_ action: SinkConfiguration) -> [ConfigProblem] {
+        let settings = WebhookSettings(request: action)
+        var problems: [ConfigProblem] = []
+        func warn(_ node: YAMLNode?, _ message: String, _ hint: String) {
+            if let node { problems.append(node.problem(.conflict, message, severity: .warning, hint: hint)) }
+        }
+        guard settings.method.hasBody else {
+            // EMQX's dashboard writes an empty body whatever the method.
+            if body(action)?.text != "" {
+                warn(
+                    body(action), "the body is not sent with method \(settings.method.rawValue)",
+                    "use post, put or patch, or put the values into the path's query")
+            }
+            return problems
+        }
+        let type = settings.contentType.lowercased()
+        switch (settings.body, settings.bodyFormat) {
+        case (.text(let text), .form) where action.extensions && Self.hasUnencodedValue(form: text):
+            warn(
+                body(action), "an & or + in a value changes the meaning of this form",
+                "write the body as a mapping, or each value as ${url:name}")
+        case (.json(.array), .form):
+            warn(body(action), "a list is sent as JSON, but the content-type is a form", "write the body as a mapping")
+        case (.json, .other) where type.contains("multipart/") || type.contains("xml"):
+            warn(body(action), "the body is sent as JSON, but the content-type is \(type)", "write the body as text")
+        default: break
+        }
+        let batch = action.values[DeliveryFields.batch]
+        if settings.bodyFormat == .form, batch[DeliveryFields.Batch.maximumMessages] ?? 1 > 1 {
+            warn(batch.node, "forms cannot be batched, so each row is sent alone", "remove batch, or send JSON")
+        }
+        return problems
+    }
+
+    func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
+        let settings = WebhookSettings(request: action)
+        let url = action.requiredConnector[HTTPConnectorFields.url]
+        var templates = [(name: "path", text: WebhookURL.join(url.path, settings.path))]
+        templates += settings.uniqueHeaders.map { ("headers.\($0.name)", $0.value) }
+        if settings.method.hasBody { templates += body(action).map { Self.texts($0, "body") } ?? [("body", "${.}")] }
+        return ("\(settings.method.rawValue.uppercased()) \(url.origin)", templates)
+    }
+
+    func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
+        var worker = WorkerSettings.webhook
+        let mode = action.values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode]
+        worker.isStored = environment.hasStore && mode != "memory"
+        // In memory as much as EMQX gives each of its workers.
+        worker.maxBytes = worker.isStored ? 1 << 30 : 256 << 20
+        worker.keepsDeadLetters = environment.hasStore
+        worker.readResourceOptions(action.values)
+        worker.readScheduling(action.values, extensions: action.extensions)
+        worker.readBufferAndBatch(action.values, environment)
+        return try .webhook(action.name, WebhookSettings(action), worker: worker)
+    }
+
+    private func body(_ action: SinkConfiguration) -> YAMLNode? {
+        action.values[HTTPActionFields.parameters].node(Parameters.body)
+    }
+
+    /// Whether `name=${value}` occurs. A lone placeholder may be a whole form already.
+    private static func hasUnencodedValue(form text: String) -> Bool {
+        let bytes = Array(text.utf8)
+        return text.contains("=")
+            && Template.compile(text, extensions: true).placeholders.contains { placeholder in
+                let written = bytes[placeholder.span]
+                return placeholder.kind != .meta && !written.starts(with: "${url:".utf8)
+                    && !written.starts(with: "${hex:".utf8)
+            }
+    }
+
+    /// The texts in a body, each with its path.
+    private static func texts(_ node: YAMLNode, _ path: String) -> [(name: String, text: String)] {
+        switch node.content {
+        case .scalar(let text): [(path, text)]
+        case .sequence(let items): items.enumerated().flatMap { texts($1, "\(path)[\($0 + 1)]") }
+        case .mapping(let entries): entries.flatMap { texts($0.value, "\(path).\($0.name)") }
+        }
+    }
+}
