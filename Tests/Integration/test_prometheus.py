@@ -10,6 +10,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from support.broker import free_port
 from support.cluster import join, wait_for_nodes
+from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 
 RULES = """
@@ -68,6 +69,19 @@ def test_counters_of_messages_rules_and_sinks_add_up(broker, client):
     assert found["sluice_rule_failed_no_result_total", "warm"] == 2
     assert found["sluice_action_queuing", "file:out"] == 0
     assert found["process_resident_memory_bytes"] > 1e6 and found["process_open_fds"] > 3
+
+
+def test_a_webhook_has_a_latency_histogram_and_status_classes(broker, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, number: 404 if number == 0 else None)
+    broker.write_rules("hook.yaml", webhook_rule("hook", "h/#", receiver.url))
+    broker.ctl("rules", "reload")
+    client(broker).publish_all("h/a", [b'{"n":1}'] * 3, 1)
+    wait_for(lambda: broker.sink("http:hook")["success"] == 2, what="two deliveries")
+    found = read(broker.metrics_port)
+    assert (found["sluice_action_request_duration_seconds_count", "http:hook"], found["sluice_dead_letters"]) == (3, 1)
+    lines = page(broker.metrics_port).splitlines()
+    assert 'sluice_action_responses_total{id="http:hook",class="2xx"} 2' in lines
+    assert 'sluice_action_responses_total{id="http:hook",class="4xx"} 1' in lines
 
 
 def test_boards_made_for_emqx_find_their_names(broker, client):

@@ -32,11 +32,9 @@ class FlaskReceiver:
         self.requests: list[Request] = []
         self._server = None
 
-    def start(self) -> "FlaskReceiver":
+    def _recording_application(self):
         from flask import Flask, request
-        from werkzeug.serving import make_server
 
-        logging.getLogger("werkzeug").setLevel(logging.ERROR)
         application = Flask("receiver")
 
         @application.route("/", defaults={"path": ""}, methods=["GET", "POST", "PUT", "DELETE"])
@@ -45,7 +43,13 @@ class FlaskReceiver:
             self.requests.append(Request(request.method, "/" + path, dict(request.headers), request.get_data()))
             return "", 200
 
-        self._server = make_server("127.0.0.1", self.port, application, threaded=False)
+        return application
+
+    def start(self, application=None) -> "FlaskReceiver":
+        from werkzeug.serving import make_server
+
+        logging.getLogger("werkzeug").setLevel(logging.ERROR)
+        self._server = make_server("127.0.0.1", self.port, application or self._recording_application(), threaded=False)
         threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
         return self
 
@@ -149,7 +153,7 @@ class HTTP2Connection:
 class FaultyReceiver:
     """A raw HTTP/1.1 server with keep-alive. `fault(request, number)` decides what happens to each request:
 
-    None → 200; an int → that status; (status, headers) → that answer; "hang" → no answer until `release()`; "reset" → the
+    None → 200; an int → that status; (status, headers[, body]) → that answer; "hang" → no answer until `release()`; "reset" → the
     connection is reset. `accepted` holds the requests answered with 2xx, `seen` all of them.
 
     With `tls` it speaks HTTPS; where that context offers "h2" by ALPN and the client takes it, HTTP/2. `protocols` holds what
@@ -228,8 +232,9 @@ class FaultyReceiver:
         if answer == "hang":
             self._released.wait(60)
             return False
-        lines = [f"HTTP/1.1 {status} -", "Content-Length: 0", *(f"{k}: {v}" for k, v in extra.items())]
-        writer.write(("\r\n".join(lines) + "\r\n\r\n").encode())
+        body = answer[2] if isinstance(answer, tuple) and len(answer) > 2 else b""
+        lines = [f"HTTP/1.1 {status} -", f"Content-Length: {len(body)}", *(f"{k}: {v}" for k, v in extra.items())]
+        writer.write(("\r\n".join(lines) + "\r\n\r\n").encode() + body)
         writer.flush()
         return True
 
@@ -239,7 +244,7 @@ class FaultyReceiver:
             number = len(self.seen)
             self.seen.append(request)
             answer = self.fault(request, number)
-            status, extra = answer if isinstance(answer, tuple) else (answer if isinstance(answer, int) else 200, {})
+            status, extra = answer[:2] if isinstance(answer, tuple) else (answer if isinstance(answer, int) else 200, {})
             if answer not in ("hang", "reset") and 200 <= status < 300:
                 self.accepted.append(request)
         return answer, status, extra

@@ -1,0 +1,145 @@
+"""Rows that a webhook cannot deliver become dead letters, which can be listed, replayed and purged."""
+
+import json
+
+import pytest
+
+from support.rule_texts import sink_lines, webhook_rule
+from support.waiting import wait_for
+
+
+def publish(publisher, count, first=0):
+    publisher.publish_all("h/a", [b'{"n":%d}' % n for n in range(first, first + count)], 1)
+
+
+def groups(broker, *options):
+    return {(group["sink"], group["cause"]): group["count"] for group in broker.ask("dlq list", *options)}
+
+
+def wait_for_letters(broker, expected):
+    wait_for(lambda: groups(broker) == expected, 15, lambda: f"{expected}, have {groups(broker)}")
+
+
+def rule(url, options=""):
+    return {"hook.yaml": webhook_rule("hook", "h/#", url, options=options)}
+
+
+def test_a_refused_row_survives_a_kill_and_is_replayed_by_the_changed_action(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, _: (404, {}, b"no such page") if request.path == "/hook" else None)
+    broker = sluice(rules=rule(receiver.url))
+    publisher = client(broker)
+    publish(publisher, 5)
+    wait_for_letters(broker, {("http:hook", "HTTP 404"): 5})
+    letter = broker.ctl_json("dlq", "show", "--limit", "1")[0]
+    assert (letter["status"], letter["attempts"], letter["response"]) == (404, 1, "no such page")
+    assert (letter["request"]["url"], json.loads(letter["request"]["body"])["n"]) == (receiver.url + "/hook", 4)
+    assert broker.sink("http:hook")["failed"] == 5
+    # An acknowledged row shows that the WAL has written all that came before it.
+    broker.ctl("sinks", "pause", "http:hook")
+    publish(publisher, 1, first=5)
+    broker.kill()
+
+    changed = "parameters: {path: /new, body: {number: '${n}'}}"
+    broker.write_rules(
+        "hook.yaml", rule(receiver.url)["hook.yaml"].replace("parameters: {method: post, path: /hook}", changed)
+    )
+    broker.start()
+    assert broker.ctl("dlq", "replay", "--dry-run").stdout == "Would replay 5 dead letters.\n"
+    assert broker.ctl("dlq", "replay", "--sink", "http:hook").stdout == "Replayed 5 dead letters.\n"
+    broker.ctl("sinks", "resume", "http:hook")
+    wait_for(lambda: len(receiver.accepted) == 6, 10, "the queued row and the replayed ones")
+    replayed = receiver.accepted[1:]
+    assert [request.json for request in replayed] == [{"number": n} for n in range(5)]
+    assert [r.headers["Webhook-Id"] for r in replayed] == [r.headers["Webhook-Id"] for r in receiver.seen[:5]]
+    assert groups(broker) == {}
+
+
+@pytest.mark.parametrize(
+    "cause, change",
+    [
+        ("max_attempts", ("max: 400ms", "max: 400ms, max_attempts: 2")),
+        ("max_age", ("max_bytes: 64MB", "max_age: 1s")),
+    ],
+)
+def test_a_row_that_is_never_delivered_is_kept_with_its_cause(sluice, client, faulty_receiver, cause, change):
+    receiver = faulty_receiver(lambda request, _: (503, {}, b"try later"))
+    broker = sluice(rules={"hook.yaml": rule(receiver.url)["hook.yaml"].replace(*change)})
+    publish(client(broker), 1)
+    wait_for_letters(broker, {("http:hook", cause): 1})
+    letter = broker.ask("dlq show")[0]
+    assert (letter["status"], letter["response"], letter["attempts"]) == (503, "try later", len(receiver.seen))
+
+
+def test_filters_select_what_is_listed_and_purged(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, _: 400 if request.json["n"] % 2 else 410)
+    broker = sluice(rules=rule(receiver.url))
+    publish(client(broker), 7)
+    everything = {("http:hook", "HTTP 400"): 3, ("http:hook", "HTTP 410"): 4}
+    wait_for_letters(broker, everything)
+    assert groups(broker, "--since=1h") == everything
+    assert groups(broker, "--until=1h") == groups(broker, "--sink=http:other") == {}
+    assert broker.ctl_json("dlq", "purge", "--cause", "410", "--dry-run") == {"purged": 4, "dry_run": True}
+    for bad in (["--since", "yesterday"], ["--sink", ""], ["12345"]):
+        assert broker.ctl("dlq", "purge", *bad, check=False).returncode != 0
+    assert groups(broker) == everything
+    assert broker.ctl_json("dlq", "purge", "--cause", "410")["purged"] == 4
+    assert groups(broker) == {("http:hook", "HTTP 400"): 3}
+
+
+def test_letters_of_a_removed_sink_stay(sluice, client, faulty_receiver):
+    broker = sluice(rules=rule(faulty_receiver(lambda request, _: 400).url))
+    publish(client(broker), 2)
+    wait_for_letters(broker, {("http:hook", "HTTP 400"): 2})
+    broker.terminate()
+    broker.write_rules("hook.yaml", "version: 1\n")
+    result = broker.start().ctl("dlq", "replay", check=False)
+    assert result.returncode != 0 and "http:hook is not running" in result.stderr
+    assert groups(broker) == {("http:hook", "HTTP 400"): 2}
+
+
+@pytest.mark.parametrize("limit, counter", [({"max_bytes": "64KB"}, "over_limit"), ({"max_age": "1s"}, "expired")])
+def test_letters_beyond_the_limits_are_counted_with_an_alarm(sluice, client, faulty_receiver, limit, counter):
+    receiver = faulty_receiver(lambda request, _: (400, {}, b"x" * 900))
+    broker = sluice({"rules": {"dead_letters": limit}}, rules=rule(receiver.url))
+    publish(client(broker), 200)
+
+    def accounted_for():
+        kept = sum(groups(broker).values())
+        alarms = [alarm for alarm in broker.ask("alarms activated") if alarm["name"] == "dead_letters_dropped"]
+        return alarms and alarms[0]["details"][counter] + kept == 200
+
+    wait_for(accounted_for, 15, "every letter kept or counted")
+
+
+@pytest.mark.parametrize(
+    "option", ['dead_letter: "file:failed"', "fallback_actions: [{kind: reference, type: file, name: failed}]"]
+)
+def test_dead_letters_go_to_another_action(sluice, client, faulty_receiver, option):
+    receiver = faulty_receiver(lambda request, _: (400, {}, b"bad row"))
+    archive = "version: 1\nactions: {file: {failed: {path: failed.jsonl}}}\n"
+    broker = sluice(rules={**rule(receiver.url, "      " + option), "failed.yaml": archive})
+    publish(client(broker), 3)
+    lines = wait_for(lambda: len(found := sink_lines(broker.folder, "failed")) == 3 and found, 10, "3 lines")
+    assert [(line["n"], line["dead_letter"]["response"]) for line in lines] == [(n, "bad row") for n in range(3)]
+    assert groups(broker) == {}
+
+
+def test_dead_letters_are_republished(sluice, client, faulty_receiver):
+    option = (
+        "      fallback_actions: [{kind: republish, args: {topic: 'failed/${n}', payload: '${dead_letter.cause}'}}]"
+    )
+    broker = sluice(rules=rule(faulty_receiver(lambda request, _: 400).url, option))
+    subscriber = client(broker)
+    subscriber.subscribe("failed/#")
+    publish(client(broker), 1)
+    message = subscriber.message()
+    assert (message.topic, message.payload) == ("failed/0", b"HTTP 400")
+
+
+def test_forwarding_in_a_circle_ends_in_the_queue(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, _: 400)
+    other = webhook_rule("other", "o/#", receiver.url, options='      dead_letter: "http:hook"')
+    broker = sluice(rules={**rule(receiver.url, '      dead_letter: "http:other"'), "other.yaml": other})
+    publish(client(broker), 1)
+    wait_for_letters(broker, {("http:other", "HTTP 400"): 1})
+    assert len(receiver.seen) == 2

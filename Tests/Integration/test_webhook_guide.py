@@ -1,0 +1,86 @@
+"""The receiver and the rule files of docs/guide/webhooks.md do what the page says."""
+
+import base64
+import gzip
+import json
+import re
+
+from support.broker import ROOT
+from support.http_receiver import FlaskReceiver
+from support.waiting import wait_for
+
+SECRET = "whsec_" + base64.b64encode(bytes(range(32))).decode()
+
+
+def block(heading: str, language: str) -> str:
+    page = (ROOT / "docs/guide/webhooks.md").read_text()
+    return re.search(rf"# {re.escape(heading)}\n.*?```{language}\n(.*?)```", page, re.S)[1]
+
+
+def recipe(sluice, client, heading, count=1, **env):
+    broker = sluice(rules={"recipe.yaml": block(heading, "yaml")}, env=env)
+    client(broker, "oven").publish_all("plant/1/temp", [b'{"temp":%d}' % (61 + n) for n in range(count)], 1)
+    return broker
+
+
+def test_the_receiver_verifies_rows_that_waited_for_it(sluice, client, flask_receiver: FlaskReceiver, monkeypatch):
+    monkeypatch.setenv("WEBHOOK_SECRET", SECRET)
+    module = {"__name__": "receiver"}
+    exec(block("Receive, verify and deduplicate", "python"), module)
+    broker = sluice(
+        rules={"orders.yaml": block("Send signed rows", "yaml")},
+        env={"WEBHOOK_SECRET": SECRET, "SHOP_URL": flask_receiver.url},
+    )
+    client(broker, "c1").publish_all(
+        "shop/orders", [json.dumps({"item": item}).encode() for item in ("茶", "", "rice")], 1
+    )
+    flask_receiver.start(module["app"])
+    wait_for(lambda: [row["item"] for row in module["orders"].values()] == ["茶", "rice"], 20, "two orders")
+    assert [(group["cause"], group["response"]) for group in broker.ask("dlq list")] == [
+        ("HTTP 422", "the item is missing")
+    ]
+    assert broker.ctl_json("dlq", "replay", "--sink", "http:orders", "--cause", "422", "--dry-run")["replayed"] == 1
+    assert "204" in broker.ctl("sinks", "test", "http:orders", "--row", '{"clientid":"c1","item":"tea"}').stdout
+
+
+def test_an_error_inside_a_200_is_retried(sluice, client, faulty_receiver):
+    robot = faulty_receiver(lambda request, number: (200, {}, b'{"errcode":%d}' % (0 if number else 130101)))
+    broker = recipe(sluice, client, "DingTalk and WeCom", ROBOT_URL=robot.url + "/robot/send?access_token=abc")
+    wait_for(lambda: broker.sink("http:robot~1")["success"] == 1, 15, "the second attempt")
+    assert [(r.path, r.json["text"]["content"]) for r in robot.seen] == [
+        ("/robot/send?access_token=abc", "温度告警：oven 61 °C")
+    ] * 2
+
+
+def test_elasticsearch_gets_compressed_bulk_lines(sluice, client, faulty_receiver):
+    server = faulty_receiver(lambda request, _: (200, {}, b'{"errors":false}'))
+    broker = recipe(sluice, client, "Elasticsearch", count=5, ELASTICSEARCH_URL=server.url)
+    wait_for(lambda: broker.sink("http:index~1")["success"] == 5, 15, "5 rows")
+    assert {(r.headers["Content-Encoding"], r.headers["Content-Type"]) for r in server.seen} == {
+        ("gzip", "application/x-ndjson")
+    }
+    lines = [json.loads(line) for request in server.seen for line in gzip.decompress(request.body).splitlines()]
+    assert len({line["index"]["_id"] for line in lines[::2]}) == 5
+    assert lines[1::2] == [{"clientid": "oven", "temp": 61 + n} for n in range(5)]
+
+
+def test_an_oauth2_token_is_reused_until_it_is_refused(sluice, client, faulty_receiver):
+    tokens = faulty_receiver(
+        lambda request, number: (200, {}, b'{"access_token":"token-%d","expires_in":3600}' % number)
+    )
+    api = faulty_receiver(lambda request, number: 401 if number == 2 else None)
+    broker = recipe(
+        sluice,
+        client,
+        "An API behind OAuth 2.0",
+        count=4,
+        API_URL=api.url,
+        TOKEN_URL=tokens.url,
+        CLIENT_SECRET="s3cret",
+    )
+    wait_for(lambda: broker.sink("http:api~1")["success"] == 4, 15, "4 rows")
+    assert [request.headers["Authorization"] for request in api.accepted] == ["Bearer token-0"] * 2 + [
+        "Bearer token-1"
+    ] * 2
+    assert tokens.seen[0].body == b"grant_type=client_credentials&scope=readings.write"
+    assert tokens.seen[0].headers["Authorization"] == "Basic " + base64.b64encode(b"sluice:s3cret").decode()
