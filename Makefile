@@ -151,6 +151,12 @@ bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failov
 bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting
 	$(PYTHON) Benchmarks/waits.py $(BENCH_ARGS)
 
+.PHONY: bench-webhooks
+bench-webhooks: build $(VENV)/ready ## measure a webhook with default settings, beside a bare libcurl loop
+	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
+	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop
+	$(PYTHON) Benchmarks/webhooks.py
+
 # Rounds of each kind of fault that `make chaos` goes through.
 ROUNDS ?= 20
 

@@ -1,0 +1,94 @@
+"""Measures a webhook with default settings: its rate, and its CPU time beside bare libcurl and beside idle webhooks.
+
+make bench-webhooks
+"""
+
+import contextlib
+import json
+import os
+import socket
+import statistics
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT / "Tests/Integration"))
+from support.broker import Sluice, free_port  # noqa: E402
+from support.waiting import wait_for  # noqa: E402
+
+TOOLS = ROOT / ".build-bench/webhooks"
+ROWS, RUNS = 100_000, 3
+
+
+class Result(NamedTuple):
+    rows_per_second: float
+    microseconds_per_row: float
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextlib.contextmanager
+def receiver(delay_ms: int = 0) -> Iterator[str]:
+    port = free_port()
+    command = [str(TOOLS / "webhook_sink"), "--port", str(port), "--quiet", "--delay-ms", str(delay_ms)]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+        try:
+            wait_for(lambda: is_listening(port), 5, "webhook_sink")
+            yield f"http://127.0.0.1:{port}/"
+        finally:
+            process.terminate()
+
+
+def has_all_rows(url: str) -> bool:
+    with urllib.request.urlopen(url + "stats", timeout=5) as response:
+        return bool(json.load(response)["distinct"] >= ROWS)
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def forward(webhooks: int, delay_ms: int = 0) -> Result:
+    """200 clients publish with QoS 1. The first webhook gets all rows, and the others none."""
+    with receiver(delay_ms) as url:
+        select = "SELECT payload.pub AS pub, payload.seq AS seq, clientid"
+        rules = {f"r{n}": {"sql": f'{select} FROM "w{n}/#"', "actions": [{"webhook": url}]} for n in range(webhooks)}
+        files = {"bench.yaml": json.dumps({"version": 1, "rules": rules}, indent=1)}
+        with contextlib.closing(Sluice({"log": {"level": "notice"}}, files)) as broker:
+            broker.start()
+            began, cpu = time.monotonic(), cpu_seconds(broker.pid)
+            load = (
+                f"drain --qos 1 --json-payload --size 200 --topic w0/%i --pubs 200 --count {ROWS} --port {broker.port}"
+            )
+            subprocess.run([str(TOOLS / "mqttload"), *load.split()], check=True, capture_output=True, timeout=300)
+            if webhooks:
+                wait_for(lambda: has_all_rows(url), 300, "all rows")
+            return Result(ROWS / (time.monotonic() - began), (cpu_seconds(broker.pid) - cpu) / ROWS * 1e6)
+
+
+def bare_libcurl() -> float:
+    with receiver() as url:
+        return float(subprocess.check_output([str(TOOLS / "curl_loop"), url, str(ROWS), "16"], timeout=300))
+
+
+def main() -> None:
+    rate = statistics.median(forward(1, delay_ms=20).rows_per_second for _ in range(RUNS))
+    print(f"20 ms receiver: {rate:,.0f} rows/s", flush=True)
+    runs = [[bare_libcurl(), *(forward(count).microseconds_per_row for count in (0, 1, 1000))] for _ in range(RUNS)]
+    bare, no_rule, alone, beside = map(statistics.median, zip(*runs, strict=True))
+    alone, beside = alone - no_rule, beside - no_rule
+    print(f"CPU per POST above no rule: {alone:.1f} µs; bare libcurl: {bare:.1f} µs; ratio {alone / bare:.2f}")
+    print(f"beside 999 idle webhooks: {beside:.1f} µs; ratio {beside / alone:.2f}")
+
+
+if __name__ == "__main__":
+    main()
