@@ -70,6 +70,21 @@ def test_a_row_that_is_never_delivered_is_kept_with_its_cause(sluice, client, fa
     assert (letter["status"], letter["response"], letter["attempts"]) == (503, "try later", len(receiver.seen))
 
 
+@pytest.mark.soak
+def test_a_replayed_row_is_as_old_as_its_replay_after_a_restart(sluice, client, faulty_receiver):
+    statuses = [503]
+    receiver = faulty_receiver(lambda request, _: statuses[0])
+    broker = sluice(rules={"hook.yaml": rule(receiver.url)["hook.yaml"].replace("max_bytes: 64MB", "max_age: 8s")})
+    publish(client(broker), 1)
+    wait_for_letters(broker, {("http:hook", "max_age"): 1})
+    broker.ctl("sinks", "pause", "http:hook")
+    broker.ctl("dlq", "replay")
+    broker.terminate()
+    statuses[0] = 200
+    broker.start().ctl("sinks", "resume", "http:hook")
+    wait_for(lambda: receiver.accepted, 10, "the replayed row")
+
+
 def test_filters_select_what_is_listed_and_purged(sluice, client, faulty_receiver):
     receiver = faulty_receiver(lambda request, _: 400 if request.json["n"] % 2 else 410)
     broker = sluice(rules=rule(receiver.url))

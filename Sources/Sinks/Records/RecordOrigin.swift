@@ -30,7 +30,7 @@ package enum RowStorage: UInt8, Sendable {
 /// What it takes to render a record again, for a changed action or for another one. It follows the record's body:
 ///
 ///     message id (16) · row length (4) · row storage (1) · undefined as null (1) · payload encoding (1) ·
-///     is dead letter (1) · row
+///     is dead letter (1) · row · requeue time (8, optional)
 struct RecordOrigin {
     var messageID = SourceMessageID.none
     var storage = RowStorage.none
@@ -38,6 +38,8 @@ struct RecordOrigin {
     var payloadEncoding = PayloadEncoding.utf8
     /// The row was forwarded as a dead letter. It is not forwarded again, so forwarding cannot loop.
     var isDeadLetter = false
+    /// When a dead letter was queued again, in milliseconds since 1970. Its age counts from then.
+    var requeuedAt: Int64?
     private var row = Bytes(start: nil, count: 0)
 
     private static let size = 24
@@ -56,10 +58,12 @@ struct RecordOrigin {
         // A body holds the payload already encoded.
         output.append(UInt8(storage == .copy ? encodings.firstIndex(of: use.payloadEncoding) ?? 0 : 0))
         output.append(UInt8(event.isDeadLetter ? 1 : 0))
-        guard storage == .copy else { return }
-        try ErlangTerm.append(row, to: output)
-        let length = UInt32(output.count - mark - size)
-        (output.start + output.head + mark + 16).storeBytes(of: length.bigEndian, as: UInt32.self)
+        if storage == .copy {
+            try ErlangTerm.append(row, to: output)
+            let length = UInt32(output.count - mark - size)
+            (output.start + output.head + mark + 16).storeBytes(of: length.bigEndian, as: UInt32.self)
+        }
+        if let time = event.requeuedAt { output.append(bigEndian: UInt64(bitPattern: time)) }
     }
 
     /// The defaults for a record without an origin. Borrows from the record.
@@ -75,6 +79,10 @@ struct RecordOrigin {
         payloadEncoding = Int(bytes[22]) < Self.encodings.count ? Self.encodings[Int(bytes[22])] : .utf8
         isDeadLetter = bytes[23] == 1
         row = storage == .body ? record.body : Bytes(rebasing: bytes.dropFirst(Self.size).prefix(length))
+        guard bytes.count >= Self.size + length + 8 else { return }
+        let time = bytes.loadUnaligned(fromByteOffset: Self.size + length, as: Int64.self).bigEndian
+        // Zeros are the frame's padding.
+        requeuedAt = time == 0 ? nil : time
     }
 
     /// - Returns: nil if the record does not hold its row.

@@ -10,6 +10,8 @@ package struct RecordContext {
     package var messageID = SourceMessageID.none
     /// Whether the event stems from a forwarded dead letter.
     package var isDeadLetter = false
+    /// See ``RecordOrigin/requeuedAt``.
+    var requeuedAt: Int64?
 
     package init(timestamp: Int64, clientID: Bytes, topic: Bytes) {
         self.timestamp = timestamp

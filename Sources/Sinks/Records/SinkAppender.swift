@@ -74,6 +74,7 @@ package final class SinkAppender {
         var event = RecordContext(timestamp: record.eventMilliseconds, clientID: nothing, topic: nothing)
         event.messageID = origin.messageID
         event.isDeadLetter = isForwarded || origin.isDeadLetter
+        event.requeuedAt = WallClock.microseconds / 1000
         // A file's lanes are its paths.
         let key: UInt64? = if case .target = order { nil } else { record.header.orderKey }
         do throws(EvaluationError) { try render(row, use, event, record.id, orderKey: key, context) } catch {

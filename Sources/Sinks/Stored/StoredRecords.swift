@@ -216,7 +216,8 @@ final class StoredRecords {
         let now = MonotonicClock.nanoseconds
         var times: [Int64] = []
         chunk.forEachRecord { record in
-            let age = max(0, wall.subtractingReportingOverflow(record.eventMilliseconds).partialValue)
+            let queuedAt = RecordOrigin(record).requeuedAt ?? record.eventMilliseconds
+            let age = max(0, wall.subtractingReportingOverflow(queuedAt).partialValue)
             // The first one is looked at for what is too old: none counts as older than the one in front of it.
             times.append(max(times.last ?? .min, now - min(age, 1 << 40) * 1_000_000))
         }
