@@ -11,7 +11,7 @@ from pathlib import Path
 
 SWIFT_TOTAL = re.compile(r"Test run with (\d+) tests?.*? (passed|failed)(?:.*? with (\d+) issues?)?")
 SWIFT_FAILED = re.compile(r"^. Test .* failed after ", re.MULTILINE)
-SWIFT_SKIPPED = re.compile(r"^. Test .* skipped", re.MULTILINE)
+SWIFT_SKIPPED = re.compile(r"^➜ Test .* skipped", re.MULTILINE)
 
 
 def swift_counts(log: Path) -> tuple[int, int, int]:

@@ -18,7 +18,7 @@ from pathlib import Path
 
 SUITE_TIMEOUT_SECONDS = 900
 TOTAL = re.compile(r"Test run with (\d+) tests?")
-SKIPPED = re.compile(r"^. Test .* skipped.*", re.MULTILINE)
+SKIPPED = re.compile(r"^➜ Test .* skipped.*", re.MULTILINE)
 PROGRESS = re.compile(r"^. (Test|Suite) .*(started\.|passed after .*)$")
 
 
