@@ -1,5 +1,8 @@
 #include "raft_scripts.h"
 
+#if !__has_include(<raft.h>)
+#error "libraft is missing. Run `make setup` once, then build again; or use `make build`, which does both."
+#endif
 #include <raft.h>
 #include <raft/fixture.h>
 #include <stdarg.h>
