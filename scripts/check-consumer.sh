@@ -13,7 +13,7 @@ cp -r Tests/Consumer "$work/consumer"
 export SLUICE_REPOSITORY=file://$work/sluice.git
 swift build --package-path "$work/consumer" -debug-info-format none
 output=$("$work/consumer/.build/debug/Consumer")
-if [[ $output != '{"temp":31,"clientid":"c1"}' ]]; then
+if [[ $output != '{"clientid":"c1","temp":31}' ]]; then
     echo "check-consumer: unexpected output: $output" >&2
     exit 1
 fi
