@@ -5,7 +5,7 @@ struct Grant: Sendable {
     var expiry: Expiry?
     /// Who the session belongs to; nil for the user name.
     var owner: String?
-    /// There was no user name, or it was a secret: the owner stands in its place from here on.
+    /// There was no user name, or it was a secret: the owner replaces it.
     var replacesUsername = false
 }
 

@@ -2,7 +2,7 @@ import Buffers
 import Cluster
 import Storage
 
-/// Queues of what waits for other nodes: one for each node and shard. [ADR-0009]
+/// Queues of messages for other nodes: one for each node and shard. [ADR-0009]
 extension DurableStage {
     /// - Returns: nil when there is no room for it; that has been noted as a refusal.
     func makeQueue(for node: String) -> StoredQueue? {

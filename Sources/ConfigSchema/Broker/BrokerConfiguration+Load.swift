@@ -179,7 +179,7 @@ extension BrokerConfiguration {
         }
     }
 
-    /// A listener that other machines reach takes strangers only where someone wrote so. [ADR-0007]
+    /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
     private static func checkAnonymous(_ values: ConfigValues, _ context: inout ReadContext) {
         typealias Fields = BrokerFields.Listeners
         let authenticates = values[BrokerFields.authentication].contains {

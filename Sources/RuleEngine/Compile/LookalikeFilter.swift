@@ -5,7 +5,7 @@ enum LookalikeFilter {
 
     /// A warning with the corrected filters; nil for an ordinary filter.
     ///
-    /// - Parameter quote: what the fix is to stand in.
+    /// - Parameter quote: the quote around the suggested filter.
     static func diagnostic(_ filter: String, _ span: Range<Int>, quote: Character) -> Diagnostic? {
         guard filter.utf8.contains(where: { $0 <= 0x20 || $0 >= 0x80 || "*,;{\\".utf8.contains($0) }) else {
             return nil

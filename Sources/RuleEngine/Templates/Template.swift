@@ -100,7 +100,7 @@ package final class Template: Sendable {
         return Template(parser, missing)
     }
 
-    /// Whether the byte may stand in a placeholder's path.
+    /// Whether the byte is allowed in a placeholder's path.
     package static func isPathByte(_ byte: UInt8) -> Bool {
         switch byte {
         case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "_"), UInt8(ascii: "."): true
