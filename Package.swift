@@ -38,6 +38,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
         .package(url: "https://github.com/attaswift/BigInt", from: "6.0.1"),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
@@ -73,6 +74,7 @@ let package = Package(
             ]),
 
         .target(name: "Buffers", dependencies: ["CBytes"], swiftSettings: settings),
+        .target(name: "JSONTree", swiftSettings: settings),
         .target(name: "Cryptography", dependencies: ["CCrypto"], swiftSettings: settings),
         .target(name: "HTTPClient", dependencies: ["Buffers", "CCurl", "CLinux"], swiftSettings: settings),
         .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
@@ -107,18 +109,19 @@ let package = Package(
         .target(
             name: "Access",
             dependencies: [
-                "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "CCrypt", "CPCRE2", log,
+                "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "JSONTree", "CCrypt", "CPCRE2", log,
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
         .target(
-            name: "RuleFiles", dependencies: ["ConfigSchema", "RuleEngine", "Sinks", "Topics", "Buffers", "CZlib"],
+            name: "RuleFiles",
+            dependencies: ["ConfigSchema", "RuleEngine", "Sinks", "Topics", "Buffers", "JSONTree", "CZlib"],
             swiftSettings: settings),
         .target(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "RuleFiles", "Access",
-                "Storage", "Cluster", "CCrypto", "CLinux", deque, heap,
+                "Storage", "Cluster", "JSONTree", "CCrypto", "CLinux", deque, heap,
                 log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -132,7 +135,9 @@ let package = Package(
         .target(
             name: "Management",
             dependencies: [
-                "Broker", "Cluster", "Sinks", "Access", "ConfigSchema", log,
+                "Broker", "Cluster", "Sinks", "Access", "ConfigSchema", "JSONTree", log,
+                .product(name: "HummingbirdCore", package: "hummingbird"),
+                .product(name: "HummingbirdTLS", package: "hummingbird"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -142,7 +147,7 @@ let package = Package(
             name: "sluice",
             dependencies: [
                 "Broker", "Cluster", "Management", "RuleFiles", "RuleEngine", "ConfigSchema", "Access", "Buffers",
-                "CHangUp",
+                "CHangUp", "JSONTree",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

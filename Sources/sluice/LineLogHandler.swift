@@ -1,8 +1,8 @@
 import Access
 import ConfigSchema
 import Foundation
+import JSONTree
 import Logging
-import Management
 
 /// One line on standard error for each event, as `log.format` says.
 struct LineLogHandler: LogHandler {
@@ -31,23 +31,23 @@ struct LineLogHandler: LogHandler {
     func log(event: LogEvent) {
         let members = metadata.merging(event.metadata ?? [:], uniquingKeysWith: { $1 }).mapValues { "\($0)" }
         let line = format == .json ? Self.json(event, members) : text(event, members)
-        LogOutput.standardError.write(Array(line) + [UInt8(ascii: "\n")])
+        LogOutput.standardError.write(line + [UInt8(ascii: "\n")])
     }
 
-    private static func json(_ event: LogEvent, _ members: [String: String]) -> Data {
+    private static func json(_ event: LogEvent, _ members: [String: String]) -> [UInt8] {
         let own: [String: JSONValue] = [
             "time": .string(Date().formatted(.iso8601.time(includingFractionalSeconds: true))),
             "level": .string(event.level.rawValue), "msg": .string(event.message.description),
         ]
-        return JSONValue.object(own.merging(members.mapValues { .string($0) }, uniquingKeysWith: { $1 })).encoded
+        return JSONValue.object(own.merging(members.mapValues { .string($0) }, uniquingKeysWith: { $1 })).encoded()
     }
 
     /// As swift-log writes it: time, level, `key=value`, message. A value with spaces, `=` or quotes stands in quotes, and line feeds are
     /// written as `\u{A}`, so that what a client calls itself is neither another key nor another line.
-    private func text(_ event: LogEvent, _ members: [String: String]) -> Data {
+    private func text(_ event: LogEvent, _ members: [String: String]) -> [UInt8] {
         var line = "\(Self.time()) \(event.level) \(label):"
         for (key, value) in members.sorted(by: { $0.key < $1.key }) { line += " \(key)=\(Self.quoted(value))" }
-        return Data("\(line) [\(event.source)] \(event.message)".utf8)
+        return Array("\(line) [\(event.source)] \(event.message)".utf8)
     }
 
     private static func quoted(_ text: String) -> String {

@@ -1,8 +1,9 @@
 import Access
 import Buffers
+import JSONTree
 import Testing
 
-private func json(_ text: String) throws -> JSONText { try #require(JSONText(Array(text.utf8))) }
+private func json(_ text: String) throws -> JSONValue { try #require(JSONValue(Array(text.utf8))) }
 
 private func decide(
     _ rules: AccessRules, _ client: ClientAccess, _ action: AccessAction, _ topic: String, qos: UInt8 = 0,

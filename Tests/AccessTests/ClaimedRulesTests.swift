@@ -1,11 +1,12 @@
 import Access
 import Buffers
 import ConfigSchema
+import JSONTree
 import Testing
 
 struct ClaimedRulesTests {
     private func rules(_ claim: String) throws -> AccessRules {
-        try AccessRules(claim: try #require(JSONText(Array(claim.utf8))))
+        try AccessRules(claim: try #require(JSONValue(Array(claim.utf8))))
     }
 
     private func mayPublish(_ topic: String, by rules: AccessRules?, as username: String = "ann") -> Bool {

@@ -22,7 +22,7 @@ struct TokenTests {
     @Test(arguments: [(hs256, set), (rs256, rsaSet), (es256, ecSet)])
     func `the tokens of RFC 7515 are verified, before their expiry alone`(token: String, keySet: String) throws {
         let keys = try keys(keySet)
-        #expect(keys.claims(of: Array(token.utf8), now: 1_300_819_379)?["iss"] == .text("joe"))
+        #expect(keys.claims(of: Array(token.utf8), now: 1_300_819_379)?["iss"] == .string("joe"))
         #expect(keys.claims(of: Array(token.utf8), now: 1_300_819_380) == nil)
     }
 

@@ -3,6 +3,7 @@ import Broker
 import Cluster
 import ConfigSchema
 import Foundation
+import JSONTree
 import Logging
 import Testing
 
@@ -63,7 +64,7 @@ import Testing
         try one.add("ann")
         try two.add("bob")
         try two.manager.change(
-            .add(try #require(JSONText(Array(#"{"permission":"deny","action":"all","topics":["x"]}"#.utf8))), .all))
+            .add(try #require(JSONValue(Array(#"{"permission":"deny","action":"all","topics":["x"]}"#.utf8))), .all))
         try one.manager.change(BanTable.Change.add(Ban(kind: .clientID, who: "c1", by: "test", at: 1, until: nil)))
         let three = try rig("n3@h", joined: 3)
         for node in [one, two, three] {
@@ -149,7 +150,7 @@ import Testing
 
     @Test func `Two nodes that change at the same time lose nothing of each other`() async throws {
         let (one, two) = (try rig("n1@h", joined: 1), try rig("n2@h", joined: 2))
-        let rule = try #require(JSONText(Array(#"{"permission":"allow","action":"all","topics":["x"]}"#.utf8)))
+        let rule = try #require(JSONValue(Array(#"{"permission":"allow","action":"all","topics":["x"]}"#.utf8)))
         DispatchQueue.concurrentPerform(iterations: 2) { index in
             for _ in 0..<25 {
                 do { try (index == 0 ? one : two).manager.change(.add(rule, .all)) } catch { Issue.record(error) }

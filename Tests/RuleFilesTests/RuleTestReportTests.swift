@@ -1,5 +1,6 @@
 import ConfigSchema
 import Foundation
+import JSONTree
 import RuleFiles
 import Testing
 
@@ -77,6 +78,6 @@ struct RuleTestReportTests {
         ("5", "5"), (#""\\""#, #""\\""#),
     ])
     func `JSON is indented without touching texts`(compact: String, pretty: String) {
-        #expect(JSONText.pretty(compact) == pretty)
+        #expect(JSONIndentation.indented(compact) == pretty)
     }
 }

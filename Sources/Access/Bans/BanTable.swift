@@ -1,4 +1,5 @@
 import ConfigSchema
+import JSONTree
 import Synchronization
 
 /// Who is kept out. [EMQX banned]
@@ -97,7 +98,7 @@ package final class BanTable: AccessTable {
         self.path = path
         var known = State()
         if let path, let bytes = try SecretFile.read(path) {
-            guard let list = JSONText(bytes)?["banned"]?.items else {
+            guard let list = JSONValue(bytes)?["banned"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is no list of bans")
             }
             for (index, item) in list.enumerated() {
@@ -236,7 +237,7 @@ package final class BanTable: AccessTable {
 
     // MARK: The file
 
-    private static func ban(_ item: JSONText) -> Ban? {
+    private static func ban(_ item: JSONValue) -> Ban? {
         guard let kind = item["as"]?.string.flatMap(Ban.Kind.init), let who = item["who"]?.string,
             let at = item["at"]?.seconds
         else { return nil }
@@ -245,12 +246,13 @@ package final class BanTable: AccessTable {
             until: item["until"]?.seconds)
     }
 
-    private static func item(_ ban: Ban) -> JSONText {
-        var members: [String: JSONText] = [
-            "as": .text(ban.kind.rawValue), "who": .text(ban.who), "by": .text(ban.by), "reason": .text(ban.reason),
-            "at": .integer(ban.at),
+    private static func item(_ ban: Ban) -> JSONValue {
+        var members: [String: JSONValue] = [
+            "as": .string(ban.kind.rawValue), "who": .string(ban.who), "by": .string(ban.by),
+            "reason": .string(ban.reason),
+            "at": .integer(Int(ban.at)),
         ]
-        if let until = ban.until { members["until"] = .integer(until) }
+        if let until = ban.until { members["until"] = .integer(Int(until)) }
         return .object(members)
     }
 
@@ -258,7 +260,7 @@ package final class BanTable: AccessTable {
         guard let path else { return }
         let list = state.bans.filter { !state.own.contains($0.key) }.values
             .sorted { ($0.kind.rawValue, $0.who) < ($1.kind.rawValue, $1.who) }.map(Self.item)
-        try SecretFile.replace(path, with: JSONText.object(["banned": .list(list)]).encoded(pretty: true))
+        try SecretFile.replace(path, with: JSONValue.object(["banned": .array(list)]).encoded(pretty: true))
     }
 
     // MARK: AccessTable

@@ -1,3 +1,5 @@
+import JSONTree
+
 /// What an authenticator that lets a client in says of it.
 struct Grant: Sendable {
     var isSuperuser = false
@@ -14,7 +16,7 @@ extension Grant {
     ///
     /// - Parameter aclName: the member with the rules.
     /// - Throws: for malformed rules, `null` included: ignoring them would lift a restriction.
-    init(_ json: JSONText, aclName: String) throws(AccessFailure) {
+    init(_ json: JSONValue, aclName: String) throws(AccessFailure) {
         self.init(isSuperuser: json["is_superuser"]?.isSet ?? false)
         guard let acl = json[aclName] else { return }
         do throws(AccessRuleError) { rules = try AccessRules(claim: acl) } catch {

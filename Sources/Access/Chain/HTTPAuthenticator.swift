@@ -1,4 +1,5 @@
 import ConfigSchema
+import JSONTree
 
 /// Asks an HTTP service who a client is. [EMQX authn: http]
 ///
@@ -47,9 +48,9 @@ final class HTTPAuthenticator: Authenticator {
         }
     }
 
-    private func allow(_ json: JSONText, _ request: AuthenticationRequest) -> AuthenticationStep {
+    private func allow(_ json: JSONValue, _ request: AuthenticationRequest) -> AuthenticationStep {
         // Many frameworks write an unset field as null.
-        let json = JSONText.object((json.members ?? [:]).filter { $0.value != .null })
+        let json = JSONValue.object((json.members ?? [:]).filter { $0.value != .null })
         do throws(AccessFailure) {
             var grant = try Grant(json, aclName: "acl")
             if let time = json["expire_at"] {

@@ -72,10 +72,10 @@ final class TokenAuthenticator: Authenticator {
         return claims.allSatisfy { name, value in
             guard let expected = value.render(client) else { return false }
             switch token.claims[name] {
-            case .text(let text): return text.bytes == expected
+            case .string(let text): return text.bytes == expected
             case .integer(let number): return "\(number)".bytes == expected
-            case .bool(let flag): return "\(flag)".bytes == expected
-            case .list(let items): return items.contains { $0.string?.bytes == expected }
+            case .boolean(let flag): return "\(flag)".bytes == expected
+            case .array(let items): return items.contains { $0.string?.bytes == expected }
             default: return false
             }
         }

@@ -1,4 +1,5 @@
 import ConfigSchema
+import JSONTree
 
 /// Builds the request to an HTTP service from what it is to know. Values are encoded for where they stand: in the URL, in
 /// JSON or in a form.
@@ -60,12 +61,12 @@ struct HTTPRequestTemplate: Sendable {
 
     /// Nil for a password that is not UTF-8: replacing its bytes with U+FFFD would make different passwords equal.
     private func json(_ value: (Template.Placeholder) -> [UInt8]?) -> [UInt8]? {
-        var members: [String: JSONText] = [:]
+        var members: [String: JSONValue] = [:]
         for field in fields {
             guard let text = String(validating: field.value.render(value), as: UTF8.self) else { return nil }
-            members[field.name] = .text(text)
+            members[field.name] = .string(text)
         }
-        return JSONText.object(members).encoded()
+        return JSONValue.object(members).encoded()
     }
 
     /// Whether a server may take the path for another one: `.` and `..` are resolved, by some after they have decoded `%2F`.

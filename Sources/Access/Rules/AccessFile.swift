@@ -1,4 +1,5 @@
 package import ConfigSchema
+package import JSONTree
 
 /// An access list as a file: `rules:` with one rule an entry.
 package enum AccessFile {
@@ -35,7 +36,7 @@ package enum AccessFile {
     }
 
     /// A YAML rule as JSON. Names and topics keep their spelling: `username: 007` is not the user `7`.
-    package static func json(ofRule node: YAMLNode) -> JSONText? { JSONText(node.quotingNumbers.json.bytes) }
+    package static func json(ofRule node: YAMLNode) -> JSONValue? { JSONValue(node.quotingNumbers.json.bytes) }
 }
 
 extension YAMLNode {

@@ -1,4 +1,5 @@
 import ConfigSchema
+package import JSONTree
 
 extension AccessRule {
     private static let keys: Set<String> = [
@@ -14,7 +15,7 @@ extension AccessRule {
     ///
     /// `username`, `clientid`, `ipaddr` and their like may also stand in the rule itself. [EMQX authz rule]
     /// - Throws: what is wrong with it; a key that is not known might have been a condition.
-    package init(_ json: JSONText) throws(AccessRuleError) {
+    package init(_ json: JSONValue) throws(AccessRuleError) {
         guard let members = json.members else { throw AccessRuleError("a rule is a mapping with \"permission\"") }
         if let unknown = members.keys.sorted().first(where: { !Self.keys.contains($0) && !$0.hasPrefix("x-") }) {
             throw AccessRuleError("unknown key \"\(unknown)\"")
@@ -32,7 +33,7 @@ extension AccessRule {
         who = conditions.isEmpty ? .all : conditions.count == 1 ? conditions[0] : .and(conditions)
     }
 
-    private static func action(_ json: JSONText?) throws(AccessRuleError) -> AccessAction? {
+    private static func action(_ json: JSONValue?) throws(AccessRuleError) -> AccessAction? {
         switch json?.string {
         case nil where json == nil: return nil
         case "all", "pubsub": return nil
@@ -45,10 +46,10 @@ extension AccessRule {
         throw AccessRuleError("\"action\" takes publish, subscribe or all")
     }
 
-    private static func qos(_ json: JSONText?) throws(AccessRuleError) -> UInt8 {
+    private static func qos(_ json: JSONValue?) throws(AccessRuleError) -> UInt8 {
         guard let json, json != .null else { return 7 }
-        var levels: [JSONText] = json.items ?? [json]
-        if let text = json.string { levels = text.split(separator: ",").map { .text(String($0)) } }
+        var levels: [JSONValue] = json.items ?? [json]
+        if let text = json.string { levels = text.split(separator: ",").map { .string(String($0)) } }
         var mask: UInt8 = 0
         for level in levels {
             let trimmed = level.string.flatMap { Int64($0.filter { $0 != " " }) }
@@ -61,20 +62,20 @@ extension AccessRule {
         return mask
     }
 
-    private static func retain(_ json: JSONText?) throws(AccessRuleError) -> Bool? {
+    private static func retain(_ json: JSONValue?) throws(AccessRuleError) -> Bool? {
         switch json {
-        case nil, .null, .text("all"): return nil
-        case .bool(let value): return value
-        case .text("true"), .text("1"), .integer(1): return true
-        case .text("false"), .text("0"), .integer(0): return false
+        case nil, .null, .string("all"): return nil
+        case .boolean(let value): return value
+        case .string("true"), .string("1"), .integer(1): return true
+        case .string("false"), .string("0"), .integer(0): return false
         default: throw AccessRuleError("\"retain\" takes true, false or all")
         }
     }
 
-    private static func topics(_ many: JSONText?, _ one: JSONText?) throws(AccessRuleError) -> [TopicPattern] {
+    private static func topics(_ many: JSONValue?, _ one: JSONValue?) throws(AccessRuleError) -> [TopicPattern] {
         guard many == nil || one == nil else { throw AccessRuleError("\"topic\" and \"topics\" stand there both") }
         guard let json = many ?? one else { return [] }
-        if json == .text("all") { return [] }
+        if json == .string("all") { return [] }
         let items = json.items ?? [json]
         guard !items.isEmpty else { throw AccessRuleError("\"topics\" is an empty list; leave it out for all topics") }
         var patterns: [TopicPattern] = []
@@ -90,8 +91,8 @@ extension AccessRule {
         return patterns
     }
 
-    private static func who(_ json: JSONText) throws(AccessRuleError) -> Who {
-        if json == .text("all") { return .all }
+    private static func who(_ json: JSONValue) throws(AccessRuleError) -> Who {
+        if json == .string("all") { return .all }
         guard let members = json.members, !members.isEmpty else {
             throw AccessRuleError("\"who\" takes all, or a mapping such as {username: app}")
         }
@@ -105,7 +106,7 @@ extension AccessRule {
         return parts.count == 1 ? parts[0] : .and(parts)
     }
 
-    private static func conditions(_ members: [String: JSONText]) throws(AccessRuleError) -> [Who] {
+    private static func conditions(_ members: [String: JSONValue]) throws(AccessRuleError) -> [Who] {
         var parts: [Who] = []
         for (key, value) in members.sorted(by: { $0.key < $1.key }) {
             switch key {
@@ -132,15 +133,15 @@ extension AccessRule {
 
     /// `{username: x}`, or `{username: {re: ^x}}`.
     private static func named(
-        _ key: String, _ value: JSONText, _ equal: (String) -> Who, _ matches: (AccessPattern) -> Who
+        _ key: String, _ value: JSONValue, _ equal: (String) -> Who, _ matches: (AccessPattern) -> Who
     ) throws(AccessRuleError) -> Who {
         if let pattern = value["re"] { return matches(try AccessPattern(try text(key, pattern))) }
         return equal(try text(key, value))
     }
 
-    private static func text(_ key: String, _ value: JSONText) throws(AccessRuleError) -> String {
+    private static func text(_ key: String, _ value: JSONValue) throws(AccessRuleError) -> String {
         switch value {
-        case .text(let text): return text
+        case .string(let text): return text
         case .integer(let number): return "\(number)"
         default: throw AccessRuleError("\"\(key)\" takes a text")
         }
@@ -149,11 +150,11 @@ extension AccessRule {
 
 extension AccessRules {
     /// A list of rules; what is wrong names the rule by its number, from 1.
-    package init(_ json: JSONText) throws(AccessRuleError) {
+    package init(_ json: JSONValue) throws(AccessRuleError) {
         try self.init(json, reading: AccessRule.init(_:))
     }
 
-    init(_ json: JSONText, reading rule: (JSONText) throws(AccessRuleError) -> AccessRule) throws(AccessRuleError) {
+    init(_ json: JSONValue, reading rule: (JSONValue) throws(AccessRuleError) -> AccessRule) throws(AccessRuleError) {
         guard let items = json.items else { throw AccessRuleError("rules are a list") }
         var rules: [AccessRule] = []
         for (index, item) in items.enumerated() {

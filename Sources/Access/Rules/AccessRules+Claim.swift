@@ -1,10 +1,12 @@
+package import JSONTree
+
 extension AccessRules {
     /// The `acl` of a token or of an HTTP authenticator's answer: a list of rules, or `{pub: […], sub: […], all: […]}`,
     /// which denies what it does not name. [EMQX jwt: acl]
     ///
     /// Programs generate these rules from data, so the shorthands of an access list do not apply: a rule must name its
     /// action and its topics, and allowing `all` allows the topic of that name.
-    package init(claim json: JSONText) throws(AccessRuleError) {
+    package init(claim json: JSONValue) throws(AccessRuleError) {
         if let members = json.members {
             self.init(try Self.rules(byAction: members))
         } else {
@@ -20,12 +22,12 @@ extension AccessRules {
         return rules
     }()
 
-    private static func rules(byAction members: [String: JSONText]) throws(AccessRuleError) -> [AccessRule] {
+    private static func rules(byAction members: [String: JSONValue]) throws(AccessRuleError) -> [AccessRule] {
         var rules: [AccessRule] = []
         for (action, topics) in members.sorted(by: { $0.key < $1.key }) {
             guard ["pub", "sub", "all"].contains(action) else { throw AccessRuleError("unknown key \"\(action)\"") }
-            guard topics != .list([]) else { continue }
-            let rule: JSONText = .object(["permission": .text("allow"), "action": .text(action), "topics": topics])
+            guard topics != .array([]) else { continue }
+            let rule: JSONValue = .object(["permission": .string("allow"), "action": .string(action), "topics": topics])
             rules.append(try AccessRule(claimed: rule))
         }
         return rules + [.denyingAll]
@@ -33,13 +35,13 @@ extension AccessRules {
 }
 
 extension AccessRule {
-    fileprivate init(claimed json: JSONText) throws(AccessRuleError) {
+    fileprivate init(claimed json: JSONValue) throws(AccessRuleError) {
         guard var members = json.members else { throw AccessRuleError("a rule must be an object") }
         guard members["action"] != nil else { throw AccessRuleError("\"action\" is missing") }
         let key = members["topics"] == nil ? "topic" : "topics"
-        guard let topics = members[key], topics != .list([]) else { throw AccessRuleError("\"topic\" is missing") }
+        guard let topics = members[key], topics != .array([]) else { throw AccessRuleError("\"topic\" is missing") }
         // Every element of a list is a topic filter, `all` included. A denial keeps the wider meaning.
-        if members["permission"]?.string != "deny" { members[key] = .list(topics.items ?? [topics]) }
+        if members["permission"]?.string != "deny" { members[key] = .array(topics.items ?? [topics]) }
         try self.init(.object(members))
     }
 }

@@ -1,3 +1,4 @@
+package import JSONTree
 import Synchronization
 
 /// The built-in access lists: of a client, of a user, of all; in one file of the data directory.
@@ -41,7 +42,7 @@ package final class BuiltInRules: AccessTable {
     }
 
     private struct Entry: Sendable {
-        var source: [JSONText]
+        var source: [JSONValue]
         var rules: AccessRules
     }
 
@@ -52,7 +53,7 @@ package final class BuiltInRules: AccessTable {
         self.path = path
         var known: [Subject: Entry] = [:]
         if let path, let bytes = try SecretFile.read(path) {
-            guard let list = JSONText(bytes)?["acl"]?.items else {
+            guard let list = JSONValue(bytes)?["acl"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is no access list")
             }
             for (index, item) in list.enumerated() {
@@ -88,13 +89,13 @@ package final class BuiltInRules: AccessTable {
 
     var looksAtFlags: Bool { entries.withLock { $0.values.contains { $0.rules.looksAtFlags } } }
 
-    package var list: [(subject: Subject, rules: [JSONText])] {
+    package var list: [(subject: Subject, rules: [JSONValue])] {
         entries.withLock { $0.map { ($0.key, $0.value.source) } }.sorted { $0.subject.name < $1.subject.name }
     }
 
     package enum Change: Sendable {
         /// Behind those that the subject has.
-        case add(JSONText, Subject)
+        case add(JSONValue, Subject)
         case remove(Subject)
     }
 
@@ -127,27 +128,27 @@ package final class BuiltInRules: AccessTable {
 
     // MARK: The file
 
-    private static func entry(_ source: [JSONText]) throws(AccessFailure) -> Entry {
-        do throws(AccessRuleError) { return Entry(source: source, rules: try AccessRules(.list(source))) } catch {
+    private static func entry(_ source: [JSONValue]) throws(AccessFailure) -> Entry {
+        do throws(AccessRuleError) { return Entry(source: source, rules: try AccessRules(.array(source))) } catch {
             throw AccessFailure("\(error)")
         }
     }
 
-    private static func entry(_ item: JSONText) throws(AccessFailure) -> (Subject, Entry) {
+    private static func entry(_ item: JSONValue) throws(AccessFailure) -> (Subject, Entry) {
         guard let subject = subject(item["for"]?.string ?? "", item["name"]?.string ?? ""),
             let source = item["rules"]?.items
         else { throw AccessFailure("it says nothing of whom it is for, or has no rules") }
         return (subject, try entry(source))
     }
 
-    private static func item(_ subject: Subject, _ entry: Entry) -> JSONText {
-        .object(["for": .text(subject.kind), "name": .text(subject.value), "rules": .list(entry.source)])
+    private static func item(_ subject: Subject, _ entry: Entry) -> JSONValue {
+        .object(["for": .string(subject.kind), "name": .string(subject.value), "rules": .array(entry.source)])
     }
 
     private func write(_ entries: [Subject: Entry]) throws(AccessFailure) {
         guard let path else { return }
         let list = entries.sorted { $0.key.name < $1.key.name }.map { Self.item($0, $1) }
-        try SecretFile.replace(path, with: JSONText.object(["acl": .list(list)]).encoded(pretty: true))
+        try SecretFile.replace(path, with: JSONValue.object(["acl": .array(list)]).encoded(pretty: true))
     }
 
     // MARK: AccessTable

@@ -1,3 +1,5 @@
+import JSONTree
+
 /// An entry of users, access lists or bans as a cluster keeps it. Equal entries have equal bytes.
 package struct AccessRow: Sendable, Hashable {
     package var key: [UInt8]
@@ -39,7 +41,7 @@ package protocol AccessTable: Sendable {
 extension AccessTable {
     /// Reads rows one by one.
     /// - Returns: how many can't be read.
-    static func read(_ rows: [AccessRow], _ body: (AccessRow, JSONText?) throws(AccessFailure) -> Void) -> Int {
+    static func read(_ rows: [AccessRow], _ body: (AccessRow, JSONValue?) throws(AccessFailure) -> Void) -> Int {
         var unreadable = 0
         for row in rows where !row.key.isEmpty {
             do throws(AccessFailure) {
@@ -47,7 +49,7 @@ extension AccessTable {
                     try body(row, nil)
                     continue
                 }
-                guard let item = JSONText(value) else { throw AccessFailure("it is no JSON") }
+                guard let item = JSONValue(value) else { throw AccessFailure("it is no JSON") }
                 try body(row, item)
             } catch { unreadable += 1 }
         }

@@ -1,8 +1,10 @@
+import JSONTree
+
 /// A JSON Web Token in its compact form, taken apart and not yet believed. [RFC 7519] [RFC 7515 §7.1]
 package struct JSONWebToken {
     let algorithm: String
     let keyID: String?
-    let claims: JSONText
+    let claims: JSONValue
     let signature: [UInt8]
     /// What was signed: the first two parts with their dot.
     let signed: [UInt8]
@@ -48,8 +50,8 @@ package struct JSONWebToken {
     /// A user name as people may see it.
     package static func hidden(inName name: String?) -> String? { name.map { stands(inName: $0) ? "******" : $0 } }
 
-    private static func object(_ part: ArraySlice<UInt8>) -> JSONText? {
-        guard let bytes = Encoding.unbase64URL(String(decoding: part, as: UTF8.self)), let json = JSONText(bytes),
+    private static func object(_ part: ArraySlice<UInt8>) -> JSONValue? {
+        guard let bytes = Encoding.unbase64URL(String(decoding: part, as: UTF8.self)), let json = JSONValue(bytes),
             json.members != nil
         else { return nil }
         return json
@@ -69,7 +71,7 @@ package struct JSONWebToken {
         get throws(AccessFailure) {
             switch claims["sub"] {
             case nil, .null: return nil
-            case .text(let text): return text
+            case .string(let text): return text
             case .integer(let number): return "\(number)"
             default: throw AccessFailure("sub must be a string or an integer")
             }
@@ -83,7 +85,7 @@ package struct JSONWebToken {
     private func time(_ claim: String) -> Int64?? {
         claims[claim].map { value -> Int64? in
             guard let text = value.string else { return value.seconds }
-            return Int64(text) ?? Double(text).flatMap { JSONText.number($0).seconds }
+            return Int64(text) ?? Double(text).flatMap { JSONValue.number($0).seconds }
         }
     }
 }

@@ -1,4 +1,5 @@
 import Cryptography
+package import JSONTree
 
 /// A key that checks tokens; each fits the algorithms of its own kind alone, so that a public key is never taken for a
 /// secret. [RFC 8725 §3.1]
@@ -15,7 +16,7 @@ enum TokenKey: Sendable {
     }
 
     /// A JSON Web Key; nil for kinds and uses that check no tokens. [RFC 7517] [RFC 7518 §6]
-    init?(jwk: JSONText) {
+    init?(jwk: JSONValue) {
         if let use = jwk["use"]?.string, use != "sig" { return nil }
         func bytes(_ name: String) -> [UInt8]? { jwk[name]?.string.flatMap { Encoding.unbase64URL($0) } }
         switch jwk["kty"]?.string {
@@ -74,14 +75,14 @@ package struct TokenKeySet: Sendable {
 
     /// The claims of a token that one of the keys has signed and that holds now; nil for any other.
     /// - Parameter now: seconds since 1970.
-    package func claims(of token: [UInt8], now: Int64) -> JSONText? {
+    package func claims(of token: [UInt8], now: Int64) -> JSONValue? {
         guard let token = JSONWebToken(token), verifies(token), token.isInTime(now: now) else { return nil }
         return token.claims
     }
 
     /// - Throws: when it is no set or none of its keys can be used.
     package init(json bytes: [UInt8]) throws(AccessFailure) {
-        guard let items = JSONText(bytes)?["keys"]?.items else { throw AccessFailure("it is no JWK set") }
+        guard let items = JSONValue(bytes)?["keys"]?.items else { throw AccessFailure("it is no JWK set") }
         keys = items.compactMap { item in TokenKey(jwk: item).map { (item["kid"]?.string, $0) } }
         guard !keys.isEmpty else { throw AccessFailure("no key of the JWK set can be used") }
     }

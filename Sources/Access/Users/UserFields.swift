@@ -1,3 +1,5 @@
+import JSONTree
+
 /// The values of one user in a CSV row or a JSON object.
 struct UserFields {
     enum Column: String, CaseIterable {
@@ -23,15 +25,15 @@ struct UserFields {
 
     init(_ values: [Column: String]) { self.values = values }
 
-    init(_ json: JSONText) throws(AccessFailure) {
+    init(_ json: JSONValue) throws(AccessFailure) {
         for (key, value) in json.members ?? [:] {
             guard let column = Column(title: key) else { continue }
             guard values[column] == nil else { throw AccessFailure("\"\(column.rawValue)\" is there twice") }
             switch value {
             case .null: continue
-            case .text(let text): values[column] = text
+            case .string(let text): values[column] = text
             case .integer(let number): values[column] = "\(number)"
-            case .bool(let flag) where column == .isSuperuser: values[column] = "\(flag)"
+            case .boolean(let flag) where column == .isSuperuser: values[column] = "\(flag)"
             default: throw AccessFailure("\"\(column.rawValue)\" must be a string")
             }
         }

@@ -1,3 +1,5 @@
+import JSONTree
+
 /// Files with users: mosquitto_passwd's lines, EMQX's CSV and JSON, and what ``UserStore`` writes.
 ///
 /// A line that can't be read makes the whole file unusable: who edits it would think that its users are refused or let
@@ -16,7 +18,7 @@ package enum UserFile {
         let text = try TextFile(bytes)
         let first = text.bytes.first { $0 > UInt8(ascii: " ") }
         let mayBeJSON = first == UInt8(ascii: "[") || first == UInt8(ascii: "{")
-        if mayBeJSON, let file = JSONText(text.bytes) { return try json(file, content) }
+        if mayBeJSON, let file = JSONValue(text.bytes) { return try json(file, content) }
         if let table = try UserTable(text) {
             return try users(table.rows, place: { "line \($0.line)" }) { row throws(AccessFailure) in
                 try table.fields(of: row).user(content)
@@ -41,7 +43,7 @@ package enum UserFile {
         }
     }
 
-    private static func json(_ file: JSONText, _ content: Content) throws(AccessFailure) -> [User] {
+    private static func json(_ file: JSONValue, _ content: Content) throws(AccessFailure) -> [User] {
         let exported = file["users"]?.items
         guard let items = exported ?? file.items else {
             throw AccessFailure("it is no JSON list, and has no \"users\"")

@@ -1,3 +1,4 @@
+import JSONTree
 import Synchronization
 
 /// The built-in users: in memory, and in one file of the data directory that is replaced whole at each change.
@@ -21,7 +22,7 @@ package final class UserStore: AccessTable {
         var known: [[UInt8]: UserRecord] = [:]
         var key: [UInt8]?
         if let path, let bytes = try SecretFile.read(path) {
-            let file = JSONText(bytes)
+            let file = JSONValue(bytes)
             guard let list = file?["users"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is no list of users")
             }
@@ -54,7 +55,8 @@ package final class UserStore: AccessTable {
     /// All users with the hashes of their passwords, as ``UserFile`` reads them.
     package var exported: [UInt8] {
         let users = state.withLock { $0.users }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        return JSONText.object(["users": .list(users.map { Self.item($0, $1.withoutPassword) })]).encoded(pretty: true)
+        return JSONValue.object(["users": .array(users.map { Self.item($0, $1.withoutPassword) })]).encoded(
+            pretty: true)
     }
 
     package enum Change: Sendable {
@@ -114,23 +116,23 @@ package final class UserStore: AccessTable {
 
     // MARK: The file
 
-    static func user(_ item: JSONText) -> (id: [UInt8], user: UserRecord)? {
+    static func user(_ item: JSONValue) -> (id: [UInt8], user: UserRecord)? {
         guard let id = item["user_id"]?.string, let text = item["password"]?.string, let hash = PasswordHash(text: text)
         else { return nil }
         return (id.bytes, UserRecord(hash: hash, isSuperuser: item["is_superuser"]?.boolean ?? false))
     }
 
-    private static func item(_ id: [UInt8], _ user: UserRecord) -> JSONText {
+    private static func item(_ id: [UInt8], _ user: UserRecord) -> JSONValue {
         .object([
-            "user_id": .text(String(decoding: id, as: UTF8.self)), "password": .text(user.hash.text),
-            "is_superuser": .bool(user.isSuperuser),
+            "user_id": .string(String(decoding: id, as: UTF8.self)), "password": .string(user.hash.text),
+            "is_superuser": .boolean(user.isSuperuser),
         ])
     }
 
     private func write(_ state: State) throws(AccessFailure) {
         guard let path else { return }
         let list = state.users.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { Self.item($0, $1) }
-        let file = JSONText.object(["users": .list(list), "decoy_key": .text(Encoding.base64(state.decoyKey))])
+        let file = JSONValue.object(["users": .array(list), "decoy_key": .string(Encoding.base64(state.decoyKey))])
         try SecretFile.replace(path, with: file.encoded(pretty: true))
     }
 

@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import JSONTree
 
 /// Who a client was when it was let in, in its session's record: what it may do while it is away is judged by that, also after
 /// a restart and on another node.
@@ -52,7 +53,7 @@ enum StoredAccess {
         }
         var rules: AccessRules?
         if flags & Flag.hasRules != 0 {
-            let claim = JSONText(Array(reader.text().utf8))
+            let claim = JSONValue(Array(reader.text().utf8))
             // Rules that nobody understands allow nothing.
             do throws(AccessRuleError) { rules = try AccessRules(claim: claim ?? .object([:])) } catch {
                 rules = .denyingAll

@@ -1,4 +1,5 @@
 import Buffers
+import ConfigSchema
 
 /// `$SYS/brokers…`: who the node is and what it has counted. Run by the first shard. [EMQX: $SYS]
 final class SystemTopics {

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+package import JSONTree
 
 /// The other end of the admin socket, for `sluice ctl`: one request, one answer.
 package enum AdminClient {
@@ -13,9 +14,9 @@ package enum AdminClient {
         let request = JSONValue.object([
             "command": .string(command), "arguments": .array(arguments.map { .string($0) }),
         ])
-        let line = try exchange(path: path, request.encoded + Data("\n".utf8), seconds)
+        let line = try exchange(path: path, Data(request.encoded() + "\n".utf8), seconds)
         let answer: JSONValue
-        do { answer = try JSONValue(decoding: line) } catch {
+        do { answer = try JSONDecoder().decode(JSONValue.self, from: line) } catch {
             throw .failed("the node's answer can't be read: \(error)")
         }
         if let error = answer["error"]?.string { throw self.error(code: answer["code"]?.integer ?? 1, error) }

@@ -3,6 +3,7 @@ import Broker
 import ConfigSchema
 import Foundation
 import Glibc
+import JSONTree
 
 extension AdminCommands {
     static let accessCommands: [Command] = [
@@ -174,7 +175,8 @@ extension AdminCommands {
         let bytes = try access.users.exported
         do {
             return Result(
-                text: String(decoding: bytes, as: UTF8.self) + "\n", data: try JSONValue(decoding: Data(bytes)))
+                text: String(decoding: bytes, as: UTF8.self) + "\n",
+                data: try JSONDecoder().decode(JSONValue.self, from: Data(bytes)))
         } catch { throw .failed("the users can't be written as JSON: \(error)") }
     }
 

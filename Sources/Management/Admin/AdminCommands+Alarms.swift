@@ -1,5 +1,7 @@
 import Broker
 import Cluster
+import ConfigSchema
+import JSONTree
 
 extension AdminCommands {
     func alarmList(_ alarms: [Alarm]) -> Result {

@@ -1,6 +1,8 @@
 import Broker
 import Cluster
+import ConfigSchema
 import Glibc
+import JSONTree
 
 extension AdminCommands {
     static let clusterCommands: [Command] = [

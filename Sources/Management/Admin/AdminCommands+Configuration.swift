@@ -1,5 +1,6 @@
 import ConfigSchema
 import Foundation
+import JSONTree
 
 /// The configuration that the node runs with, and what of it is set for all nodes. [EMQX ctl: conf]
 extension AdminCommands {
@@ -40,7 +41,7 @@ extension AdminCommands {
     }
 
     private func data(_ json: String) throws(AdminError) -> JSONValue {
-        do { return try JSONValue(decoding: Data(json.utf8)) } catch {
+        do { return try JSONDecoder().decode(JSONValue.self, from: Data(json.utf8)) } catch {
             throw .failed("the configuration can't be shown as JSON: \(error)")
         }
     }

@@ -1,5 +1,6 @@
 import Broker
 import Cluster
+import JSONTree
 
 /// Moving clients off this node.
 extension AdminCommands {

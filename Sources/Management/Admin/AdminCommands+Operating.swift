@@ -1,5 +1,6 @@
 import Broker
 import ConfigSchema
+import JSONTree
 
 /// Routes, retained messages, listeners and the log, by EMQX's names.
 extension AdminCommands {

@@ -1,4 +1,5 @@
 import Cluster
+import JSONTree
 
 extension AdminCommands {
     private static let rebalanceUsage = "cluster rebalance [--dry-run] [--threshold <times>] [--rate <N>/s] [--wait]"

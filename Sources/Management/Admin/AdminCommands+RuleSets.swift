@@ -1,6 +1,7 @@
 import Broker
 import Cluster
 import ConfigSchema
+import JSONTree
 
 extension AdminCommands {
     static let ruleSetCommands: [Command] = [

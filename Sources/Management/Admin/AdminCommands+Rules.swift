@@ -1,5 +1,6 @@
 import Broker
 import ConfigSchema
+import JSONTree
 
 extension AdminCommands {
     func ruleList() -> Result {

@@ -1,5 +1,7 @@
 import Access
 import Broker
+import ConfigSchema
+import JSONTree
 
 /// Delayed messages and exclusive subscriptions.
 extension AdminCommands {

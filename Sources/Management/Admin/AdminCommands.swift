@@ -3,6 +3,7 @@ import Broker
 import Cluster
 import ConfigSchema
 import Foundation
+package import JSONTree
 import Sinks
 
 /// What `sluice ctl` can ask a node: one table, read by the admin server and by the usage text.

@@ -1,6 +1,7 @@
 package import Broker
 package import Cluster
 import Foundation
+import JSONTree
 package import Logging
 import NIOCore
 import NIOPosix
@@ -120,16 +121,16 @@ private final class AdminHandler: ChannelInboundHandler {
         }
     }
 
-    private static func answer(to line: Data, _ commands: AdminCommands) -> Data {
+    private static func answer(to line: Data, _ commands: AdminCommands) -> [UInt8] {
         do {
             let request = try JSONDecoder().decode(AdminRequest.self, from: line)
             let result = try commands.run(request.command, request.arguments ?? [])
-            return JSONValue.object(["text": .string(result.text), "data": result.data]).encoded
+            return JSONValue.object(["text": .string(result.text), "data": result.data]).encoded()
         } catch let error as AdminError {
             return JSONValue.object(["error": .string(error.description), "code": .integer(Int(error.exitCode))])
-                .encoded
+                .encoded()
         } catch {
-            return JSONValue.object(["error": .string("not a request: \(error)"), "code": .integer(2)]).encoded
+            return JSONValue.object(["error": .string("not a request: \(error)"), "code": .integer(2)]).encoded()
         }
     }
 

@@ -1,6 +1,7 @@
 package import Broker
 package import Cluster
 import Dispatch
+import JSONTree
 package import Logging
 import Synchronization
 

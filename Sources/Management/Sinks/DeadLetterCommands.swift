@@ -2,6 +2,7 @@ import Access
 import Broker
 import ConfigSchema
 import Foundation
+import JSONTree
 import Sinks
 
 /// `sluice ctl dlq …`: the dead letters of this node.

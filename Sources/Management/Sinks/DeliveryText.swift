@@ -1,6 +1,8 @@
 import Access
 import Broker
+import ConfigSchema
 import Foundation
+import JSONTree
 import Sinks
 
 // Requests, attempts and dead letters as text and as JSON. What a client or a receiver wrote is escaped in text, so that
@@ -26,7 +28,7 @@ extension RequestPreview {
         return .object([
             "method": .string(method), "url": .string(url),
             "headers": .object(Dictionary(headers.map { ($0.name, .string($0.value)) }) { first, _ in first }),
-            "body": JSONValue(text ?? body.map { Data($0).base64EncodedString() }),
+            "body": JSONValue(text: text ?? body.map { Data($0).base64EncodedString() }),
             "body_encoding": .string(text == nil && body != nil ? "base64" : "utf8"),
         ])
     }
@@ -68,9 +70,10 @@ extension DeliveryAttempt {
             "first_byte": timings.firstByte, "total": timings.total,
         ]
         return .object([
-            "at": .integer(Int(time)), "id": .string(id.text), "message_id": JSONValue(messageID.text),
+            "at": .integer(Int(time)), "id": .string(id.text), "message_id": JSONValue(text: messageID.text),
             "rows": .integer(rows), "attempt": .integer(number), "status": status.map(JSONValue.integer) ?? .null,
-            "outcome": .string(outcome), "error": JSONValue(verdict.reason), "location": JSONValue(location),
+            "outcome": .string(outcome), "error": JSONValue(text: verdict.reason),
+            "location": JSONValue(text: location),
             "response": .string(response), "timings_ms": .object(phases.mapValues { .number(milliseconds($0)) }),
         ])
     }
@@ -88,10 +91,10 @@ extension DeadLetter {
 
     var data: JSONValue {
         .object([
-            "number": .integer(Int(number)), "id": .string(deliveryID), "message_id": JSONValue(messageID),
+            "number": .integer(Int(number)), "id": .string(deliveryID), "message_id": JSONValue(text: messageID),
             "at": .integer(Int(time)), "sink": .string(sink), "rule": .string(ruleID), "cause": .string(cause),
             "error": .string(reason), "attempts": .integer(attempts), "status": status.map(JSONValue.integer) ?? .null,
-            "location": JSONValue(location), "response": .string(response), "request": request.data,
+            "location": JSONValue(text: location), "response": .string(response), "request": request.data,
         ])
     }
 }

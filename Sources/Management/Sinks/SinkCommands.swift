@@ -1,5 +1,6 @@
 import Access
 import Broker
+import JSONTree
 import Sinks
 
 /// `sluice ctl sinks …`.
@@ -129,7 +130,7 @@ struct SinkCommands {
             "status": .string(sink.state.name), "status_reason": reason, "draining": .boolean(sink.isDraining),
             "paused": .boolean(sink.isPaused), "concurrency_limit": .integer(sink.concurrencyLimit),
             "problems": .array(sink.trouble.phrases.map(JSONValue.string)), "metrics": metrics(sink.counters),
-            "buffered_bytes": .integer(sink.bufferedBytes), "last_error": JSONValue(sink.lastError),
+            "buffered_bytes": .integer(sink.bufferedBytes), "last_error": JSONValue(text: sink.lastError),
             "last_refusal": sink.deliveries?.lastRefusal?.data ?? .null,
             "rules": .array(sink.rules.map { .object(["id": .string($0.ruleID), "metrics": metrics($0.counters)]) }),
         ])

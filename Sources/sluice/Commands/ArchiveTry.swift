@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import JSONTree
 import RuleFiles
 
 /// `sluice rules try … --from`: rows on standard output, everything else on standard error.
@@ -62,15 +63,15 @@ struct ArchiveTry {
 
     private func jsonSummary(_ summary: ArchiveRun.Summary, _ failure: String?) -> String {
         let first = summary.firstFailure.map {
-            JSONText.object([("line", .integer($0.line)), ("text", .text($0.text))])
+            JSONValue.object(["line": .integer($0.line), "text": .string($0.text)])
         }
-        return JSONText.object([
-            ("messages", .integer(summary.messages)), ("matched", .integer(summary.matched)),
-            ("passed", .integer(summary.passed)), ("rows", .integer(summary.rows)),
-            ("failed", .integer(summary.failed)), ("first_failure", first ?? .null),
-            ("bad_lines", .integer(summary.badLines)), ("messages_per_second", .integer(summary.perSecond)),
-            ("read_error", failure.map { .text($0) } ?? .null),
-        ]).compact
+        return JSONValue.object([
+            "messages": .integer(summary.messages), "matched": .integer(summary.matched),
+            "passed": .integer(summary.passed), "rows": .integer(summary.rows),
+            "failed": .integer(summary.failed), "first_failure": first ?? .null,
+            "bad_lines": .integer(summary.badLines), "messages_per_second": .integer(summary.perSecond),
+            "read_error": failure.map { .string($0) } ?? .null,
+        ]).text
     }
 
     /// To standard output. A reader that went away ends the program, as with other filters.

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ConfigSchema
 import Foundation
+import JSONTree
 import Management
 
 /// `sluice ctl`: asks the running node of a configuration file.

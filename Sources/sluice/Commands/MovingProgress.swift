@@ -1,4 +1,5 @@
 import Foundation
+import JSONTree
 import Management
 
 /// Waits until clients have been moved, and shows on a terminal how far it is.

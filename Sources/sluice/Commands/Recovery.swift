@@ -1,6 +1,7 @@
 import Cluster
 import ConfigSchema
 import Foundation
+import JSONTree
 import Logging
 import Management
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ConfigSchema
 import Foundation
+import JSONTree
 import Management
 import RuleFiles
 

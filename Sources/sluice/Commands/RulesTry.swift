@@ -2,6 +2,7 @@ import ArgumentParser
 import Broker
 import ConfigSchema
 import Foundation
+import JSONTree
 import RuleFiles
 
 extension Rules {
@@ -109,7 +110,7 @@ extension Rules {
 
         private func show(_ outcome: TriedRule.Outcome) {
             switch outcome {
-            case .rows(let rows): for row in rows { print(pretty ? JSONText.pretty(row) : row) }
+            case .rows(let rows): for row in rows { print(pretty ? JSONIndentation.indented(row) : row) }
             case .noRow(_, let text): Problems.print(line: "no row: \(text)")
             case .failed(let name, let explanation, let picture):
                 let isMissing = name == "decode_json" && payload == nil && payloadFile == nil
@@ -130,28 +131,30 @@ private struct TryReport {
 
     func json(pretty: Bool) -> String {
         var rows: [String] = []
-        var reason = JSONText.null
-        var message = JSONText.null
-        var error = JSONText.null
+        var reason = JSONValue.null
+        var message = JSONValue.null
+        var error = JSONValue.null
         switch outcome {
         case .rows(let texts): rows = texts
-        case .noRow(let why, let text): (reason, message) = (.text(why.rawValue), .text(text))
+        case .noRow(let why, let text): (reason, message) = (.string(why.rawValue), .string(text))
         case .failed(let name, let explanation, _):
-            (reason, message, error) = (.text("failed"), .text(explanation), .text(name))
-        case nil: (reason, message) = (.text("sql"), .text("the statement has problems"))
+            (reason, message, error) = (.string("failed"), .string(explanation), .string(name))
+        case nil: (reason, message) = (.string("sql"), .string("the statement has problems"))
         }
-        let text = JSONText.object([
-            ("rows", .array(rows.map { .encoded($0) })), ("reason", reason), ("message", message), ("error", error),
-            ("ns", nanoseconds.map { .integer($0) } ?? .null), ("problems", .array(findings.map(Self.object))),
-        ]).compact
-        return pretty ? JSONText.pretty(text) : text
+        let rest = JSONValue.object([
+            "reason": reason, "message": message, "error": error, "ns": nanoseconds.map { .integer($0) } ?? .null,
+            "problems": .array(findings.map(Self.object)),
+        ])
+        // The rows are inserted as the engine wrote them.
+        let text = "{\"rows\":[\(rows.joined(separator: ","))]," + rest.text.dropFirst()
+        return pretty ? JSONIndentation.indented(text) : text
     }
 
-    private static func object(_ finding: TriedRule.Finding) -> JSONText {
+    private static func object(_ finding: TriedRule.Finding) -> JSONValue {
         .object([
-            ("severity", .text(finding.isError ? "error" : "warning")), ("code", .text(finding.code)),
-            ("line", .integer(finding.line)), ("column", .integer(finding.column)), ("message", .text(finding.message)),
-            ("hint", finding.hint.map { .text($0) } ?? .null),
+            "severity": .string(finding.isError ? "error" : "warning"), "code": .string(finding.code),
+            "line": .integer(finding.line), "column": .integer(finding.column), "message": .string(finding.message),
+            "hint": finding.hint.map { .string($0) } ?? .null,
         ])
     }
 }

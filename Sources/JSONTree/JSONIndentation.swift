@@ -1,35 +1,7 @@
-import ConfigSchema
-
-/// JSON to be written, members in the order given.
-package indirect enum JSONText: Sendable {
-    case null
-    case boolean(Bool)
-    case integer(Int)
-    case text(String)
-    case array([JSONText])
-    case object([(String, JSONText)])
-    /// JSON already.
-    case encoded(String)
-
-    /// On one line.
-    package var compact: String {
-        switch self {
-        case .null: "null"
-        case .boolean(let value): "\(value)"
-        case .integer(let value): "\(value)"
-        case .text(let text): jsonQuoted(text)
-        case .encoded(let text): text
-        case .array(let elements): "[" + elements.map(\.compact).joined(separator: ",") + "]"
-        case .object(let members):
-            "{" + members.map { "\(jsonQuoted($0.0)):\($0.1.compact)" }.joined(separator: ",") + "}"
-        }
-    }
-
-    /// Indented by two spaces.
-    package var pretty: String { Self.pretty(compact) }
-
-    /// JSON text without white space, indented.
-    package static func pretty(_ compact: String) -> String {
+/// Indents JSON text without parsing it, so that its numbers and the order of its members stay as they are.
+package enum JSONIndentation {
+    /// - Parameter compact: JSON without white space.
+    package static func indented(_ compact: String) -> String {
         var result: [UInt8] = []
         var depth = 0
         var isInText = false
