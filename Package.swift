@@ -34,6 +34,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -133,20 +134,30 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "Control",
+            dependencies: [
+                "Broker", "Cluster", "RuleFiles", "Sinks", "RuleEngine", "Access", "MQTTCodec", "ConfigSchema",
+                "Topics",
+                "JSONTree", "Buffers", "CLinux", deque, log,
+            ],
+            swiftSettings: settings),
+        .target(
             name: "Management",
             dependencies: [
-                "Broker", "Cluster", "Sinks", "Access", "ConfigSchema", "JSONTree", log,
+                "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "HummingbirdTLS", package: "hummingbird"),
+                .product(name: "HTTPTypes", package: "swift-http-types"),
                 .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ],
             swiftSettings: settings),
         .executableTarget(
             name: "sluice",
             dependencies: [
-                "Broker", "Cluster", "Management", "RuleFiles", "RuleEngine", "ConfigSchema", "Access", "Buffers",
+                "Broker", "Cluster", "Control", "Management", "RuleFiles", "RuleEngine", "ConfigSchema", "Access",
+                "Buffers",
                 "CHangUp", "JSONTree",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -197,11 +208,10 @@ let package = Package(
         .testTarget(
             name: "BrokerTests",
             dependencies: [
-                "Broker", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks", "Storage",
+                "Broker", "Control", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks",
+                "Storage",
                 "Buffers", log,
             ],
             swiftSettings: testSettings),
-        .testTarget(
-            name: "ManagementTests", dependencies: ["Management", "ConfigSchema", log], swiftSettings: testSettings),
     ]
 )

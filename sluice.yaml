@@ -27,6 +27,11 @@ listeners:
 #   max_mqueue_len: 10000         # messages that wait for one session
 #   session_expiry_interval: 2h   # for MQTT 3 clients that keep their session
 
+dashboard:
+  listeners:
+    http:
+      bind: 127.0.0.1:18083       # the REST API: docs/guide/api.md. It has no default password.
+
 rules:
   paths: [rules]                  # files and folders; a change is live within a second
 

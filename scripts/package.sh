@@ -21,6 +21,7 @@ scripts/install.sh "$binary" "$root/usr"
 sed 's|^  data_dir: data .*|  data_dir: /var/lib/sluice|' sluice.yaml >"$root/etc/sluice/sluice.yaml"
 install -m 644 rules/*.yaml "$root/etc/sluice/rules/"
 install -m 644 packaging/sluice.service "$root/usr/lib/systemd/system/"
+install -m 644 packaging/prometheus/alerts.yml "$root/usr/share/doc/sluice/"
 install -m 644 LICENSE "$root/usr/share/doc/sluice/copyright"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) >"$root/DEBIAN/conffiles"
 

@@ -46,6 +46,8 @@ package struct HTTPEndpoint: Sendable, Hashable {
     package var version = HTTPVersionChoice.auto
     /// Empty for none. The environment's proxy variables are ignored.
     package var proxy = ""
+    /// The path of a unix socket to connect to instead of the origin's host.
+    package var unixSocket: String?
     /// Checks each address before connecting. Not applied through a proxy.
     package var addressGuard: AddressGuard?
 
@@ -66,6 +68,7 @@ package struct HTTPEndpoint: Sendable, Hashable {
     func configure(_ easy: UnsafeMutableRawPointer) {
         sluice_curl_set_string(easy, CURLOPT_PROXY, proxy)
         sluice_curl_set_string(easy, CURLOPT_NOPROXY, "")
+        if let unixSocket { sluice_curl_set_string(easy, CURLOPT_UNIX_SOCKET_PATH, unixSocket) }
         configureVersion(easy)
         sluice_curl_set_long(easy, CURLOPT_SSL_VERIFYPEER, tls.verifies ? 1 : 0)
         sluice_curl_set_long(easy, CURLOPT_SSL_VERIFYHOST, tls.verifies ? 2 : 0)

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import Control
 
 /// The version that `--version`, `$SYS` and the start-up line show.
 let sluiceVersion = "0.1.0"
@@ -8,17 +8,25 @@ let sluiceVersion = "0.1.0"
 struct Sluice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sluice", abstract: "An MQTT broker whose messages pass SQL rules.",
-        version: sluiceVersion, subcommands: [Start.self, Control.self, Rules.self, Config.self])
+        version: sluiceVersion, subcommands: [Start.self, Ctl.self, Rules.self, Config.self])
 
     /// As the library does it, but for the exit code of wrong usage, which is 2 with all commands.
     static func main() async {
         do {
+            var arguments = arguments
+            if arguments.first == "ctl" {
+                guard let ordered = try Ctl.ordered(Array(arguments.dropFirst())) else {
+                    return print(Ctl.table, terminator: "")
+                }
+                arguments = ["ctl"] + ordered
+            }
             var command = try parseAsRoot(arguments)
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
+            let wantsJSON = arguments.first == "ctl" && arguments.contains("--json")
+            if let error = error as? ControlError { exit(withError: error.reported(json: wantsJSON)) }
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            Problems.print(line: fullMessage(for: error))
-            Glibc.exit(2)
+            exit(withError: ControlError(.invalid, fullMessage(for: error)).reported(json: wantsJSON))
         }
     }
 

@@ -53,7 +53,7 @@ struct UserFileTests {
             .add("ann", UserRecord(hash: hash, isSuperuser: true)),
             .add("bob", UserRecord(hash: .plain(Array("open".utf8)))),
         ])
-        let text = String(decoding: store.exported, as: UTF8.self)
+        let text = String(decoding: store.exported.encoded(), as: UTF8.self)
         #expect(!text.contains("open"), "a password that is kept as it is leaves as a hash")
         let users = try parse(text, .hash(.digest(.sha256, .prefix)))
         #expect(users["ann"] == UserRecord(hash: hash, isSuperuser: true))

@@ -46,7 +46,7 @@ import Testing
             }
             let status = try #require(node.clients.first { $0.clientID == "sleeper" })
             #expect(status.queued == 3)
-            #expect(status.dropped == 57)
+            #expect(status.statistics.dropped == 57)
         }
     }
 

@@ -2,6 +2,7 @@ import Access
 import Broker
 import Cluster
 import ConfigSchema
+import Control
 import Foundation
 import JSONTree
 import Logging
@@ -11,7 +12,7 @@ import Testing
 @Suite("Access control in a cluster") struct ClusterAccessTests {
     private final class Rig: Sendable {
         let access: AccessControl
-        let manager: AccessManager
+        let manager: AccessDeployment
         let store: MetaStore
         private let member: ClusterMember
 
@@ -25,7 +26,7 @@ import Testing
             options.name = name
             let id = metaHash(name.utf8)
             store = MetaStore(machine: MetaStateMachine(), name: NodeName(name))
-            manager = AccessManager(
+            manager = AccessDeployment(
                 node: BrokerNode(options, access: access, logger: logger), access: access, store: store,
                 memberID: { id }, logger: logger)
             manager.followCluster()
@@ -64,8 +65,8 @@ import Testing
         try one.add("ann")
         try two.add("bob")
         try two.manager.change(
-            .add(try #require(JSONValue(Array(#"{"permission":"deny","action":"all","topics":["x"]}"#.utf8))), .all))
-        try one.manager.change(BanTable.Change.add(Ban(kind: .clientID, who: "c1", by: "test", at: 1, until: nil)))
+            rules: [.add(["permission": "deny", "action": "all", "topics": ["x"]], .all)])
+        try one.manager.change(bans: [.add(Ban(kind: .clientID, who: "c1", by: "test", at: 1, until: nil))])
         let three = try rig("n3@h", joined: 3)
         for node in [one, two, three] {
             try waitFor("all of it") {
@@ -74,7 +75,7 @@ import Testing
             }
         }
         try three.manager.change([.remove("ann")])
-        try three.manager.change(BanTable.Change.remove(.clientID, "c1"))
+        try three.manager.change(bans: [.remove(.clientID, "c1")])
         for node in [one, two] {
             try waitFor("the removals") { node.users == ["bob"] && node.access.bans.list(now: 5).isEmpty }
         }
@@ -153,7 +154,9 @@ import Testing
         let rule = try #require(JSONValue(Array(#"{"permission":"allow","action":"all","topics":["x"]}"#.utf8)))
         DispatchQueue.concurrentPerform(iterations: 2) { index in
             for _ in 0..<25 {
-                do { try (index == 0 ? one : two).manager.change(.add(rule, .all)) } catch { Issue.record(error) }
+                do { try (index == 0 ? one : two).manager.change(rules: [.add(rule, .all)]) } catch {
+                    Issue.record(error)
+                }
             }
         }
         try waitFor("50 rules") {

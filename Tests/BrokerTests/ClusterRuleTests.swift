@@ -1,6 +1,7 @@
 import Broker
 import Cluster
 import ConfigSchema
+import Control
 import Dispatch
 import Glibc
 import Logging
@@ -12,7 +13,7 @@ import Testing
         let name: String
         let node: BrokerNode
         let store: MetaStore
-        let rules: RuleManager
+        let rules: RuleDeployment
         private let directory: String
         private var files: Set<String> = []
 
@@ -29,11 +30,11 @@ import Testing
             let machine = MetaStateMachine()
             store = MetaStore(machine: machine, name: NodeName(name))
             log.add(store)
-            var settings = RuleManager.Options(
+            var settings = RuleDeployment.Options(
                 paths: [directory], requiresPaths: true, testsOnLoad: .require, nodeName: name,
                 dataDirectory: directory + "/data")
             settings.readsFiles = readsFiles
-            rules = RuleManager(
+            rules = try RuleDeployment(
                 node: node, options: settings,
                 environment: Environment(variables: variables) { FileReading.bytes(ofFile: $0) }, store: store,
                 logger: logger)
@@ -47,7 +48,7 @@ import Testing
         }
 
         deinit {
-            _ = rules.drain(until: .now)
+            _ = rules.active.drain(until: .now)
             for file in files { unlink("\(directory)/\(file)") }
             rmdir("\(directory)/data")
             rmdir(directory)
@@ -67,7 +68,7 @@ import Testing
         }
 
         @discardableResult
-        func load(_ texts: [String: String?] = [:]) -> RuleManager.Report {
+        func load(_ texts: [String: String?] = [:]) -> RuleLoadReport {
             for (name, text) in texts { write(name, text) }
             return rules.load()
         }
@@ -84,8 +85,8 @@ import Testing
         /// Waits for a drift alarm whose message contains `text`, or with nil for the alarm's end.
         func awaitDrift(_ text: String?) throws {
             try waitFor("\(name) reports the drift \(text ?? "nil")") {
-                guard let text else { return alarm(RuleManager.driftAlarm) == nil }
-                return alarm(RuleManager.driftAlarm)?.message.contains(text) ?? false
+                guard let text else { return alarm(RuleDeployment.driftAlarm) == nil }
+                return alarm(RuleDeployment.driftAlarm)?.message.contains(text) ?? false
             }
         }
     }
@@ -99,24 +100,24 @@ import Testing
     @Test func `A file on one node runs on all, with its place and its generation`() throws {
         let one = try Rig("n1@h", log)
         let two = try Rig("n2@h", log)
-        #expect(one.load(["a.yaml": rule("r1")]).isInForce)
+        #expect(one.load(["a.yaml": rule("r1")]).isActive)
         try two.wait { two.running == ["r1@1"] }
         let status = try #require(two.rules.ruleStatuses.first)
         #expect(status.origin.hasSuffix("/a.yaml:2"))
         // Rules of the other node's files come to them, and only what changed gets a new generation.
-        #expect(two.load(["b.yaml": rule("r2")]).isInForce)
+        #expect(two.load(["b.yaml": rule("r2")]).isActive)
         try one.wait { one.running == ["r1@1", "r2@2"] }
-        #expect(one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")]).isInForce)
+        #expect(one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")]).isActive)
         try two.wait { two.running == ["r1@3", "r2@2"] }
     }
 
     @Test func `What was not touched keeps its counters and sinks`() throws {
         let one = try Rig("n1@h", log)
         one.load(["a.yaml": rule("r1")])
-        let before = one.rules.sinkStatuses.count
+        let before = one.rules.active.sinkStatuses.count
         let report = one.load(["b.yaml": rule("r2")])
-        #expect(report.added == ["r2"] && report.changed.isEmpty && report.removed.isEmpty)
-        #expect(one.rules.sinkStatuses.count == before + 1)
+        #expect(report.changes.added == ["r2"] && report.changes.changed.isEmpty && report.changes.removed.isEmpty)
+        #expect(one.rules.active.sinkStatuses.count == before + 1)
         #expect(one.load(["b.yaml": rule("r2") + "# a remark\n"]).generation == 2, "a remark changes nothing")
         #expect(one.store.state.rules.number == 2)
     }
@@ -129,7 +130,7 @@ import Testing
         #expect(report.heldBack?.contains("the files of n1@h") == true)
         #expect(two.rules.summary.isPartial)
         try two.wait { two.running == ["r1@1", "r2@2"] }
-        let alarm = try #require(two.alarm(RuleManager.driftAlarm))
+        let alarm = try #require(two.alarm(RuleDeployment.driftAlarm))
         #expect(alarm.message.contains("n2@h") && alarm.message.contains("a.yaml:2") && alarm.message.contains("n1@h"))
         guard case .text(let hash)? = alarm.details["hash"] else {
             Issue.record("no hash")
@@ -148,7 +149,7 @@ import Testing
     private func nodesWithOneFile() throws -> (Rig, Rig, Rig) {
         let nodes = (try Rig("n1@h", log), try Rig("n2@h", log), try Rig("n3@h", log))
         for node in [nodes.0, nodes.1, nodes.2] { node.load(["a.yaml": rule("r1")]) }
-        for node in [nodes.0, nodes.1, nodes.2] { #expect(node.alarm(RuleManager.driftAlarm) == nil) }
+        for node in [nodes.0, nodes.1, nodes.2] { #expect(node.alarm(RuleDeployment.driftAlarm) == nil) }
         return nodes
     }
 
@@ -171,7 +172,7 @@ import Testing
         one.load(["a.yaml": nil])
         try one.awaitDrift("Next: remove it on n2@h, n3@h too")
         for node in [two, three] { try node.awaitDrift("was removed on n1@h") }
-        #expect(one.running == ["r1@1"] && one.rules.summary.files.allSatisfy { $0.hasSuffix("a.yaml") })
+        #expect(one.running == ["r1@1"])
         for node in [two, three] { node.load(["a.yaml": nil]) }
         for node in [one, two, three] { try node.awaitDrift(nil) }
         // The removals are forgotten, so the name can be used again on one node.
@@ -195,7 +196,7 @@ import Testing
         one.load(["a.yaml": rule("r1")])
         two.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
         other.load(["b.yaml": rule("r2")])
-        #expect(other.alarm(RuleManager.driftAlarm) == nil)
+        #expect(other.alarm(RuleDeployment.driftAlarm) == nil)
     }
 
     @Test func `Outdated copies do not bring back a rule that its owner has changed and removed`() throws {
@@ -207,14 +208,14 @@ import Testing
         two.load()
         #expect(two.running == ["r2@3", "r3@5"])
         for node in [two, three] { try node.awaitDrift("sluice ctl rules reload") }
-        #expect(two.rules.load(again: true).added == ["r1"])
+        #expect(two.rules.load(again: true).changes.added == ["r1"])
     }
 
     @Test func `A new rule keeps its action when the owner changes and removes that`() throws {
         let (one, two) = (try Rig("n1@h", log), try Rig("n2@h", log))
         let action = "actions: {http: {hook: {connector: c, parameters: {path: /a}}}}\n"
         let connector = "connectors: {http: {c: {url: \"http://127.0.0.1:1\"}}}\n"
-        for node in [one, two] { #expect(node.load(["a.yaml": connector + action]).isInForce) }
+        for node in [one, two] { #expect(node.load(["a.yaml": connector + action]).isActive) }
         one.load(["a.yaml": connector + action.replacing("/a", with: "/b")])
         two.load(["b.yaml": "rules: {r1: {sql: SELECT * FROM \"t\", actions: [\"http:hook\"]}}\n"])
         one.load(["a.yaml": nil])
@@ -239,16 +240,16 @@ import Testing
         try two.store.change(.removeMember(name: "n1@h", id: metaHash("n1@h".utf8), time: 2))
         try two.awaitDrift("sluice ctl rules reload")
         #expect(two.running == ["r1@2", "r2@3"])
-        #expect(two.rules.load(again: true).changed == ["r1"])
+        #expect(two.rules.load(again: true).changes.changed == ["r1"])
     }
 
     @Test func `The copies of a node that stops reading files no longer count`() throws {
         let one = try Rig("n1@h", log)
         one.load(["a.yaml": rule("r1")])
         try Rig("n2@h", log).load(["a.yaml": rule("r1"), "b.yaml": rule("r2")])
-        #expect(try Rig("n2@h", log, readsFiles: false).load().isInForce)
+        #expect(try Rig("n2@h", log, readsFiles: false).load().isActive)
         one.load(["a.yaml": nil])
-        #expect(one.running == ["r2@2"] && one.alarm(RuleManager.driftAlarm) == nil)
+        #expect(one.running == ["r2@2"] && one.alarm(RuleDeployment.driftAlarm) == nil)
     }
 
     @Test func `A secret that one node lacks is its alarm, and the other rules run`() throws {
@@ -257,11 +258,11 @@ import Testing
         let text =
             "rules:\n  hook: {sql: SELECT * FROM \"t\", actions: [{webhook: {url: \"${env:HOOK}\"}}]}\n"
             + "  plain: {sql: SELECT * FROM \"t\", actions: [{function: console}]}\n"
-        #expect(one.load(["a.yaml": text]).isInForce)
-        try two.wait { two.running.contains("plain@1") && two.alarm(RuleManager.incompleteAlarm) != nil }
-        let message = two.alarm(RuleManager.incompleteAlarm)?.message ?? ""
+        #expect(one.load(["a.yaml": text]).isActive)
+        try two.wait { two.running.contains("plain@1") && two.alarm(RuleDeployment.incompleteAlarm) != nil }
+        let message = two.alarm(RuleDeployment.incompleteAlarm)?.message ?? ""
         #expect(message.contains("HOOK") && message.contains("n2@h"))
-        #expect(one.alarm(RuleManager.incompleteAlarm) == nil)
+        #expect(one.alarm(RuleDeployment.incompleteAlarm) == nil)
         #expect(!one.store.state.blobs.values.contains { String(decoding: $0, as: UTF8.self).contains("127.0.0.1") })
     }
 
@@ -273,24 +274,24 @@ import Testing
             "  \(name):\n    sql: SELECT * FROM \"t\"\n    actions:\n"
                 + "      - webhook: {url: \"http://127.0.0.1:1\", headers: {x-key: \"${file:\(two.path(name))}\"}}\n"
         }
-        #expect(one.load(["a.yaml": "rules:\n" + hooks.joined()]).isInForce)
+        #expect(one.load(["a.yaml": "rules:\n" + hooks.joined()]).isActive)
         try two.wait { two.running == ["key@1", "other@1"] }
         func problems(_ id: String) -> [String] { two.rules.ruleStatuses.first { $0.id == id }?.problems ?? [] }
 
         two.write("key", nil)
         let report = two.load(["b.yaml": rule("r2")])
-        #expect(report.added == ["r2"] && report.changed.isEmpty && report.removed.isEmpty)
+        #expect(report.changes.added == ["r2"] && report.changes.changed.isEmpty && report.changes.removed.isEmpty)
         #expect(problems("key").count == 1 && problems("key").allSatisfy { $0.contains(two.path("key")) })
         #expect(problems("other").isEmpty)
-        #expect(two.alarm(RuleManager.incompleteAlarm)?.message.contains(two.path("key")) == true)
-        #expect(one.load(["c.yaml": rule("r3")]).isInForce, "also on the node whose files ask for it")
+        #expect(two.alarm(RuleDeployment.incompleteAlarm)?.message.contains(two.path("key")) == true)
+        #expect(one.load(["c.yaml": rule("r3")]).isActive, "also on the node whose files ask for it")
         try two.wait { two.running.contains("r3@3") }
         // A secret whose file is there is taken anew meanwhile.
         two.write("other", "second")
-        #expect(two.load().changed == ["other"])
+        #expect(two.load().changes.changed == ["other"])
         two.write("key", "second")
-        #expect(two.load().changed == ["key"])
-        #expect(two.alarm(RuleManager.incompleteAlarm) == nil && problems("key").isEmpty)
+        #expect(two.load().changes.changed == ["key"])
+        #expect(two.alarm(RuleDeployment.incompleteAlarm) == nil && problems("key").isEmpty)
     }
 
     @Test func `Without a quorum what runs goes on, and the change comes through later`() throws {
@@ -300,11 +301,11 @@ import Testing
         let report = one.load(["b.yaml": rule("r2")])
         #expect("\(try #require(report.refusal))".contains("no quorum"))
         #expect(one.running == ["r1@1"])
-        #expect(one.alarm(RuleManager.rulesAlarm)?.message.contains("no quorum") == true)
-        #expect(one.alarm(RuleManager.driftAlarm) == nil)
+        #expect(one.alarm(RuleDeployment.refusedAlarm)?.message.contains("no quorum") == true)
+        #expect(one.alarm(RuleDeployment.driftAlarm) == nil)
         log.state.withLock { $0.hasQuorum = true }
         try one.wait { one.running == ["r1@1", "r2@2"] }
-        try one.wait { one.alarm(RuleManager.rulesAlarm) == nil }
+        try one.wait { one.alarm(RuleDeployment.refusedAlarm) == nil }
     }
 
     @Test func `A node starts with what was committed, although its own files are wrong`() throws {
@@ -312,7 +313,7 @@ import Testing
         one.load(["a.yaml": rule("r1")])
         let two = try Rig("n2@h", log)
         let report = two.load(["a.yaml": "rules: {r1: {sql: SELEC}}"])
-        #expect(!report.isInForce && report.problems.hasErrors && report.generation == 1)
+        #expect(!report.isActive && report.problems.hasErrors && report.generation == 1)
         #expect(two.running == ["r1@1"])
     }
 
@@ -320,18 +321,18 @@ import Testing
         let one = try Rig("n1@h", log)
         let two = try Rig("n2@h", log)
         let uses = "rules: {r1: {sql: SELECT * FROM \"t\", actions: [\"file:shared\"]}}\n"
-        #expect(one.load(["a.yaml": "actions: {file: {shared: {path: x}}}\n" + uses]).isInForce)
+        #expect(one.load(["a.yaml": "actions: {file: {shared: {path: x}}}\n" + uses]).isActive)
         let report = two.load(["b.yaml": uses.replacing("r1", with: "r2")])
         #expect(report.problems.first?.hint?.contains("n1@h (\(one.path("a.yaml")):1)") == true)
     }
 
     @Test func `Files that are refused are an alarm, although the cluster has had no rules yet`() throws {
         let one = try Rig("n1@h", log)
-        #expect(one.load().isInForce)
-        #expect(!one.load(["a.yaml": "rules: {r1: {sql: SELEC}}"]).isInForce)
-        #expect(one.alarm(RuleManager.rulesAlarm) != nil)
-        #expect(one.load(["a.yaml": rule("r1")]).isInForce)
-        #expect(one.alarm(RuleManager.rulesAlarm) == nil)
+        #expect(one.load().isActive)
+        #expect(!one.load(["a.yaml": "rules: {r1: {sql: SELEC}}"]).isActive)
+        #expect(one.alarm(RuleDeployment.refusedAlarm) != nil)
+        #expect(one.load(["a.yaml": rule("r1")]).isActive)
+        #expect(one.alarm(RuleDeployment.refusedAlarm) == nil)
     }
 
     @Test func `A command's rules are checked as a whole, committed, shown and rolled back`() throws {
@@ -340,26 +341,26 @@ import Testing
         func file(_ text: String) -> [RuleFileContent] {
             [RuleFileContent(path: "rules/a.yaml", bytes: Array(text.utf8))]
         }
-        var options = RuleManager.ApplyOptions()
-        options.isTrial = true
-        #expect(try two.rules.apply(file(rule("r1")), options).difference.added == ["rule:r1"])
+        var options = RuleEditor.ApplyOptions()
+        options.isDryRun = true
+        #expect(try two.rules.editor.apply(file(rule("r1")), options).difference.added == ["rule:r1"])
         #expect(one.store.state.rules.number == 0, "it was a trial")
-        options.isTrial = false
-        #expect(try two.rules.apply(file(rule("r1")), options).generation == 1)
+        options.isDryRun = false
+        #expect(try two.rules.editor.apply(file(rule("r1")), options).generation == 1)
         #expect(two.running == ["r1@1"])
         try one.wait { one.running == ["r1@1"] }
-        #expect(throws: RuleManager.ApplyFailure.self) {
-            try two.rules.apply(file("rules: {r1: {sql: SELEC}}"), options)
+        #expect(throws: ControlError.self) {
+            try two.rules.editor.apply(file("rules: {r1: {sql: SELEC}}"), options)
         }
         #expect(one.store.state.rules.number == 1)
-        _ = try two.rules.apply(file(rule("r1", "SELECT qos FROM \"t/#\"")), options)
-        #expect(try two.rules.exported().map(\.file.path) == ["rules/a.yaml"])
-        #expect(try two.rules.history().map(\.generation.number) == [2, 1])
-        let back = try two.rules.rollBack(to: 1, by: "test")
+        _ = try two.rules.editor.apply(file(rule("r1", "SELECT qos FROM \"t/#\"")), options)
+        #expect(two.rules.editor.exported().map(\.file.path) == ["rules/a.yaml"])
+        #expect(two.rules.editor.history().map(\.generation.number) == [2, 1])
+        let back = try two.rules.editor.rollBack(to: 1, by: "test")
         #expect(back.generation == 3 && back.difference.changed == ["rule:r1"])
         #expect(two.rules.ruleStatuses.first?.sql == "SELECT topic FROM \"t/#\"")
         options.prunes = true
-        #expect(try two.rules.apply([], options).difference.removed == ["rule:r1"])
+        #expect(try two.rules.editor.apply([], options).difference.removed == ["rule:r1"])
         #expect(two.running.isEmpty)
     }
 
@@ -370,12 +371,12 @@ import Testing
         func file(_ name: String, _ text: String) -> [RuleFileContent] {
             [RuleFileContent(path: name, bytes: Array(text.utf8))]
         }
-        let options = RuleManager.ApplyOptions()
-        _ = try one.rules.apply(file("a.yaml", hook), options)
+        let options = RuleEditor.ApplyOptions()
+        _ = try one.rules.editor.apply(file("a.yaml", hook), options)
         one.write("key", nil)
         // This node has never had it.
         let two = try Rig("n2@h", log)
-        #expect(try two.rules.apply(file("b.yaml", rule("r2")), options).difference.added == ["rule:r2"])
+        #expect(try two.rules.editor.apply(file("b.yaml", rule("r2")), options).difference.added == ["rule:r2"])
         #expect(two.running == ["r2@2"] && two.rules.missingRules.map(\.id) == ["hook"])
         try one.wait { one.running == ["hook@1", "r2@2"] }
     }
@@ -386,7 +387,9 @@ import Testing
         let managers = [one.rules, two.rules]
         let files = (0..<6).map { RuleFileContent(path: "\($0).yaml", bytes: Array(rule("r\($0)").utf8)) }
         DispatchQueue.concurrentPerform(iterations: files.count) { index in
-            #expect(throws: Never.self) { try managers[index % 2].apply([files[index]], RuleManager.ApplyOptions()) }
+            #expect(throws: Never.self) {
+                try managers[index % 2].editor.apply([files[index]], RuleEditor.ApplyOptions())
+            }
         }
         for node in [one, two] { try node.wait { node.running.count == files.count } }
     }
@@ -394,27 +397,27 @@ import Testing
     @Test func `A rule that was taken over and is given up runs as its file has it`() throws {
         let one = try Rig("n1@h", log)
         one.load(["a.yaml": rule("r1")])
-        var options = RuleManager.ApplyOptions()
+        var options = RuleEditor.ApplyOptions()
         options.takesOver = true
         let other = RuleFileContent(path: "b.yaml", bytes: Array(rule("r1", "SELECT qos FROM \"t/#\"").utf8))
-        _ = try one.rules.apply([other], options)
-        try one.wait { one.alarm(RuleManager.driftAlarm) != nil }
-        #expect(one.alarm(RuleManager.driftAlarm)?.message.contains("sluice rules apply") == true)
+        _ = try one.rules.editor.apply([other], options)
+        try one.wait { one.alarm(RuleDeployment.driftAlarm) != nil }
+        #expect(one.alarm(RuleDeployment.driftAlarm)?.message.contains("sluice rules apply") == true)
         options.prunes = true
-        let applied = try one.rules.apply([], options)
+        let applied = try one.rules.editor.apply([], options)
         #expect(applied.difference.changed == ["rule:r1"] && applied.returned.map(\.owner) == ["n1@h"])
         #expect(one.running == ["r1@3"])
-        try one.wait { one.alarm(RuleManager.driftAlarm) == nil }
+        try one.wait { one.alarm(RuleDeployment.driftAlarm) == nil }
     }
 
     @Test func `A rollback stays over a restart with the same files, as a drift`() throws {
         let one = try Rig("n1@h", log)
         one.load(["a.yaml": rule("r1")])
         one.load(["a.yaml": rule("r1", "SELECT qos FROM \"t/#\"")])
-        _ = try one.rules.rollBack(to: 1, by: "test")
-        #expect(one.load().isInForce)
+        _ = try one.rules.editor.rollBack(to: 1, by: "test")
+        #expect(one.load().isActive)
         #expect(one.store.state.rules.number == 3)
-        try one.wait { one.alarm(RuleManager.driftAlarm) != nil }
+        try one.wait { one.alarm(RuleDeployment.driftAlarm) != nil }
         // A reload by hand hands them in again.
         #expect(one.rules.load(again: true).generation == 4)
     }

@@ -20,9 +20,9 @@ import Testing
             }
             #expect(node.statistic("sessions.count") == 4)
             let last = try #require(node.clients.first { $0.isConnected })
-            #expect(node.redirect(last.clientID, Redirection(to: nil, isPermanent: true)))
+            #expect(try node.redirect(last.clientID, Redirection(to: nil, isPermanent: true)))
             try pump(clients, "the last one has gone") { clients.allSatisfy(\.isEnded) }
-            #expect(!node.redirect(last.clientID, Redirection(to: nil)))
+            #expect(try !node.redirect(last.clientID, Redirection(to: nil)))
             #expect(clients.count { $0.disconnect?.reason == .serverMoved } == 1)
         }
     }

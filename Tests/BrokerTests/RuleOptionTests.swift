@@ -1,5 +1,6 @@
 import Broker
 import ConfigSchema
+import Control
 import Glibc
 import Logging
 import MQTTCodec
@@ -13,7 +14,7 @@ import Testing
     /// A broker with rules from a file that can be changed.
     private final class Rig {
         let node: BrokerNode
-        let rules: RuleManager
+        let rules: RuleDeployment
         let port: Int
         private let directory: String
 
@@ -24,9 +25,9 @@ import Testing
             directory = try #require(mkdtemp(&template).map { String(cString: $0) })
             var logger = Logger(label: "test")
             logger.logLevel = .error
-            rules = RuleManager(
+            rules = try RuleDeployment(
                 node: node,
-                options: RuleManager.Options(
+                options: RuleDeployment.Options(
                     paths: [directory], requiresPaths: true, testsOnLoad: .require, nodeName: "n1@h1",
                     dataDirectory: directory + "/data"),
                 environment: Environment(variables: [:]) { _ in nil }, logger: logger)
@@ -34,21 +35,21 @@ import Testing
         }
 
         deinit {
-            _ = rules.drain(until: .now + .seconds(5))
+            _ = rules.active.drain(until: .now + .seconds(5))
             for name in ["rules.yaml", "data/bad.jsonl", "data/all.jsonl"] { unlink("\(directory)/\(name)") }
             rmdir(directory + "/data")
             rmdir(directory)
         }
 
         @discardableResult
-        func load(_ text: String) throws -> RuleManager.Report {
+        func load(_ text: String) throws -> RuleLoadReport {
             let path = "\(directory)/rules.yaml"
             let file = open(path, O_CREAT | O_WRONLY | O_TRUNC, 0o600)
             let bytes = Array(text.utf8)
             #expect(write(file, bytes, bytes.count) == bytes.count)
             close(file)
             let report = rules.load()
-            #expect(report.isInForce, "\(report.problems.map(\.headline)) \(report.failedTests)")
+            #expect(report.isActive, "\(report.problems.map(\.headline)) \(report.failedTests)")
             // Answered by every shard behind the new rules.
             _ = node.clients
             return report
@@ -60,7 +61,7 @@ import Testing
         func lines(_ name: String) -> [String] {
             // Every shard hands its rows over before it answers.
             _ = rules.ruleStatuses
-            _ = rules.drain(until: .now + .seconds(5))
+            _ = rules.active.drain(until: .now + .seconds(5))
             guard let file = fopen("\(directory)/data/\(name)", "r") else { return [] }
             defer { fclose(file) }
             var lines: [String] = []
@@ -269,16 +270,16 @@ import Testing
             let sender = try client("sender", rig)
             try publish(sender, "in", ["x", "x"])
             #expect(try rig.status("once").totals.passed == 1)
-            #expect(try rig.load(text("1h", other: 2)).changed == ["other"])
+            #expect(try rig.load(text("1h", other: 2)).changes.changed == ["other"])
             try publish(sender, "in", ["x"])
             #expect(try rig.status("once").totals.passed == 1)
             #expect(try rig.status("once").totals.matched == 3)
             // Another description: its counters begin anew, its memory goes on.
-            #expect(try rig.load(text("1h", other: 2, description: "new")).changed == ["once"])
+            #expect(try rig.load(text("1h", other: 2, description: "new")).changes.changed == ["once"])
             try publish(sender, "in", ["x"])
             #expect(try rig.status("once").totals.passed == 0)
             // Another window is another option.
-            #expect(try rig.load(text("2h", other: 2)).changed == ["once"])
+            #expect(try rig.load(text("2h", other: 2)).changes.changed == ["once"])
             try publish(sender, "in", ["x"])
             #expect(try rig.status("once").totals.passed == 1)
         }

@@ -64,10 +64,10 @@ import Testing
             #expect(try publish(publisher, "$delayed/600/b") == .quotaExceeded)
             #expect(node.metric("messages.delayed.refused") == 1)
             try pump([publisher], "it is said") { lines.containing("delayed.max_delayed_messages").count == 1 }
-            #expect(node.deleteDelayed(node.delayedMessages[0].id) == 1)
+            #expect(try node.deleteDelayed(node.delayedMessages[0].id) == 1)
             #expect(try publish(publisher, "$delayed/600/b") == .success)
-            #expect(node.deleteDelayed("b") == 1)
-            #expect(node.deleteDelayed("nothing") == 0)
+            #expect(try node.deleteDelayed("b") == 1)
+            #expect(try node.deleteDelayed("nothing") == 0)
             #expect(node.delayedMessages.map(\.topic) == ["a"])
         }
         try withBroker(shards: 1, zone: zone { $0.delayedByteLimit = 1000 }) { _, port in

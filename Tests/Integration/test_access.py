@@ -365,7 +365,7 @@ def test_secrets_are_taken_by_reference_alone(sluice):
     assert "SEC001" in broker.output and "${file:/path}" in broker.output and "canary" not in broker.output
     broker = sluice({}, {"a.yaml": rule % "${env:TOKEN}"}, env={"TOKEN": "canary-7f3a"})
     broker.write_rules("a.yaml", rule % "canary-7f3a")
-    broker.wait_for_output("the rules before stay in force", 10)
+    broker.wait_for_output("the previous rules stay active", 10)
     assert "SEC001" in broker.output and "canary" not in broker.output
 
 

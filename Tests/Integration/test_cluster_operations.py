@@ -450,7 +450,7 @@ def test_a_rule_that_was_removed_does_not_come_back_with_another_ones_apply(clus
     apply(node, "copy.yaml", republish_rule("gone", "a", "b"))
     before = len(node.output)
     node.write_rules("a.yaml", republish_rule("gone", "a", "changed"))
-    node.wait_for_output("Rules are in force", since=before)
+    node.wait_for_output("Rules are active", since=before)
     node.write_rules("a.yaml", "version: 1\n")
     wait_for(lambda: rule_ids(node) == [], 15, lambda: f"no rule: {rule_ids(node)}")
     apply(node, "other.yaml", republish_rule("other", "c", "d"))
@@ -514,7 +514,7 @@ def test_a_node_of_its_own_takes_another_name_with_all_that_it_has(cluster):
     assert status(node)["running_nodes"] == ["new@127.0.0.1"] and rule_ids(node) == ["own"]
     before = len(node.output)
     node.write_rules("a.yaml", republish_rule("own", "a", "c"))
-    node.wait_for_output("Rules are in force", since=before)
+    node.wait_for_output("Rules are active", since=before)
     join(other, node)
     wait_for_nodes([node, other], 2)
     wait_for(lambda: rule_ids(other) == ["own"], 15, lambda: f"the rule: {rule_ids(other)}")

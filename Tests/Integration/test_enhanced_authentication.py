@@ -268,7 +268,7 @@ rules:
 def test_rules_are_told_of_a_re_authentication_and_how_it_ended(sluice, topic):
     broker = start(sluice)
     broker.write_rules("authn.yaml", EVENT.replace("TOPIC", topic))
-    broker.wait_for_output("Rules are in force", 10)
+    broker.wait_for_output("Rules are active", 10)
     watcher = enter(broker, Scram("root", "toor"))
     watcher.subscribe(topic)
     client = enter(broker, Scram("pump", "s3cret"))

@@ -132,5 +132,5 @@ def test_a_reader_that_comes_back_is_told_how_many_lines_it_has_missed(sluice, r
     broker.terminate()
     reader.thread.join(10)
     lost = sum(int(count) for count in LOST.findall(reader.text))
-    assert lost > 0 and lost + reader.text.count("Rules are in force") >= 14
+    assert lost > 0 and lost + reader.text.count("Rules are active") >= 14
     assert "The node has stopped." in reader.text

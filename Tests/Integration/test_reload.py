@@ -133,7 +133,7 @@ def test_a_wrong_file_leaves_the_running_rules_in_force_and_says_so(sluice, clie
     before = len(broker.output)
     broker.write_rules("r.yaml", WRONG)
     broker.wait_for_output(r"r\.yaml:6:7: error", since=before)
-    broker.wait_for_output("the rules before stay in force", since=before)
+    broker.wait_for_output("the previous rules stay active", since=before)
     answers(probe, wanted="out/new")
     # And it recovers without a restart.
     broker.write_rules("r.yaml", republish_rule("r", "in/#", "out/mended"))
@@ -248,7 +248,7 @@ def test_what_waits_for_a_webhook_moves_along_with_its_rule(sluice, client, faul
     def change(*actions, rule="r"):
         before = len(broker.output)
         broker.write_rules("r.yaml", text(*actions, rule=rule))
-        broker.wait_for_output("Rules are in force", since=before)
+        broker.wait_for_output("Rules are active", since=before)
 
     nobody, right = f'webhook: "http://127.0.0.1:{free_port()}/"', f'webhook: "http://127.0.0.1:{receiver.port}/"'
     broker = sluice(rules={"r.yaml": text(nobody)})

@@ -484,7 +484,7 @@ def test_a_time_beyond_the_clock_is_an_error_at_its_line(files, sluice):
     # A broker runs the tests of files that it loads: it lives on with the rules that it has.
     broker = sluice(rules={"a.yaml": GOOD})
     broker.write_rules("a.yaml", text.replace("  hot:", "  late:"))
-    broker.wait_for_output("the rules before stay in force", 10)
+    broker.wait_for_output("the previous rules stay active", 10)
     assert [rule["id"] for rule in broker.ask("rules list")] == ["hot"]
 
 

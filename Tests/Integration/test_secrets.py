@@ -59,7 +59,7 @@ def test_no_message_about_a_refused_rule_file_shows_what_a_variable_holds(sluice
     broker = sluice({"log": {"level": "debug"}}, {"a.yaml": "version: 1\nrules: {}\n"}, env={"CANARY": CANARY})
     broker.write_rules("a.yaml", 'version: 1\nrules: {r: {sql: SELECT * FROM "t", sample: "${env:CANARY}", actions: ['
                                  '{webhook: "http://u:${env:CANARY}@127.0.0.1:1/p q"}, {webhook: {url: "x${env:CANARY}"}}]}}\n')
-    broker.wait_for_output("the rules before stay in force", 10)
+    broker.wait_for_output("the previous rules stay active", 10)
     seen = broker.output + broker.ctl("alarms", "list").stdout + broker.ctl("rules", "list", "--json").stdout
     assert "rules_not_loaded" in seen and CANARY not in seen, seen
 

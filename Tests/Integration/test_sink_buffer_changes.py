@@ -159,7 +159,7 @@ def test_a_node_that_ends_just_after_a_change_keeps_the_rows_for_the_new_sink(sl
     broker = sluice(rules={"hook.yaml": rule})
     publish(client(broker, "p"), "h/a", 200)
     broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
-    broker.wait_for_output("Rules are in force")
+    broker.wait_for_output("Rules are active")
     publish(client(broker, "p"), "h/a", 100, first=200)
     receiver.stop()
     broker.terminate()
@@ -179,7 +179,7 @@ def test_rows_beyond_memory_go_to_a_changed_sink_in_order(sluice, client, faulty
     for first in range(0, total, 2000):
         publish(publisher, "h/a", 2000, first=first, pad=b"x" * 5000)
     broker.write_rules("hook.yaml", rule.replace("max: 400ms", "max: 300ms"))
-    broker.wait_for_output("Rules are in force")
+    broker.wait_for_output("Rules are active")
     publish(publisher, "h/a", 100, first=total)
     wait_for(lambda: broker.sink("http:hook")["queuing"] == total + 100, 15, lambda: f"all rows at the new sink: {broker.sink('http:hook')}")
     receiver.start()
@@ -231,7 +231,7 @@ def test_a_full_disk_refuses_what_is_for_a_webhook(client, small_disk, faulty_re
     receiver.stop()
     broker = small_disk.broker
     broker.write_rules("hook.yaml", webhook_rule("hook", "h/#", receiver.url))
-    broker.wait_for_output("Rules are in force")
+    broker.wait_for_output("Rules are active")
     small_disk.fill()
     publisher = client(broker, version=5)
     taken, refused = [], 0

@@ -63,7 +63,7 @@ def test_a_receiver_that_cannot_prove_itself_gets_nothing_and_the_messages_wait(
     # With the rule file mended it is believed.
     mended = "verify: verify_none" if certificate == "elsewhere" else f"cacertfile: {files['ca']}"
     broker.write_rules("hook.yaml", rule(untrusted, mended))
-    broker.wait_for_output("Rules are in force", 10)
+    broker.wait_for_output("Rules are active", 10)
     publish(client(broker), 1, first=5)
     wait_for(lambda: any(r.json["n"] == 5 for r in untrusted.accepted), 20, "a delivery after the change")
 

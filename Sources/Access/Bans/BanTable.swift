@@ -4,7 +4,7 @@ import Synchronization
 
 /// Who is kept out. [EMQX banned]
 package struct Ban: Sendable {
-    package enum Kind: String, Sendable, CaseIterable {
+    package enum Kind: String, Sendable, Codable, CaseIterable {
         case clientID = "clientid"
         case username
         case peerHost = "peerhost"
@@ -130,6 +130,8 @@ package final class BanTable: AccessTable {
     package enum Change: Sendable {
         /// Adds or replaces one. A full table refuses further ones.
         case add(Ban)
+        /// Fails if that client, user or address is banned.
+        case create(Ban)
         case remove(Ban.Kind, String)
     }
 
@@ -167,7 +169,9 @@ package final class BanTable: AccessTable {
     /// - Returns: what is not as before; bans that are over go as well.
     private static func apply(_ change: Change, to state: inout State) throws(AccessFailure) -> [Key] {
         switch change {
-        case .add(let ban):
+        case .create(let ban) where holds(state.bans[Key(ban.kind, ban.who)], ban.at):
+            throw AccessFailure("\(ban.kind.rawValue) \(ban.who) is banned already", .alreadyExists)
+        case .add(let ban), .create(let ban):
             let over = state.bans.filter { ($0.value.until ?? .max) <= ban.at }.map(\.key)
             for key in over { _ = state.remove(key) }
             let key = Key(ban.kind, ban.who)
@@ -178,7 +182,9 @@ package final class BanTable: AccessTable {
             state.own.remove(key)
             return over + [key]
         case .remove(let kind, let who):
-            guard state.remove(Key(kind, who)) else { throw AccessFailure("\(kind.rawValue) \(who) is not banned") }
+            guard state.remove(Key(kind, who)) else {
+                throw AccessFailure("\(kind.rawValue) \(who) is not banned", .notFound)
+            }
             return [Key(kind, who)]
         }
     }

@@ -9,6 +9,7 @@ package final class AccessControl: Sendable {
     package let users: UserStore
     package let rules: BuiltInRules
     package let bans: BanTable
+    package let accounts: AccountTable
     package let flapping: FlappingDetector?
     package let settings: AccessSettings
     /// Whether there is anybody to ask who a client is.
@@ -47,6 +48,7 @@ package final class AccessControl: Sendable {
         users = try UserStore(path: dataDirectory.map { $0 + "/users.json" })
         rules = try BuiltInRules(path: dataDirectory.map { $0 + "/acl.json" })
         bans = try BanTable(path: dataDirectory.map { $0 + "/banned.json" })
+        accounts = try AccountTable(path: dataDirectory.map { $0 + "/accounts.json" })
         flapping =
             settings.flapping.isEnabled
             ? FlappingDetector(
@@ -121,8 +123,12 @@ package final class AccessControl: Sendable {
             }
         }
         return AuthorizationChain(
-            sources: sources, allowsNoMatch: settings.noMatch == .allow, isConfigured: settings.isConfigured)
+            sources: sources, counts: old?.counts ?? sources.map { _ in DecisionCounts() },
+            allowsNoMatch: settings.noMatch == .allow, isConfigured: settings.isConfigured)
     }
+
+    /// In the order of `settings.authenticators`.
+    package var authenticationCounts: [DecisionCounts] { chain.counts }
 
     /// The chain in force.
     package var authorizationChain: AuthorizationChain { authorization.withLock { $0 } }

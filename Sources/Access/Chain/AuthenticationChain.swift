@@ -6,10 +6,12 @@ package enum AuthenticationOutcome: Sendable {
 /// The authenticators in their order: the first that does not ignore the client decides; whom all ignore is refused.
 final class AuthenticationChain: Sendable {
     let authenticators: [any Authenticator]
+    let counts: [DecisionCounts]
     private let pool: WorkPool
 
     init(_ authenticators: [any Authenticator], pool: WorkPool) {
         self.authenticators = authenticators
+        counts = authenticators.map { _ in DecisionCounts() }
         self.pool = pool
     }
 
@@ -50,14 +52,18 @@ final class AuthenticationChain: Sendable {
         authenticator.authenticate(request) { [self] step in
             switch step {
             case .ignore(let saw):
+                counts[index].count(nil)
                 let saw = sawCredentials || saw
                 if authenticator.isRemote {
                     ask(index + 1, request, sawCredentials: saw, done)
                 } else {
                     askHere(index + 1, request, sawCredentials: saw, done)
                 }
-            case .deny(let refusal): done(.refused(refusal))
+            case .deny(let refusal):
+                counts[index].count(false)
+                done(.refused(refusal))
             case .allow(let grant):
+                counts[index].count(true)
                 let username = grant.replacesUsername ? grant.owner : request.username
                 // Tokens that name nobody are one nobody's.
                 let owner = grant.owner ?? (grant.replacesUsername ? "" : request.username)

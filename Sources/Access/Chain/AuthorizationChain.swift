@@ -16,14 +16,17 @@ package final class AuthorizationChain: Sendable {
     }
 
     let sources: [Source]
+    /// By source.
+    package let counts: [DecisionCounts]
     let allowsNoMatch: Bool
     /// Without a chain only clients with rules of their own are held to something.
     let isConfigured: Bool
     /// Whether a decision holds for all messages to a topic, whatever their QoS and retain flag.
     package let looksAtFlags: Bool
 
-    init(sources: [Source], allowsNoMatch: Bool, isConfigured: Bool = true) {
+    init(sources: [Source], counts: [DecisionCounts], allowsNoMatch: Bool, isConfigured: Bool = true) {
         self.sources = sources
+        self.counts = counts
         self.isConfigured = isConfigured
         self.allowsNoMatch = allowsNoMatch
         looksAtFlags = sources.contains { source in
@@ -56,17 +59,14 @@ package final class AuthorizationChain: Sendable {
 
     private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int) -> Step {
         for index in first..<max(first, sources.count) {
+            let (decision, source): (Bool?, AccessSource)
             switch sources[index] {
-            case .file(let rules):
-                if let decision = rules.decide(client, request) {
-                    return .decided(AccessDecision(isAllowed: decision, source: .file))
-                }
-            case .builtIn(let rules):
-                if let decision = rules.decide(client, request) {
-                    return .decided(AccessDecision(isAllowed: decision, source: .builtIn))
-                }
+            case .file(let rules): (decision, source) = (rules.decide(client, request), .file)
+            case .builtIn(let rules): (decision, source) = (rules.decide(client, request), .builtIn)
             case .http: return .asks(index)
             }
+            counts[index].count(decision)
+            if let decision { return .decided(AccessDecision(isAllowed: decision, source: source)) }
         }
         return .decided(byDefault(request))
     }
@@ -88,6 +88,7 @@ package final class AuthorizationChain: Sendable {
             return
         }
         authorizer.authorize(client, question) { [self] opinion in
+            counts[index].count(opinion == .none ? nil : opinion == .allows)
             switch opinion {
             case .allows: return done(AccessDecision(isAllowed: true, source: .http))
             case .denies: return done(AccessDecision(isAllowed: false, source: .http))

@@ -32,6 +32,11 @@ enum Encoding {
         return String(decoding: text, as: UTF8.self)
     }
 
+    /// Without padding. [RFC 7515 §2]
+    static func base64URL(_ bytes: [UInt8]) -> String {
+        base64(bytes).replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
+    }
+
     private static let values: [Int8] = {
         var values = [Int8](repeating: -1, count: 256)
         for (value, letter) in standardAlphabet.enumerated() { values[Int(letter)] = Int8(value) }

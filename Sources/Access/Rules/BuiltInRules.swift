@@ -25,7 +25,7 @@ package final class BuiltInRules: AccessTable {
             hasher.combine(value.bytes)
         }
 
-        fileprivate var kind: String {
+        package var kind: String {
             switch self {
             case .clientID: "clientid"
             case .username: "username"
@@ -33,7 +33,7 @@ package final class BuiltInRules: AccessTable {
             }
         }
 
-        fileprivate var value: String {
+        package var value: String {
             switch self {
             case .clientID(let text), .username(let text): text
             case .all: ""
@@ -48,6 +48,9 @@ package final class BuiltInRules: AccessTable {
 
     private let path: String?
     private let entries: Mutex<[Subject: Entry]>
+
+    /// The number of rules of all subjects.
+    package var count: Int { entries.withLock { $0.values.reduce(0) { $0 + $1.source.count } } }
 
     package init(path: String?) throws(AccessFailure) {
         self.path = path
@@ -96,6 +99,9 @@ package final class BuiltInRules: AccessTable {
     package enum Change: Sendable {
         /// Behind those that the subject has.
         case add(JSONValue, Subject)
+        /// Fails if the subject has rules.
+        case create([JSONValue], Subject)
+        case replace([JSONValue], Subject)
         case remove(Subject)
     }
 
@@ -118,9 +124,14 @@ package final class BuiltInRules: AccessTable {
         case .add(let rule, let subject):
             entries[subject] = try entry((entries[subject]?.source ?? []) + [rule])
             return subject
+        case .create(_, let subject) where entries[subject] != nil:
+            throw AccessFailure("there are rules for \(subject.name) already", .alreadyExists)
+        case .create(let rules, let subject), .replace(let rules, let subject):
+            entries[subject] = try entry(rules)
+            return subject
         case .remove(let subject):
             guard entries.removeValue(forKey: subject) != nil else {
-                throw AccessFailure("there are no rules for \(subject.name)")
+                throw AccessFailure("there are no rules for \(subject.name)", .notFound)
             }
             return subject
         }

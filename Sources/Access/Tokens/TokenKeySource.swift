@@ -38,7 +38,7 @@ final class TokenKeySource: Sendable {
     private static let retryInterval: Int64 = 1000
 
     init(_ settings: TokenSettings, lines: LogThrottle) throws(AccessFailure) {
-        health = SourceHealth("The keys of tokens could not be read; those before stay in force.", lines: lines)
+        health = SourceHealth("The keys of tokens could not be read; the previous ones stay active.", lines: lines)
         var state = State()
         if let place = settings.keySet {
             if place.hasPrefix("http://") || place.hasPrefix("https://") {

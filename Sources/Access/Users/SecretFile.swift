@@ -7,7 +7,8 @@ package enum SecretFile {
     /// Puts these bytes in the file's place; nobody else can read them at any time.
     package static func replace(_ path: String, with bytes: [UInt8]) throws(AccessFailure) {
         do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path) } catch {
-            throw AccessFailure("the file \(path) can't be written: \(String(cString: strerror(error.code)))")
+            throw AccessFailure(
+                "the file \(path) can't be written: \(String(cString: strerror(error.code)))", .unavailable)
         }
     }
 
@@ -26,8 +27,15 @@ package enum SecretFile {
 
 /// Why access control can't start or a change can't be made: one sentence without secrets.
 package struct AccessFailure: Error, CustomStringConvertible, Equatable {
+    package enum Kind: Sendable { case invalid, notFound, alreadyExists, unavailable }
+
     package let description: String
-    package init(_ description: String) { self.description = description }
+    package let kind: Kind
+
+    package init(_ description: String, _ kind: Kind = .invalid) {
+        self.description = description
+        self.kind = kind
+    }
 
     static func noThread(_ code: Int32) -> AccessFailure {
         AccessFailure("no thread: \(String(cString: strerror(code)))")

@@ -1,4 +1,4 @@
-import JSONTree
+package import JSONTree
 import Synchronization
 
 /// The built-in users: in memory, and in one file of the data directory that is replaced whole at each change.
@@ -53,10 +53,9 @@ package final class UserStore: AccessTable {
     }
 
     /// All users with the hashes of their passwords, as ``UserFile`` reads them.
-    package var exported: [UInt8] {
+    package var exported: JSONValue {
         let users = state.withLock { $0.users }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        return JSONValue.object(["users": .array(users.map { Self.item($0, $1.withoutPassword) })]).encoded(
-            pretty: true)
+        return .object(["users": .array(users.map { Self.item($0, $1.withoutPassword) })])
     }
 
     package enum Change: Sendable {
@@ -64,8 +63,8 @@ package final class UserStore: AccessTable {
         case add(String, UserRecord)
         /// A user that is there already is left as it is.
         case addMissing(String, UserRecord)
-        /// The password; whether the user is a superuser stays.
-        case password(String, PasswordHash)
+        /// Nil leaves a value as it is.
+        case update(String, password: PasswordHash?, isSuperuser: Bool?)
         case remove(String)
     }
 
@@ -95,18 +94,19 @@ package final class UserStore: AccessTable {
                 guard !id.isEmpty, id.utf8.count <= 65_535 else { throw AccessFailure("a user needs a name") }
                 if users[id.bytes] != nil {
                     if case .addMissing = change { continue }
-                    throw AccessFailure("there is a user \"\(id)\" already")
+                    throw AccessFailure("there is a user \"\(id)\" already", .alreadyExists)
                 }
                 guard users.count < maximumUsers else { throw AccessFailure("there are \(maximumUsers) users already") }
                 users[id.bytes] = user
                 changed.append(id.bytes)
-            case .password(let id, let hash):
-                guard users[id.bytes] != nil else { throw AccessFailure("there is no user \"\(id)\"") }
-                users[id.bytes]?.hash = hash
+            case .update(let id, let hash, let isSuperuser):
+                guard users[id.bytes] != nil else { throw AccessFailure("there is no user \"\(id)\"", .notFound) }
+                if let hash { users[id.bytes]?.hash = hash }
+                if let isSuperuser { users[id.bytes]?.isSuperuser = isSuperuser }
                 changed.append(id.bytes)
             case .remove(let id):
                 guard users.removeValue(forKey: id.bytes) != nil else {
-                    throw AccessFailure("there is no user \"\(id)\"")
+                    throw AccessFailure("there is no user \"\(id)\"", .notFound)
                 }
                 changed.append(id.bytes)
             }

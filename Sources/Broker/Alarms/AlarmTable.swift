@@ -91,6 +91,8 @@ package final class AlarmTable: Sendable {
         }
     }
 
+    package func clearHistory() { state.withLock { $0.history = [] } }
+
     private func prune(_ state: inout State, _ now: Int64, limit: Int) {
         let expired = state.history.prefix { ($0.deactivatedAt ?? 0) <= now - options.historyPeriod }.count
         state.history.removeFirst(max(expired, state.history.count - limit))

@@ -92,7 +92,8 @@ extension Connection {
         guard shard.rules.watchesAccess else { return [:] }
         var denied: [Int: ReasonCode] = [:]
         var found: [(index: Int, filter: String, qos: UInt8, decision: AccessDecision)] = []
-        for (index, entry) in packet.subscriptions.enumerated() where refusal(of: entry, session: session) == nil {
+        for (index, entry) in packet.subscriptions.enumerated() where refusal(of: entry.filter, session: session) == nil
+        {
             // `$share/group/secret/#` is authorised as what it would read.
             let filter = Subscription.topicFilter(of: entry.filter)
             withBytes(filter) { bytes in
@@ -203,7 +204,7 @@ extension Connection {
             case .cache: counters.authorizationCacheHits.add(1)
             case .superuser: counters.authorizationSuperuser.add(1)
             case .byDefault: counters.authorizationNoMatch.add(1)
-            default: break
+            default: if decision.isAllowed { counters.matchedAllow.add(1) } else { counters.matchedDeny.add(1) }
             }
         }
         if shard.rules.wantsAuthorization {

@@ -24,13 +24,13 @@ extension Connection {
             {
                 shard.finishStored(position, stored)
             } else {
-                return toleratesUnmatched(ack, session: session)
+                return toleratesUnmatched(ack, .puback, session: session)
             }
         case .pubrec: return handlePubrec(ack, session: session)
         case .pubrel: handlePubrel(ack, session: session)
         default:
             guard session.inflight.finish(ack.packetIdentifier, phase: .released, qos: 2) != nil else {
-                return toleratesUnmatched(ack, session: session)
+                return toleratesUnmatched(ack, .pubcomp, session: session)
             }
             if let stored = session.durable { shard.completeStored(ack.packetIdentifier, stored) }
             sendWaiting()
@@ -42,8 +42,9 @@ extension Connection {
     /// a duplicate. One that is in flight needs another kind of packet: a protocol violation that closes the connection
     /// before MQTT 5. [MQTT3-4.8.0-1]
     @inline(never)
-    private func toleratesUnmatched(_ ack: AckView, session: Session) -> Bool {
-        isV5 || session.inflight.entry(ack.packetIdentifier) == nil
+    private func toleratesUnmatched(_ ack: AckView, _ type: PacketType, session: Session) -> Bool {
+        shard.counters.unmatched(type)
+        return isV5 || session.inflight.entry(ack.packetIdentifier) == nil
     }
 
     @inline(never)
@@ -78,7 +79,7 @@ extension Connection {
             return true
         }
         let known = session.inflight.release(ack.packetIdentifier)
-        guard known != nil || toleratesUnmatched(ack, session: session) else { return false }
+        guard known != nil || toleratesUnmatched(ack, .pubrec, session: session) else { return false }
         if let stored = session.durable, let known, known.phase == .published {
             shard.releaseStored(ack.packetIdentifier, known.position, stored)
             shard.durable?.hold(self)
@@ -127,6 +128,7 @@ extension Connection {
             shard.endExchange(ack.packetIdentifier, stored)
             shard.durable?.hold(self)
         }
+        if !isKnown { shard.counters.unmatched(.pubrel) }
         let reason: ReasonCode = isKnown || !isV5 ? .success : .packetIdentifierNotFound
         acknowledge(.pubcomp, ack.packetIdentifier, reason)
     }
@@ -142,6 +144,7 @@ extension Connection {
     /// Answers a PUBLISH that went another way than usual: a PUBACK or PUBREC, nothing for QoS 0.
     @inline(never)
     func answer(_ packet: PublishView, _ reason: ReasonCode) {
+        if reason.isError { shard.counters.failed(.publish) }
         switch packet.qos {
         case .atMostOnce: break
         case .atLeastOnce: acknowledge(.puback, packet.packetIdentifier, reason)
@@ -178,6 +181,7 @@ extension Connection {
             subscriptionIdentifier: identifiers.first, otherSubscriptionIdentifiers: identifiers.others)
         if maximumPacketSize != .max, encoder.size > maximumPacketSize { return false }
         shard.counters.countSent(qos: qos)
+        sent.countMessage(qos: qos)
         write(.publish) { encoder.append(to: $0) }
         return true
     }
@@ -206,6 +210,7 @@ extension Connection {
         write(.publish) { encoder.append(to: $0) }
         if known == 0, alias != 0 { aliases.add(message.topic, hash: hash) }
         shard.counters.countSent(qos: qos)
+        sent.countMessage(qos: qos)
         return true
     }
 

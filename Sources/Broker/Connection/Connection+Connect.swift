@@ -74,6 +74,7 @@ extension Connection {
     ///   - reference: where the client may go instead, for 0x9C and 0x9D. [MQTT5 §4.11]
     func refuse(_ reason: ReasonCode, _ packet: ConnectPacket?, reference: String? = nil) {
         shard.counters.connectsRefused.add(1)
+        if reason == .notAuthorized || reason == .badUserNameOrPassword { shard.counters.connectsUnauthorized.add(1) }
         var answer = ConnackPacket(sessionPresent: false, reason: reason)
         answer.properties.serverReference = reference
         // Before 5.0 there is no code for everything. [MQTT3-3.2.2-6]

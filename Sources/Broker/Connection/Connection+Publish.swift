@@ -178,7 +178,7 @@ extension Connection {
             return
         }
         setExpiry(of: &message, packet)
-        session.statistics.received += 1
+        received.countMessage(qos: packet.qos.rawValue)
         shard.counters.countReceived(qos: packet.qos.rawValue)
         if let dueAt {
             delay(packet, message, until: dueAt, session: session)
@@ -274,6 +274,7 @@ extension Connection {
     /// - Returns: whether this QoS 2 message has been taken before.
     private func acknowledgeAgain(_ packet: PublishView, session: Session) -> Bool {
         guard session.awaitingRelease.contains(packet.packetIdentifier) else { return false }
+        shard.counters.identifiersInUse.add(1)
         if session.durable != nil { shard.durable?.holdBehindAll(self) }
         acknowledge(.pubrec, packet.packetIdentifier, true)
         return true
@@ -286,6 +287,7 @@ extension Connection {
     ) throws(ProtocolViolation) -> Bool {
         if acknowledgeAgain(packet, session: session) { return false }
         guard session.awaitingRelease.outstanding < receiveLimit else {
+            shard.counters.receiveMaximumExceeded.add(1)
             if shard.rules.wantsDropped { shard.rules.messageDropped(message, reason: "receive_maximum_exceeded") }
             throw ProtocolViolation(
                 .receiveMaximumExceeded, clause: "MQTT-3.3.4-7",

@@ -7,6 +7,7 @@ extension Connection {
     func receive(_ bytes: Bytes) {
         guard phase != .closed else { return }
         shard.counters.bytesReceived.add(bytes.count)
+        received.bytes &+= bytes.count
         if let limiter {
             limiter.uncounted += bytes.count
             countReceived()
@@ -64,12 +65,15 @@ extension Connection {
     /// - Returns: how many bytes they took.
     private func consume(_ bytes: Bytes) -> Int {
         var offset = 0
+        var current: PacketType?
         do throws(ProtocolViolation) {
             while isReading, !isPausedByRate {
                 let rest = Bytes(rebasing: bytes[offset...])
+                current = nil
                 // Which version a client speaks stands in its CONNECT.
                 let assumed = phase == .awaitingConnect ? ProtocolVersion.v311 : version
                 guard let header = try FrameHeader.read(rest, version: assumed) else { break }
+                current = header.type
                 let size = header.headerLength + header.remainingLength
                 if size > limit { throw tooLarge(size, Bytes(rebasing: rest[header.headerLength...])) }
                 if phase != .connected { try requireOpening(header) }
@@ -79,9 +83,11 @@ extension Connection {
                 if isPutBack {
                     offset -= size
                     shard.counters.putBack(header.type)
+                    received.packets -= 1
                 }
             }
         } catch {
+            if let current { shard.counters.failed(current) }
             fail(error)
         }
         if offset > 0 { lastReceived = shard.now }
@@ -127,6 +133,7 @@ extension Connection {
     @inline(__always)
     private func handle(_ header: FrameHeader, body: Bytes) throws(ProtocolViolation) {
         shard.counters.received(header.type)
+        received.packets &+= 1
         switch header.type {
         case .publish:
             try handlePublish(body, flags: header.flags)

@@ -8,6 +8,7 @@ extension Connection {
     func write(_ type: PacketType, _ body: (OutputBuffer) -> Void) {
         guard phase != .closed else { return }
         shard.counters.sent(type)
+        sent.packets &+= 1
         (uncountedOut ?? beginOutput())._withUnsafeGuaranteedRef { body($0) }
         shard.markDirty(self)
     }
@@ -28,6 +29,7 @@ extension Connection {
         }
         shard.markDirty(self)
         shard.counters.sent(type)
+        sent.packets &+= 1
         return true
     }
 
@@ -72,6 +74,7 @@ extension Connection {
         }
         let taken = max(0, before - buffer.count)
         shard.counters.bytesSent.add(taken)
+        sent.bytes &+= taken
         if taken > 0 { lastTaken = shard.now }
         if !buffer.isEmpty, !isStalled { noteStall() }
         return taken

@@ -23,7 +23,8 @@ extension Connection {
         guard shard.settings.topics.exclusiveSubscription else { return [] }
         return packet.subscriptions.enumerated().compactMap { index, entry in
             guard ExclusiveFilter.inner(entry.filter) != nil, denied[index] == nil,
-                refusal(of: entry, session: session) == nil, let filter = rewritten(entry.filter, session: session)
+                refusal(of: entry.filter, session: session) == nil,
+                let filter = rewritten(entry.filter, session: session)
             else { return nil }
             return ExclusiveFilter.inner(filter).map { ByteString($0) }
         }
@@ -34,7 +35,7 @@ extension Connection {
         var reasons: [ReasonCode] = []
         var replays: [(Subscription, isNew: Bool)] = []
         for (index, entry) in packet.subscriptions.enumerated() {
-            if let refusal = refusal(of: entry, session: session) {
+            if let refusal = refusal(of: entry.filter, session: session) {
                 reasons.append(isV5 ? refusal : .unspecifiedError)
                 continue
             }
@@ -62,6 +63,7 @@ extension Connection {
             replays.append((subscription, install(subscription, in: session, properties: packet.properties)))
             reasons.append(ReasonCode.granted(options.qos))
         }
+        if reasons.count(where: \.isError) > denied.count { shard.counters.failed(.subscribe) }
         if session.durable != nil { shard.durable?.hold(self) }
         writeWithinLimit(.suback) {
             SubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons).encode(to: $0, version: version)
@@ -97,12 +99,12 @@ extension Connection {
         }
     }
 
-    func refusal(of entry: SubscribePacket.Entry, session: Session) -> ReasonCode? {
+    func refusal(of wanted: String, session: Session) -> ReasonCode? {
         let settings = shard.settings
-        let shared = SharedFilter(entry.filter)
-        let filter = Subscription.topicFilter(of: entry.filter)
+        let shared = SharedFilter(wanted)
+        let filter = Subscription.topicFilter(of: wanted)
         if shared != nil, !settings.sharedSubscription { return .sharedSubscriptionsNotSupported }
-        if ExclusiveFilter.inner(entry.filter) != nil, !settings.topics.exclusiveSubscription {
+        if ExclusiveFilter.inner(wanted) != nil, !settings.topics.exclusiveSubscription {
             return .topicFilterInvalid
         }
         return withBytes(filter) { bytes in
@@ -113,8 +115,8 @@ extension Connection {
                 return .wildcardSubscriptionsNotSupported
             }
             if session.subscriptions.count >= settings.maxSubscriptions
-                || session.filterBytes + Session.cost(ofFilter: entry.filter) > Session.maximumFilterBytes,
-                session.subscriptions[ByteString(entry.filter)] == nil
+                || session.filterBytes + Session.cost(ofFilter: wanted) > Session.maximumFilterBytes,
+                session.subscriptions[ByteString(wanted)] == nil
             {
                 shard.counters.subscriptionsOverQuota.add(1)
                 return .quotaExceeded
@@ -170,25 +172,24 @@ extension Connection {
     /// without Reason String or User Property. [MQTT-3.11.2-1] [MQTT-3.11.2-2]
     func handleUnsubscribe(_ packet: UnsubscribePacket) {
         guard let session else { return }
-        var reasons: [ReasonCode] = []
-        for filter in packet.filters {
-            let filter = rewritten(filter, session: session) ?? filter
-            guard let subscription = session.removeSubscription(filter) else {
-                reasons.append(.noSubscriptionExisted)
-                continue
-            }
-            shard.router.remove(subscription)
-            shard.forget(subscription, of: session)
-            reasons.append(.success)
-            shard.counters.unsubscribes.add(1)
-            shard.rules.sessionUnsubscribed(
-                self, session: session, subscription: subscription, properties: packet.properties)
-            tellUnsubscribed(subscription, session: session)
+        let reasons: [ReasonCode] = packet.filters.map { filter in
+            unsubscribe(rewritten(filter, session: session) ?? filter, session: session, properties: packet.properties)
+                ? .success : .noSubscriptionExisted
         }
         if session.durable != nil { shard.durable?.hold(self) }
         writeWithinLimit(.unsuback) {
             UnsubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons).encode(to: $0, version: version)
         }
+    }
+
+    /// - Returns: false if there was no such subscription.
+    func unsubscribe(_ filter: String, session: Session, properties: Properties) -> Bool {
+        guard let subscription = session.subscriptions[ByteString(filter)] else { return false }
+        shard.end(subscription, of: session)
+        shard.counters.unsubscribes.add(1)
+        shard.rules.sessionUnsubscribed(self, session: session, subscription: subscription, properties: properties)
+        tellUnsubscribed(subscription, session: session)
+        return true
     }
 }
 

@@ -55,6 +55,8 @@ final class Connection: Hashable {
     /// The same for the message path.
     private(set) var uncountedSession: Unmanaged<Session>?
     var connectedAt: Int64 = 0
+    var received = ConnectionTraffic()
+    var sent = ConnectionTraffic()
 
     // Who the client is and what it may do: `Connection+Access.swift`.
     var access: ClientAccess?

@@ -47,10 +47,10 @@ extension StoredTable {
 extension BrokerNode {
     /// They have been deleted: written when it returns. Each is removed by the shard that gave it its identity: behind its entry, not beside
     /// it. Blocks.
-    func forgetDelayed(_ ids: [MessageID]) {
+    func forgetDelayed(_ ids: [MessageID]) throws(ShardTimeout) {
         guard !ids.isEmpty else { return }
         let count = shards.count
-        changeStored { shard in
+        try changeStored { shard in
             for id in ids where id.shard % count == shard.index { shard.removeDelayed(id) }
         }
     }

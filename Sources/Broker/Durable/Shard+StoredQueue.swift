@@ -131,7 +131,7 @@ extension Shard {
         if session.connection == nil { durable.forgetPage() }
         durable.waitingBytes = max(0, durable.waitingBytes - average)
         guard let first else {
-            session.statistics.dropped += 1
+            session.statistics.countDropped(.queueFull)
             counters.countDropped(.queueFull)
             return
         }

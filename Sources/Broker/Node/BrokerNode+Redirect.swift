@@ -63,8 +63,8 @@ extension BrokerNode {
 
     /// Sends one client elsewhere. Blocks; not for a shard's thread.
     /// - Returns: false when it is not connected here.
-    package func redirect(_ clientID: String, _ redirection: Redirection) -> Bool {
-        !collect { shard -> [Bool] in
+    package func redirect(_ clientID: String, _ redirection: Redirection) throws(ShardTimeout) -> Bool {
+        try !collect { shard -> [Bool] in
             let session = shard.sessions.values.first { $0.clientID.utf8.elementsEqual(clientID.utf8) }
             guard let connection = session?.connection else { return [] }
             connection.redirect(redirection)
@@ -84,9 +84,9 @@ extension BrokerNode {
     /// Those of clients that are away are among them.
     package var sessionCount: Int { registry.count }
 
-    /// Clients that are away and have a session here. Blocks; not for a shard's thread.
-    package var absentClients: [String] {
-        collect { shard in
+    /// Offline clients that have a session here. Blocks; not for a shard's thread.
+    package func offlineClients() throws(ShardTimeout) -> [String] {
+        try collect { shard in
             shard.sessions.values.filter { $0.connection == nil && !$0.isTerminated && !shard.isLeaving($0) }.map(
                 \.clientID)
         }

@@ -23,23 +23,28 @@ extension BrokerNode {
     /// All topics with a retained message, sorted.
     package var retainedTopics: [String] { retained.topics(now: Int64(time(nil)) * 1000).sorted() }
 
-    /// Topics with a retained message that match a filter, sorted; those of `$SYS` only for a filter that begins so.
-    package func retainedTopics(matching filter: String) -> [String] {
-        var topics: [String] = []
-        withBytes(filter) { bytes in
-            retained.match(bytes, now: Int64(time(nil)) * 1000) {
-                topics.append(String(decoding: $0.view.topic, as: UTF8.self))
+    /// The retained messages that match a filter, unsorted; those of `$SYS` only for a filter that begins so.
+    package func retainedMessages(matching filter: String, withPayloads: Bool = false) -> [MessageStatus] {
+        var messages: [MessageStatus] = []
+        withBytes(filter) {
+            retained.match($0, now: Int64(time(nil)) * 1000) {
+                messages.append(MessageStatus($0, withPayload: withPayloads))
             }
         }
-        return topics.sorted()
+        return messages
+    }
+
+    /// Their topics, sorted.
+    package func retainedTopics(matching filter: String) -> [String] {
+        retainedMessages(matching: filter).map(\.topic).sorted()
     }
 
     /// Deletes what is retained there, on all nodes of a cluster, as an empty message would. Blocks; not for a shard's thread.
     /// - Returns: how many there were.
-    package func deleteRetained(matching filter: String) -> Int {
+    package func deleteRetained(matching filter: String) throws(ShardTimeout) -> Int {
         let topics = retainedTopics(matching: filter)
         guard !topics.isEmpty else { return 0 }
-        changeStored { shard in
+        try changeStored { shard in
             guard shard.index == 0 else { return }
             for topic in topics { withBytes(topic) { shard.deleteRetained($0) } }
         }

@@ -163,7 +163,7 @@ package final class BrokerNode: @unchecked Sendable {
     private func build(_ shards: [Shard]) {
         builtShards = shards
         isBuilt.store(true, ordering: .sequentiallyConsistent)
-        let rules = rulesInForce
+        let rules = activeRules
         let zone = adoptedZone.withLock { $0 }
         for shard in shards {
             shard.rules.install(rules)
@@ -312,34 +312,19 @@ package final class BrokerNode: @unchecked Sendable {
         for shard in shards { shard.execute { _ in gate.pass() } }
     }
 
-    /// Has every shard do something, and waits until the log has it. Blocks for at most some seconds; not for a shard's thread.
-    func changeStored(_ body: @escaping @Sendable (Shard) -> Void) {
-        for shard in shards {
-            let done = DoneSignal()
-            shard.execute { shard in
-                body(shard)
-                if let durable = shard.durable { durable.whenLogged(done.signal) } else { done.signal() }
-            }
-            done.wait(milliseconds: 5000)
-        }
+    /// Has every shard do something, and waits until the WAL has it. Not for a shard's thread.
+    func changeStored(_ body: @escaping @Sendable (Shard) -> Void) throws(ShardTimeout) {
+        for call in shards.map({ ShardCall(on: $0, storing: body) }) { try call.wait() }
     }
 
-    /// Collects something from every shard, on its thread. Blocks for at most some seconds; not for a shard's thread.
-    func collect<T: Sendable>(_ body: @escaping @Sendable (Shard) -> [T]) -> [T] {
-        let results = Guarded<[T]>([])
-        for shard in shards {
-            let done = DoneSignal()
-            shard.execute { shard in
-                let part = body(shard)
-                results.withLock { $0 += part }
-                done.signal()
-            }
-            done.wait(milliseconds: 5000)
-        }
-        return results.withLock { $0 }
+    /// Collects something from every shard, on its thread. Not for a shard's thread.
+    func collect<T: Sendable>(_ body: @escaping @Sendable (Shard) -> [T]) throws(ShardTimeout) -> [T] {
+        var results: [T] = []
+        for call in shards.map({ ShardCall(on: $0, returning: body) }) { results += try call.wait() }
+        return results
     }
 
-    var rulesInForce: RuleSnapshot { ruleSnapshot.withLock { $0 } }
+    var activeRules: RuleSnapshot { ruleSnapshot.withLock { $0 } }
 
     // MARK: Figures
 

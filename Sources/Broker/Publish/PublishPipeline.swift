@@ -232,6 +232,7 @@ extension Shard {
         session: Session
     ) {
         guard !session.isTerminated else { return }
+        if let tail = session.tail { return tail.append(message, shared: shared) }
         if qos == 0, !settings.queuesQoS0 {
             let delivery = DeliveryTraits(qos: 0, isRetained: isRetained, identifier: identifiers.first)
             dropped(message, as: delivery, session: session, reason: .qos0)

@@ -24,7 +24,7 @@ extension Shard {
 
     @inline(never)
     func dropped(_ message: MessageView, as delivery: DeliveryTraits, session: Session, reason: DropReason) {
-        session.statistics.dropped += 1
+        session.statistics.countDropped(reason)
         counters.countDropped(reason)
         if rules.wantsDeliveryDropped {
             rules.deliveryDropped(message, as: delivery, session: session, reason: reason)

@@ -43,7 +43,9 @@ extension Shard {
         let outcome = node.retained.store(message, wall: wall) { persistRetained(message) }
         withExtendedLifetime(message) {
             switch outcome {
-            case .stored(let stamp): if let stamp { links?.append(retained: message.view, stamp) }
+            case .stored(let stamp):
+                counters.retained.add(1)
+                if let stamp { links?.append(retained: message.view, stamp) }
             // Who waits for an answer learns that the message counts for nothing.
             case .refused: if message.traits.qos == 0 { discardRetained(message.view.topic) }
             case .full:

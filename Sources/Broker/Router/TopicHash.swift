@@ -1,4 +1,4 @@
-import Buffers
+package import Buffers
 
 /// FNV-1a with a final mix; the cache and the generations use the same one.
 @inline(__always)
@@ -23,7 +23,7 @@ func topicHash(_ topic: Bytes) -> UInt64 {
     return hash ^ (hash >> 29)
 }
 
-func withBytes<R>(_ text: String, _ body: (Bytes) throws -> R) rethrows -> R {
+package func withBytes<R>(_ text: String, _ body: (Bytes) throws -> R) rethrows -> R {
     var text = text
     return try text.withUTF8 { try body(Bytes($0)) }
 }

@@ -25,10 +25,11 @@ package struct RuleStatus: Sendable {
     package let sql: String
     package let origin: String
     /// The generation of the rules that gave it its text.
-    package let generation: Int
+    package var generation = 0
     /// What keeps it, or an action of it, from running on this node as it is written.
-    package let problems: [String]
-    package let explanation: String
+    package var problems: [String] = []
+    /// The topics of FROM; none if the statement holds values of variables or files.
+    package let topics: [String]
     package let totals: RuleTotals
     package let actions: [Action]
     /// What became of the events that the statement raised on; nil when they go nowhere.
@@ -40,18 +41,19 @@ package struct RuleStatus: Sendable {
     /// What it remembers for that: keys, and how many were forgotten for others.
     package let memory: [(option: String, keys: Int, forgotten: Int)]
 
-    init(_ rule: InstalledRule, generation: Int, problems: [String]) {
+    init(_ rule: InstalledRule) {
         id = rule.id
-        self.generation = generation
-        self.problems = problems
         name = rule.name
         description = rule.description
         isEnabled = rule.isEnabled
         sql = rule.writtenSQL ?? rule.sql
         origin = rule.origin
-        explanation =
-            rule.writtenSQL == nil
-            ? rule.compiled.explain() : "The statement holds values of variables or files, which are not shown.\n"
+        topics = (rule.writtenSQL == nil ? rule.compiled.topics : []).compactMap { topic in
+            switch topic {
+            case .filter(let filter): filter
+            case .event(let event): event.topics.first
+            }
+        }
         hasGate = rule.gate != nil
         options = rule.gate?.settings.lines ?? []
         memory = rule.gate?.figures ?? []

@@ -56,5 +56,7 @@ final class ClientRegistry: Sendable {
         return entries.withLock { $0[key].map { ($0.session, $0.owner) } }
     }
 
+    var clientIDs: [String] { entries.withLock { $0 }.keys.map(\.text) }
+
     var count: Int { entries.withLock { $0.count } }
 }

@@ -77,6 +77,8 @@ final class Session: @unchecked Sendable {
     var departure: SessionDeparture?
     /// Where it is kept on disk; nil for a session that ends with its connection.
     var durable: DurableSession?
+    /// Takes the messages in place of a client; see ``MessageTail``.
+    var tail: TailBuffer?
 
     private let placement: Atomic<UInt64>
     private let attached: Atomic<Int>
@@ -202,11 +204,26 @@ struct Will {
     var expiry: UInt32?
 }
 
-struct SessionStatistics {
-    var delivered = 0
-    var enqueued = 0
-    var dropped = 0
-    var received = 0
+package struct SessionStatistics: Sendable {
+    package internal(set) var delivered = 0
+    package internal(set) var enqueued = 0
+    /// For any reason, including the next three.
+    package internal(set) var dropped = 0
+    package internal(set) var droppedQueueFull = 0
+    package internal(set) var droppedExpired = 0
+    package internal(set) var droppedTooLarge = 0
+    /// The client's QoS 2 messages whose PUBREL did not come in time.
+    package internal(set) var releaseTimeouts = 0
+
+    mutating func countDropped(_ reason: DropReason) {
+        dropped += 1
+        switch reason {
+        case .queueFull: droppedQueueFull += 1
+        case .expired: droppedExpired += 1
+        case .tooLarge: droppedTooLarge += 1
+        default: break
+        }
+    }
 }
 
 /// A retained message on its way to a new subscription.

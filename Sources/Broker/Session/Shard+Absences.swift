@@ -117,6 +117,7 @@ extension Shard {
         guard !session.isTerminated else { return }
         session.isTerminated = true
         counters.sessionsTerminated.add(1)
+        if reason == "discarded" { counters.sessionsDiscarded.add(1) }
         for subscription in session.subscriptions.values { router.remove(subscription) }
         let stored = session.durable
         if let stored { dropStored(session, stored) } else { passOnWhatIsLeft(of: session) }

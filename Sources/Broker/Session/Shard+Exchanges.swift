@@ -18,6 +18,7 @@ extension Shard {
                 }
             }
             counters.droppedAwaitingRelease.add(given)
+            session.statistics.releaseTimeouts += given
         }
     }
 

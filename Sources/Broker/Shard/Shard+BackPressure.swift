@@ -77,7 +77,7 @@ extension Shard {
     var hasPaused: Bool { !paused.isEmpty || !pausedBySinks.isEmpty }
 
     /// Whether a shard, a link or the log still asks publishers to wait.
-    private func isAnyBehind() -> Bool {
+    func isAnyBehind() -> Bool {
         var stillCongested: UInt64 = 0
         var candidates = congestedShards
         while candidates != 0 {

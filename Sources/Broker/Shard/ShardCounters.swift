@@ -19,6 +19,12 @@ final class ShardCounters: Sendable {
     let bytesSent = Counter()
     private let packetsReceived = InlineArray<16, Counter> { _ in Counter() }
     private let packetsSent = InlineArray<16, Counter> { _ in Counter() }
+    private let packetsFailed = InlineArray<16, Counter> { _ in Counter() }
+    private let packetsUnmatched = InlineArray<16, Counter> { _ in Counter() }
+    let identifiersInUse = Counter()
+    let receiveMaximumExceeded = Counter()
+    /// Published through the API.
+    let injected = Counter()
     let receivedQoS0 = Counter()
     let receivedQoS1 = Counter()
     let receivedQoS2 = Counter()
@@ -35,6 +41,7 @@ final class ShardCounters: Sendable {
     let droppedExpired = Counter()
     let droppedQoS0 = Counter()
     let droppedTooLarge = Counter()
+    let retained = Counter()
     let retainedTooLarge = Counter()
     let retainedFull = Counter()
     let retainedTooDeep = Counter()
@@ -51,6 +58,7 @@ final class ShardCounters: Sendable {
     let storageLost = Counter()
     let connects = Counter()
     let connectsRefused = Counter()
+    let connectsUnauthorized = Counter()
     let connected = Counter()
     let disconnected = Counter()
     let subscribes = Counter()
@@ -59,6 +67,7 @@ final class ShardCounters: Sendable {
     let sessionsResumed = Counter()
     let sessionsTakenOver = Counter()
     let sessionsTerminated = Counter()
+    let sessionsDiscarded = Counter()
     let authenticated = Counter()
     let authenticatedAnonymous = Counter()
     let authenticationFailed = Counter()
@@ -70,12 +79,20 @@ final class ShardCounters: Sendable {
     let authorizationCacheMisses = Counter()
     let authorizationSuperuser = Counter()
     let authorizationNoMatch = Counter()
+    let matchedAllow = Counter()
+    let matchedDeny = Counter()
     let publishesDenied = Counter()
     let subscribesDenied = Counter()
     let willsDenied = Counter()
 
     @inline(__always)
     func received(_ type: PacketType) { packetsReceived[Int(type.rawValue)].add(1) }
+
+    /// A packet was malformed or refused.
+    func failed(_ type: PacketType) { packetsFailed[Int(type.rawValue)].add(1) }
+
+    /// An acknowledgement had an unknown packet identifier.
+    func unmatched(_ type: PacketType) { packetsUnmatched[Int(type.rawValue)].add(1) }
 
     /// It will be read again.
     func putBack(_ type: PacketType) { packetsReceived[Int(type.rawValue)].add(-1) }
@@ -125,7 +142,8 @@ final class ShardCounters: Sendable {
             ("messages.qos1.received", receivedQoS1.current), ("messages.qos1.sent", sentQoS1.current),
             ("messages.qos2.received", receivedQoS2.current), ("messages.qos2.sent", sentQoS2.current),
             ("messages.acked", messagesAcked.current),
-            ("messages.publish", received), ("messages.delivered", sent),
+            ("messages.publish", received + injected.current), ("messages.retained", retained.current),
+            ("messages.delivered", sent),
             ("messages.dropped", messagesDroppedNoSubscribers.current + droppedAwaitingRelease.current),
             ("messages.dropped.no_subscribers", messagesDroppedNoSubscribers.current),
             ("messages.dropped.await_pubrel_timeout", droppedAwaitingRelease.current),
@@ -153,6 +171,7 @@ final class ShardCounters: Sendable {
             ("client.subscribe", subscribes.current), ("client.unsubscribe", unsubscribes.current),
             ("session.created", sessionsCreated.current), ("session.resumed", sessionsResumed.current),
             ("session.takenover", sessionsTakenOver.current), ("session.terminated", sessionsTerminated.current),
+            ("session.discarded", sessionsDiscarded.current),
         ] + packetMetrics + accessMetrics
     }
 
@@ -169,7 +188,16 @@ final class ShardCounters: Sendable {
             if type.isSent(by: .client) { metrics.append(("packets.\(type).received", fromClients)) }
             if type.isSent(by: .server) { metrics.append(("packets.\(type).sent", toClients)) }
         }
+        for type in [PacketType.publish, .subscribe, .unsubscribe] {
+            metrics.append(("packets.\(type).error", packetsFailed[Int(type.rawValue)].current))
+        }
+        for type in [PacketType.puback, .pubrec, .pubrel, .pubcomp] {
+            metrics.append(("packets.\(type).missed", packetsUnmatched[Int(type.rawValue)].current))
+        }
         return metrics + [
+            ("packets.connack.auth_error", connectsUnauthorized.current),
+            ("packets.publish.inuse", identifiersInUse.current),
+            ("packets.publish.dropped", receiveMaximumExceeded.current),
             ("packets.received", received), ("packets.sent", sent),
             ("client.connack", packetsSent[Int(PacketType.connack.rawValue)].current),
             ("packets.connack.error", connectsRefused.current),
@@ -193,6 +221,7 @@ final class ShardCounters: Sendable {
             ("authorization.cache_miss", authorizationCacheMisses.current),
             ("authorization.superuser", authorizationSuperuser.current),
             ("authorization.nomatch", authorizationNoMatch.current),
+            ("authorization.matched_allow", matchedAllow.current), ("authorization.matched_deny", matchedDeny.current),
             ("packets.publish.auth_error", publishesDenied.current),
             ("packets.subscribe.auth_error", subscribesDenied.current),
             ("messages.will.denied", willsDenied.current),

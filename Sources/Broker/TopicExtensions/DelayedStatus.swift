@@ -41,14 +41,14 @@ extension BrokerNode {
     /// - Parameter text: a message's identity as ``DelayedStatus/id`` gives it, or a topic.
     /// Blocks; not for a shard's thread.
     /// - Returns: how many messages were deleted.
-    package func deleteDelayed(_ text: String) -> Int {
+    package func deleteDelayed(_ text: String) throws(ShardTimeout) -> Int {
         var deleted: [MessageID] = []
         if let id = MessageID(hex: text), delayed.remove(id) {
             deleted = [id]
         } else {
             deleted = delayed.remove(topic: text)
         }
-        forgetDelayed(deleted)
+        try forgetDelayed(deleted)
         return deleted.count
     }
 }

@@ -27,7 +27,7 @@ extension ClusterNode {
     }
 
     /// What is alive as far as this node can see, by name.
-    var alive: [String: UInt64] {
+    package var alive: [String: UInt64] {
         var alive = Dictionary(mesh.peers.map { ($0.name.text, $0.nodeID) }) { first, _ in first }
         alive[options.name] = identity.id
         return alive

@@ -89,7 +89,7 @@ package protocol ClusterMesh: MeshLinks {
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 5
+    package static let level: UInt32 = 6
     /// Members can be replaced in one step.
     static let replaceMember: UInt32 = 2
     /// Settings can be changed together.
@@ -98,6 +98,8 @@ package enum ClusterFeatures {
     package static let openExchanges: UInt32 = 4
     /// Messages between nodes may leave out what they have in common with the one before.
     package static let shortMessages: UInt32 = 5
+    /// The state has API accounts, and rules that belong to the API.
+    package static let managementAPI: UInt32 = 6
 }
 
 /// What a node is started with.

@@ -161,4 +161,6 @@ package enum MeshMethod: UInt8, Sendable {
     case exclusiveDelete = 13
     /// To hold changes of the rules back for a moment: see ``RulePrecedence``.
     case rulePrecedence = 14
+    /// An administrative operation: see ``ControlChannel``.
+    case control = 15
 }

@@ -122,6 +122,8 @@ extension MetaCommand {
         switch self {
         case .replaceMember: ClusterFeatures.replaceMember
         case .configureAll: ClusterFeatures.configureAll
+        case .changeTable(let name, _, _): name.featureLevel
+        case .applyRules(let change) where change.owner == RuleOwner.api: ClusterFeatures.managementAPI
         default: 0
         }
     }

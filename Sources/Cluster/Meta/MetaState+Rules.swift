@@ -148,19 +148,20 @@ extension MetaState {
             return present.owner != owner && present.object.hash != object.hash && isOwner(present.owner)
         }
         guard let taken, let present = rules.objects[taken.id] else { return nil }
+        let takeOver = "or make it the cluster's with sluice rules apply --take-over"
         let (owner, next) =
-            present.owner.isEmpty
-            ? ("the cluster", "change it with sluice rules apply, or take it out of \(taken.file)")
-            : (
-                "the files of \(present.owner)",
-                "change it there (\(present.object.origin)), or make it the cluster's with sluice rules apply --take-over"
-            )
+            switch present.owner {
+            case RuleOwner.applied:
+                ("the cluster", "change it with sluice rules apply, or take it out of \(taken.file)")
+            case RuleOwner.api: ("the API", "change or delete it there, \(takeOver)")
+            default: ("the files of \(present.owner)", "change it there (\(present.object.origin)), \(takeOver)")
+            }
         return .conflict(
             reason: "\(taken.id) (\(taken.origin)) belongs to \(owner) and says something else there",
             next: next)
     }
 
-    private func isOwner(_ owner: String) -> Bool { owner.isEmpty || isMember(owner) }
+    private func isOwner(_ owner: String) -> Bool { !RuleOwner.isNode(owner) || isMember(owner) }
 
     /// Who owns what: who did, as long as its files have it; then any owner whose text is the same; then, of what the cluster itself had
     /// and gives up, a node whose files have it; else nobody.

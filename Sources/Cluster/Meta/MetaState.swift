@@ -37,12 +37,17 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
     case users = 1
     case accessRules = 2
     case bans = 3
+    case accounts = 4
+
+    /// The lowest feature level at which the table exists.
+    package var featureLevel: UInt32 { self == .accounts ? ClusterFeatures.managementAPI : 0 }
 
     package var description: String {
         switch self {
         case .users: "users"
         case .accessRules: "access lists"
         case .bans: "bans"
+        case .accounts: "API accounts"
         }
     }
 }

@@ -67,6 +67,15 @@ package struct RuleBundle: Hashable, Sendable {
     }
 }
 
+/// The owners of rule objects that are not nodes. No node can have one of these names.
+package enum RuleOwner {
+    /// Of the files that `sluice rules apply` commits.
+    package static let applied = ""
+    package static let api = "<api>"
+
+    package static func isNode(_ owner: String) -> Bool { owner != applied && owner != api }
+}
+
 /// An object in force, and whose it is.
 package struct OwnedRuleObject: Hashable, Sendable {
     package var object: RuleObject

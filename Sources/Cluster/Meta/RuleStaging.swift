@@ -20,7 +20,7 @@ extension MetaStore {
     ) throws(MetaFailure) -> (changed: Bool, generation: UInt64) {
         let named = files.map { (file: RuleBundle.File(path: $0.path, blob: BlobID(of: $0.bytes)), bytes: $0.bytes) }
         let bundle = RuleBundle(files: named.map(\.file), objects: objects)
-        try check(files, bundle)
+        try Self.checkLimits(files, objectCount: objects.count)
         var contents = Dictionary(named.map { ($0.file.blob, $0.bytes) }) { first, _ in first }
         var manifest = RuleChange.Manifest.inline(bundle)
         var writer = MetaWriter()
@@ -50,17 +50,17 @@ extension MetaStore {
         throw .refused(reason: "the rule files did not arrive whole", next: "try again")
     }
 
-    private func check(_ files: [RuleFileContent], _ bundle: RuleBundle) throws(MetaFailure) {
+    static func checkLimits(_ files: [RuleFileContent], objectCount: Int) throws(MetaFailure) {
         if let large = files.first(where: { $0.bytes.count > MetaLimits.blob }) {
             throw .refused(
                 reason: "\(large.path) has more than \(MetaLimits.blob) bytes", next: "split it into several files")
         }
-        guard bundle.files.count <= MetaLimits.files, bundle.objects.count <= MetaLimits.objects else {
+        guard files.count <= MetaLimits.files, objectCount <= MetaLimits.objects else {
             throw .refused(
                 reason: "there are more than \(MetaLimits.files) rule files or \(MetaLimits.objects) objects in them",
                 next: "take some away")
         }
-        guard Set(bundle.files.map(\.path)).count == bundle.files.count else {
+        guard Set(files.map(\.path)).count == files.count else {
             throw .refused(reason: "two rule files have one name", next: "rename one")
         }
     }

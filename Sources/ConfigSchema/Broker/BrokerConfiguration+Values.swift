@@ -50,6 +50,8 @@ extension BrokerConfiguration {
         drainTimeout = values[BrokerFields.shutdown][BrokerFields.Shutdown.drainTimeout]
         healthListen = values[BrokerFields.health][BrokerFields.Health.listen]
         prometheusListen = values[BrokerFields.prometheus][BrokerFields.Prometheus.listen]
+        prometheusNeedsKey = values[BrokerFields.prometheus][BrokerFields.Prometheus.basicAuth]
+        api = APISettings(values)
     }
 }
 

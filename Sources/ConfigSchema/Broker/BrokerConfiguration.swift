@@ -22,6 +22,9 @@ package struct BrokerConfiguration: Sendable {
     package var healthListen: BindAddress?
     /// Nil: Prometheus is told nothing.
     package var prometheusListen: BindAddress?
+    /// Whether the metrics need a credential on the API's port.
+    package var prometheusNeedsKey: Bool
+    package var api: APISettings
     /// What of it is set for all nodes of the cluster.
     package var shared = SharedSettings()
     /// All of this as a person may see it.

@@ -27,12 +27,12 @@ package enum BrokerFields {
         [
             node, cluster, listeners, mqtt, retainer, delayed, rewrite, autoSubscribe, sysTopics, alarm, durability,
             rules,
-            ruleEngine, log, shutdown, health, prometheus,
+            ruleEngine, log, shutdown, health, prometheus, APISettings.dashboard, APISettings.apiKey,
         ] + access + otherRoots)
 
     /// EMQX's other roots: named here so that the answer is "not supported yet" rather than "unknown".
     private static let otherRoots: [any ConfigField] = [
-        "rpc", "dashboard", "api_key", "opentelemetry",
+        "rpc", "opentelemetry",
         "exhook",
         "durable_sessions", "slow_subs", "force_shutdown",
         "force_gc", "conn_congestion", "overload_protection", "sysmon", "broker", "zones", "connectors",
@@ -198,14 +198,14 @@ package enum BrokerFields {
             doc:
                 "Where `/metrics` is served over HTTP, without authentication; nowhere by default. It may be where `health.listen` is."
         )
+        static let basicAuth = Field(
+            "enable_basic_auth", .bool, default: false,
+            doc: "Whether `/api/v5/prometheus/…` needs an API key on the API's port. `prometheus.listen` never does.")
         static let all = FieldSet(
             "prometheus",
             [
-                listen,
+                listen, basicAuth,
                 UnsupportedField("push_gateway", instead: "have Prometheus read from `prometheus.listen`"),
-                UnsupportedField(
-                    "enable_basic_auth",
-                    instead: "leave it out: let `prometheus.listen` be an address that only Prometheus reaches"),
             ])
     }
 

@@ -36,7 +36,7 @@ package struct SharedSettings: Sendable, Equatable {
 
     /// Whether a key means something else on each node, or is needed to reach the others. A node whose addresses are wrong does not start.
     package static func isOfOneNode(_ key: String) -> Bool {
-        ["node", "cluster", "health"].contains { key == $0 || key.hasPrefix($0 + ".") }
+        ["node", "cluster", "health", "dashboard", "api_key"].contains { key == $0 || key.hasPrefix($0 + ".") }
             || key.hasPrefix("listeners.") && key.hasSuffix(".bind")
     }
 

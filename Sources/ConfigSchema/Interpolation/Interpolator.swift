@@ -10,6 +10,8 @@ package struct Interpolator: Sendable {
     package var node: [String: String]
     /// Told of each text that a variable or file has brought something into.
     package var secrets: SecretValues?
+    /// Whether `${env:…}` and `${file:…}` are errors.
+    package var refusesHostReferences = false
     /// Shared by all copies, like the next.
     package let expansion = ExpansionBudget()
     private let suggestions = SuggestionBudget()
@@ -135,6 +137,13 @@ package struct Interpolator: Sendable {
     private func substitute(
         _ reference: Reference, _ text: [UInt8], base: Int, depth: Int, _ node: YAMLNode, _ output: inout Output
     ) {
+        if refusesHostReferences, reference.kind == "env" || reference.kind == "file" {
+            guard output.errors.count < Self.maxProblems else { return }
+            let message = "${\(reference.kind):…} cannot be used through the API"
+            let hint =
+                "put this object into a rule file on the node; for sluice rules apply --url, set dashboard.allow_host_access"
+            return output.errors.append(place(reference, base, node, .badValue, message, hint))
+        }
         let value = expansion.isExceeded ? "" : value(reference)
         if let value {
             guard expansion.take(bytes: value.utf8.count) else {

@@ -65,7 +65,7 @@ extension ConfigReference {
         "node.shards": nil, "durability": "durable_sessions.enable", "shutdown.drain_timeout": nil,
         "rules.paths": nil, "rules.tests_on_load": nil,
         "log.level": "log.console.level", "log.format": "log.console.formatter",
-        "cluster.snapshot_after": nil, "cluster.feature_level": nil,
+        "dashboard.allow_host_access": nil, "cluster.snapshot_after": nil, "cluster.feature_level": nil,
         "allow_anonymous": nil, "<name>.allow_anonymous": nil, "<name>.transport": nil,
         "<name>.max_connections_per_address": nil,
         "<name>.proxy_trusted_addresses": nil, "ssl_options.crlfile": nil, "sni_hosts": nil,

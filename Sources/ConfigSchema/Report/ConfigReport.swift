@@ -135,9 +135,9 @@ extension YAMLNode {
     }
 }
 
-enum URLText {
+package enum URLText {
     /// `https://name:******@host/…?token=******`; nil for what holds no secret, or references in their places.
-    static func withoutPassword(_ text: String) -> String? {
+    package static func withoutPassword(_ text: String) -> String? {
         let named = withoutNamedPassword(text)
         return withoutSecretQuery(named ?? text) ?? named
     }

@@ -3,7 +3,7 @@ import Sinks
 
 /// An object as the files write it, before it is read.
 struct RawObject {
-    enum Kind: String { case connector, action, rule, webhook, archive }
+    typealias Kind = RuleObjectDocument.Kind
 
     var kind: Kind
     /// Empty for rules, webhooks and archives.
@@ -190,7 +190,7 @@ struct RuleDocuments {
     }
 
     private mutating func addTyped(_ kind: RawObject.Kind, _ node: YAMLNode, _ extensions: Bool) {
-        let root = kind == .connector ? "connectors" : "actions"
+        let root = kind.root
         for typed in entries(node, root) {
             guard let type = SinkRegistry.type(named: typed.name) else {
                 unknown(typed.key, typed.name, root, SinkRegistry.names)
@@ -205,8 +205,7 @@ struct RuleDocuments {
     }
 
     private mutating func addNamed(_ kind: RawObject.Kind, _ node: YAMLNode, _ extensions: Bool) {
-        let root = kind == .rule ? "rules" : kind == .webhook ? "webhooks" : "archive"
-        for entry in entries(node, root) { add(kind, "", entry, extensions) }
+        for entry in entries(node, kind.root) { add(kind, "", entry, extensions) }
     }
 
     private mutating func add(_ kind: RawObject.Kind, _ type: String, _ entry: YAMLEntry, _ extensions: Bool) {

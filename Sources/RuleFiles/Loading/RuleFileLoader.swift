@@ -26,6 +26,10 @@ package struct RuleFileLoader {
         package var acceptsLiteralSecrets = false
         /// Who else has an action of that id, where these files can't use it.
         package var actionsElsewhere: [String: String] = [:]
+        /// Ids of actions that other files define and these rules may use.
+        package var externalActions: Set<String> = []
+        /// For text from the API: it may not read the host's files or environment, and writes only below `files/`.
+        package var isRestricted = false
 
         package init(environment: Environment, nodeName: String = "sluice@127.0.0.1", dataDirectory: String = "/") {
             self.environment = environment
@@ -49,6 +53,7 @@ package struct RuleFileLoader {
         self.options = options
         interpolator = Interpolator(environment: options.environment, node: options.node)
         interpolator.secrets = secrets
+        interpolator.refusesHostReferences = options.isRestricted
         documents = RuleDocuments(sources)
         problems = documents.problems
         result.files = sources.map(\.name)
@@ -209,6 +214,17 @@ package struct RuleFileLoader {
             content: DefinitionContent(
                 object.type, node.removing("connector").0.canonicalJSON, connector?.content.hash ?? "",
                 "\(object.extensions)"))
+        // The data directory itself holds the node's users and settings.
+        if options.isRestricted, let path = type.outputPath(action.configuration),
+            path.text?.hasPrefix("files/") != true
+        {
+            let problem = path.problem(
+                .badValue, "through the API, the path of \(object.id) must begin with files/",
+                hint: "that is a folder in the data directory; for another place, use a rule file on the node")
+            problems.append(problem)
+            result.broken[object.id] = [problem]
+            return
+        }
         do {
             _ = try action.sinkDefinition(dataDirectory: options.dataDirectory)
             result.definition.add(action)
@@ -250,7 +266,8 @@ package struct RuleFileLoader {
     }
 
     private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
-        var reader = RuleReader(rule, declared: declared, elsewhere: options.actionsElsewhere)
+        var reader = RuleReader(
+            rule, declared: declared, external: options.externalActions, elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
         let errors = (reader.context.problems + rule.problems).filter { $0.severity == .error }

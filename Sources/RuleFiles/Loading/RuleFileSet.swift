@@ -23,7 +23,8 @@ package enum RuleIndex {
             var text = "\(object.kind.rawValue)\n\(object.extensions)\n\(says)"
             if says.contains("${var:") { text += "\n\(variables)" }
             return RuleIndexEntry(
-                id: id(object), hash: fnv(text), file: object.key.source.name, line: object.key.start.line)
+                id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: fnv(text),
+                file: object.key.source.name, line: object.key.start.line)
         }
     }
 
@@ -38,17 +39,6 @@ package enum RuleIndex {
         }
     }
 
-    /// The short forms are named after the rules that they become.
-    private static func id(_ object: RawObject) -> String {
-        switch object.kind {
-        case .connector: "connector:\(object.type):\(object.name)"
-        case .action: "action:\(object.type):\(object.name)"
-        case .rule: "rule:\(object.name)"
-        case .webhook: "rule:\(object.name)\(RootSugar.suffix(.webhook))"
-        case .archive: "rule:\(object.name)\(RootSugar.suffix(.archive))"
-        }
-    }
-
     private static func fnv(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     }
@@ -60,7 +50,11 @@ package struct RuleFileSet: Sendable {
     /// Ids as in ``RuleIndexEntry/id``.
     package var accepted: Set<String>
 
-    package init(sources: [SourceFile], accepted: Set<String>) {
+    /// Whether they were made through the API: see `LoadOptions.isRestricted`. They may use the actions of earlier sets.
+    package var isFromAPI: Bool
+
+    package init(sources: [SourceFile], accepted: Set<String>, isFromAPI: Bool = false) {
+        self.isFromAPI = isFromAPI
         self.sources = sources
         self.accepted = accepted
     }
@@ -92,6 +86,11 @@ extension RuleFileLoader {
     package static func load(_ sets: [RuleFileSet], _ options: LoadOptions) -> LoadedRules {
         var result = LoadedRules()
         for set in sets {
+            var options = options
+            if set.isFromAPI {
+                options.isRestricted = true
+                options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)
+            }
             let loaded = load(set.sources, options)
             let definition = loaded.definition
             for rule in definition.rules where set.accepted.contains("rule:\(rule.id)") { result.definition.add(rule) }

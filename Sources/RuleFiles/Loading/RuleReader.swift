@@ -5,14 +5,16 @@ import RuleEngine
 struct RuleReader {
     private let rule: PreparedRule
     private let declared: DeclaredNames
+    private let external: Set<String>
     private let elsewhere: [String: String]
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
     private var outputs: Set<String>?
 
-    init(_ rule: PreparedRule, declared: DeclaredNames, elsewhere: [String: String] = [:]) {
+    init(_ rule: PreparedRule, declared: DeclaredNames, external: Set<String> = [], elsewhere: [String: String] = [:]) {
         self.rule = rule
         self.declared = declared
+        self.external = external
         self.elsewhere = elsewhere
         context = ReadContext(path: rule.object.path)
     }
@@ -106,7 +108,7 @@ struct RuleReader {
         switch item.item {
         case .reference(let type, let name, let node):
             let id = "\(type):\(name)"
-            guard declared.contains(id) else {
+            guard declared.contains(id) || external.contains(id) && !id.contains("~") else {
                 reportUndefined(id, node)
                 return nil
             }

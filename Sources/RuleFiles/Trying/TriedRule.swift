@@ -7,6 +7,9 @@ package struct TriedRule {
     /// What `getenv` sees; the names carry no prefix.
     private let environment: [String: String]
 
+    /// Whether the statement is a FOREACH, which can give several rows.
+    package var isForeach: Bool { rule.plan.steps.contains { $0.kind == .element } }
+
     /// A finding about the statement, with its picture.
     package struct Finding: Sendable {
         package let isError: Bool

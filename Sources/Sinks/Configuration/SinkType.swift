@@ -81,6 +81,8 @@ package protocol SinkType: Sendable {
     func warnings(_ action: SinkConfiguration) -> [ConfigProblem]
     /// The path of a file that only one action may write.
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode?
+    /// The path, or path template, of the files that the action writes.
+    func outputPath(_ action: SinkConfiguration) -> YAMLNode?
     /// For `rules explain`.
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)])
     /// - Throws: what the fields alone cannot tell, such as a path that leaves its directory.
@@ -92,5 +94,6 @@ extension SinkType {
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
     package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
+    package func outputPath(_ action: SinkConfiguration) -> YAMLNode? { nil }
     package func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? { nil }
 }

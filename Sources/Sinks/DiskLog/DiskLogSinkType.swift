@@ -12,6 +12,8 @@ struct DiskLogSinkType: SinkType {
 
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { ExpectedJSON(guessing: template(action)) }
 
+    func outputPath(_ action: SinkConfiguration) -> YAMLNode? { action.requiredConnector.node(Fields.filePath) }
+
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
         (action.requiredConnector[Fields.filePath], [("template", template(action)?.text ?? "${.}")])
     }

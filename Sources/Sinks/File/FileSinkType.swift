@@ -16,6 +16,8 @@ struct FileSinkType: SinkType {
         ExpectedJSON(guessing: action.values.node(Fields.template))
     }
 
+    func outputPath(_ action: SinkConfiguration) -> YAMLNode? { action.values.node(Fields.path) }
+
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? {
         let path = action.values[Fields.path]
         return path.contains("${") || path.contains("%") ? nil : action.values.node(Fields.path)

@@ -12,7 +12,7 @@ struct Config: ParsableCommand {
             discussion: "Secrets are not shown. `sluice ctl conf show` asks the running node.\n\n"
                 + "Exit codes: 0 shown, 1 the configuration is wrong, or there is no such key in it.")
 
-        @Option(name: .shortAndLong, help: "The configuration file; without it, the defaults and SLUICE_ variables.")
+        @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
         var config: String?
         @Flag(help: "Print JSON, without where the values come from.") var json = false
         @Argument(help: "A key: mqtt, listeners.tcp.default; without it, all.") var key: String?

@@ -10,7 +10,7 @@ struct Rules: ParsableCommand {
             "Check, test, explain and try rules; show the language's functions and events; change the rules of a cluster.",
         subcommands: [
             Check.self, Test.self, Explain.self, Try.self, Functions.self, Events.self, Apply.self, Diff.self,
-            Export.self, History.self, Rollback.self,
+            Export.self, RuleCommands.History.self, RuleCommands.Rollback.self,
         ])
 }
 

@@ -1,53 +1,15 @@
 import ArgumentParser
 import ConfigSchema
+import Control
 import Foundation
-import JSONTree
-import Management
 import RuleFiles
-
-/// The node that is asked, and how its answer is shown.
-struct NodeArguments: ParsableArguments {
-    @Option(name: .shortAndLong, help: "The configuration file of the node that is asked.")
-    var config: String?
-
-    @Flag(help: "Print JSON.")
-    var json = false
-
-    /// Asks, prints, and ends with the code that `sluice ctl` would end with.
-    func ask(_ command: String, _ arguments: [String] = []) throws {
-        let path = AdminServer.path(dataDirectory: try Configuration.find(config).node.dataDirectory)
-        do throws(AdminError) {
-            let answer = try AdminClient.run(path: path, command: command, arguments: arguments, seconds: 60)
-            if json {
-                Console.write(answer.data.encoded(pretty: true) + "\n".utf8)
-            } else {
-                print(answer.text, terminator: "")
-            }
-        } catch {
-            throw error.reported(json: json)
-        }
-    }
-}
-
-extension AdminError {
-    /// Says it on standard error, and as JSON on standard output where that is wanted.
-    /// - Returns: what the command ends with.
-    func reported(json: Bool) -> ExitCode {
-        if json {
-            let data = JSONValue.object(["error": .string(description), "code": .integer(Int(exitCode))])
-            Console.write(data.encoded(pretty: true) + "\n".utf8)
-        }
-        Problems.print(line: description)
-        return ExitCode(exitCode)
-    }
-}
 
 extension Rules {
     private static let codes = "Exit codes: 0 committed, 1 refused, 3 node not reachable, 5 conflict."
 
-    /// Names and contents, as the admin socket takes them. A file is known to the cluster by its name alone, or by its path below the
+    /// A file is known to the cluster by its name alone, or by its path below the
     /// directory that was given: from wherever it is applied, it is the same.
-    private static func contents(_ files: RuleFileArguments) throws -> [String] {
+    private static func contents(_ files: RuleFileArguments) throws -> [RuleOperations.File] {
         let sources = try files.sources()
         // With --prune a wrong directory would take all rules away.
         guard !sources.isEmpty else {
@@ -65,8 +27,23 @@ extension Rules {
         }
         let names = sources.map { shortName($0.name, files.paths) }
         let isUnique = Set(names).count == names.count
-        return ["--"]
-            + zip(sources, names).flatMap { [isUnique ? $1 : $0.name, String(decoding: $0.bytes, as: UTF8.self)] }
+        return zip(sources, names).map {
+            .init(path: isUnique ? $1 : $0.name, text: String(decoding: $0.bytes, as: UTF8.self))
+        }
+    }
+
+    private static func apply(_ request: RuleOperations.ApplyRequest, isDryRun: Bool, on node: NodeSession) throws {
+        try node.show(isDryRun ? RuleOperations.diff : RuleOperations.apply, request) { change in
+            let sentence =
+                switch (isDryRun, change.lines.isEmpty) {
+                case (true, true): "Nothing would change."
+                case (true, false): "Nothing was changed; this would be:"
+                case (false, true): "Nothing has changed: generation \(change.generation) is active."
+                case (false, false): "Generation \(change.generation) is committed and active."
+                }
+            return ((change.warnings ?? []) + [sentence]).lines { $0 } + change.lines
+                + (change.notes ?? []).lines { $0 }
+        }
     }
 
     private static func shortName(_ name: String, _ paths: [String]) -> String {
@@ -77,55 +54,46 @@ extension Rules {
         return URL(fileURLWithPath: name).lastPathComponent
     }
 
-    struct Apply: ParsableCommand {
+    struct Apply: NodeCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Put rule files in force on all nodes of the cluster.", discussion: Rules.codes)
+            abstract: "Activate rule files on the node, and on all nodes of its cluster.", discussion: Rules.codes)
 
         @OptionGroup var files: RuleFileArguments
-        @OptionGroup var node: NodeArguments
+        @OptionGroup var target: NodeTarget
         @Flag(help: "Only say what would change.") var dryRun = false
-        @Flag(help: "Remove what was applied before and is not in these files.") var prune = false
+        @Flag(help: "Remove applied objects that are not in these files.") var prune = false
         @Flag(help: "Also objects that come from a node's own files.") var takeOver = false
 
-        func run() throws {
-            let options = [(dryRun, "--dry-run"), (prune, "--prune"), (takeOver, "--take-over")]
-            try node.ask("rules apply", options.filter(\.0).map(\.1) + Rules.contents(files))
+        func run(on node: NodeSession) throws {
+            try Rules.apply(
+                .init(files: Rules.contents(files), prune: prune, takeOver: takeOver), isDryRun: dryRun, on: node)
         }
     }
 
-    struct Diff: ParsableCommand {
+    struct Diff: NodeCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show what applying rule files would change.", discussion: Rules.codes)
 
         @OptionGroup var files: RuleFileArguments
-        @OptionGroup var node: NodeArguments
+        @OptionGroup var target: NodeTarget
 
-        func run() throws { try node.ask("rules apply", ["--dry-run"] + Rules.contents(files)) }
+        func run(on node: NodeSession) throws {
+            try Rules.apply(.init(files: Rules.contents(files)), isDryRun: true, on: node)
+        }
     }
 
-    struct Export: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Print the rules of the cluster.")
+    struct Export: NodeCommand {
+        static let configuration = CommandConfiguration(abstract: "Print the rules of the node or its cluster.")
 
-        @OptionGroup var node: NodeArguments
+        @OptionGroup var target: NodeTarget
 
-        func run() throws { try node.ask("rules export") }
-    }
-
-    struct History: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the generations of the rules.")
-
-        @OptionGroup var node: NodeArguments
-
-        func run() throws { try node.ask("rules history") }
-    }
-
-    struct Rollback: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Go back to an earlier generation of the rules.", discussion: Rules.codes)
-
-        @Argument(help: "The generation's number; see rules history.") var generation: Int
-        @OptionGroup var node: NodeArguments
-
-        func run() throws { try node.ask("rules rollback", ["\(generation)"]) }
+        func run(on node: NodeSession) throws {
+            try node.show(RuleOperations.export, Empty()) { files in
+                files.map { file in
+                    let owner = file.owner.flatMap { $0.isEmpty ? nil : " of \($0)" } ?? ""
+                    return "# \(file.path)\(owner)\n---\n" + file.text + (file.text.utf8.last == 10 ? "" : "\n")
+                }.joined()
+            }
+        }
     }
 }

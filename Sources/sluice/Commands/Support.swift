@@ -9,6 +9,16 @@ struct Failure: Error, CustomStringConvertible {
 }
 
 enum Configuration {
+    static let help: ArgumentHelp =
+        "The node's configuration file. Default: $SLUICE_CONFIG, ./sluice.yaml, /etc/sluice/sluice.yaml, or none."
+
+    /// The file that was given, or else the first that is found.
+    static func locate(_ file: String?) -> String? {
+        let named = ProcessInfo.processInfo.environment[EnvironmentOverrides.configurationVariable]
+        return file ?? named.flatMap { $0.isEmpty ? nil : $0 }
+            ?? ["sluice.yaml", "/etc/sluice/sluice.yaml"].first { FileManager.default.fileExists(atPath: $0) }
+    }
+
     /// Where the node of that file is, and what it is called; the rest of the configuration is that of an empty file. Its relative paths
     /// begin at the file's folder.
     /// - Throws: after all problems have been printed.
@@ -43,11 +53,12 @@ enum Configuration {
     private static func enter(
         _ file: String?, _ body: (String?) -> BrokerConfiguration.Loaded
     ) throws -> BrokerConfiguration {
-        let url = file.map { URL(fileURLWithPath: $0) }
+        let given = locate(file)
+        let url = given.map { URL(fileURLWithPath: $0) }
         let folder = url?.deletingLastPathComponent().path ?? "."
         // Without one there is no such file either, which is said below.
         let hasEntered = FileManager.default.changeCurrentDirectoryPath(folder)
-        let file = hasEntered && file?.contains("/") == true ? url?.path : file
+        let file = hasEntered && given?.contains("/") == true ? url?.path : given
         let loaded = body(file)
         Problems.print(loaded.problems)
         guard let configuration = loaded.configuration else { throw ExitCode(1) }

@@ -87,8 +87,8 @@ final class TestCluster {
         nodes.map { node in
             node.clients.map { client in
                 "\(node.name) \(client.clientID) \(client.isConnected ? "in" : "away") \(client.subscriptions.map(\.filter))"
-                    + " queued \(client.queued) inflight \(client.inflight) delivered \(client.delivered)"
-                    + " enqueued \(client.enqueued) dropped \(client.dropped) shard \(client.shard)"
+                    + " queued \(client.queued) inflight \(client.inflight) delivered \(client.statistics.delivered)"
+                    + " enqueued \(client.statistics.enqueued) dropped \(client.statistics.dropped) shard \(client.shard)"
             }.joined(separator: "\n")
         }.joined(separator: "\n")
     }

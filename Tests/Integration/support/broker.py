@@ -14,6 +14,8 @@ import tempfile
 import threading
 from pathlib import Path
 
+from . import operations
+from .operations import Refused  # noqa: F401
 from .waiting import generous, wait_for
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -93,14 +95,6 @@ def merge(base: dict, over: dict) -> dict:
         both = isinstance(item, dict) and isinstance(result.get(key), dict)
         result[key] = merge(result[key], item) if both else item
     return result
-
-
-class Refused(Exception):
-    """What a node said instead of doing it; `code` is the exit code of `sluice ctl`."""
-
-    def __init__(self, text: str, code: int):
-        super().__init__(text)
-        self.code = code
 
 
 class Sluice:
@@ -234,20 +228,7 @@ class Sluice:
 
     def ask(self, command: str, *arguments: str, timeout=30.0):
         """The data of the node's answer, by its admin socket: as `sluice ctl --json`, without a process. Raises `Refused`."""
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(timeout)
-            connection.connect(str(self.data / "sluice.sock"))
-            connection.sendall(json.dumps({"command": command, "arguments": arguments}).encode() + b"\n")
-            answer = b""
-            while not answer.endswith(b"\n"):
-                part = connection.recv(1 << 16)
-                if not part:
-                    raise ConnectionError("the node closed its admin socket")
-                answer += part
-        answer = json.loads(answer)
-        if "error" in answer:
-            raise Refused(answer["error"], answer["code"])
-        return answer["data"]
+        return operations.ask(self.data / "sluice.sock", command, arguments, timeout)
 
     def ctl_json(self, *arguments: str):
         result = self.ctl(*arguments, "--json")

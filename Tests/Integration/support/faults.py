@@ -24,7 +24,7 @@ def rule(identifier: str, more="") -> str:
 
 def apply(node: Sluice, file: str, text: str) -> dict:
     """As `sluice rules apply` does. Raises `Refused`."""
-    return node.ask("rules apply", "--", file, text)
+    return node.ask("rules apply", file, text)
 
 
 class RuleWriter(threading.Thread):

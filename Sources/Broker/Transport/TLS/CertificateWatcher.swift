@@ -96,7 +96,7 @@ final class CertificateWatcher: @unchecked Sendable {
             return nil
         } catch {
             logger.error(
-                "Certificates could not be read again; those before stay in force.",
+                "Certificates could not be read again; the previous ones stay active.",
                 metadata: ["listener.id": "\(id)", "error": "\(error)"])
             return "listener \(id): \(error)"
         }

@@ -1,0 +1,115 @@
+import Buffers
+import Glibc
+import MQTTCodec
+import Topics
+
+/// Reads and changes this node's sessions for an operator. Every call blocks, so none is for a shard's thread.
+///
+/// A shard only copies the state of the sessions that are asked for. Searching and sorting stay on the caller's thread.
+package struct ClientAdministration: Sendable {
+    /// The most sessions that a caller should ask for at once, to keep each tick short.
+    package static let batchSize = 256
+
+    private let node: BrokerNode
+
+    package init(_ node: BrokerNode) { self.node = node }
+
+    /// In the order of their bytes.
+    package var clientIDs: [String] { node.registry.clientIDs.sorted { $0.precedesInBytes($1) } }
+
+    /// In the given order, without the clients that have no session here.
+    package func statuses(of clientIDs: [String]) throws(ShardTimeout) -> [ClientStatus] {
+        try withSessions(of: clientIDs) { ClientStatus($1, shard: $0) }
+    }
+
+    /// Ends a client's connection and session.
+    /// - Returns: false if it has no session here.
+    package func kick(_ clientID: String) throws(ShardTimeout) -> Bool {
+        try !withSessions(of: [clientID]) { shard, session in
+            session.connection?.close(reason: "kicked", code: .administrativeAction)
+            shard.terminate(session, reason: "kicked")
+        }.isEmpty
+    }
+
+    /// Subscribes a connected client. No authorization source is asked.
+    /// - Returns: nil if it is not connected here; otherwise why each subscription was refused, or nil for one that was not.
+    package func subscribe(_ clientID: String, to wanted: [SubscriptionStatus]) throws(ShardTimeout) -> [String?]? {
+        try withSessions(of: [clientID], stores: true) { _, session in
+            session.connection.map { connection in wanted.map { connection.subscribe($0, session: session) } }
+        }.first ?? nil
+    }
+
+    /// - Returns: false if the client has no session here.
+    package func unsubscribe(_ clientID: String, from filters: [String]) throws(ShardTimeout) -> Bool {
+        try !withSessions(of: [clientID], stores: true) { shard, session in
+            for filter in filters {
+                if let connection = session.connection {
+                    _ = connection.unsubscribe(filter, session: session, properties: Properties())
+                } else if let subscription = session.subscriptions[ByteString(filter)] {
+                    shard.end(subscription, of: session)
+                }
+            }
+        }.isEmpty
+    }
+
+    /// Runs `body` for each session on the shard that owns it, following sessions that are moving between shards.
+    /// - Parameter stores: whether to wait until the WAL has what `body` wrote.
+    private func withSessions<Value: Sendable>(
+        of clientIDs: [String], stores: Bool = false, _ body: @escaping @Sendable (Shard, Session) -> Value
+    ) throws(ShardTimeout) -> [Value] {
+        let shards = node.shards
+        var values: [Int: Value] = [:]
+        for attempt in 0..<200 {
+            let found = clientIDs.indices.filter { values[$0] == nil }
+                .compactMap { index in node.registry.find(clientIDs[index]).map { (index, $0.session, $0.owner) } }
+            guard let moving = found.first?.2, !shards.isEmpty else { break }
+            guard attempt < 199 else { throw ShardTimeout(shard: moving) }
+            if attempt > 1 { usleep(5000) }
+            let calls = Dictionary(grouping: found, by: \.2).map { owner, sessions in
+                let work: @Sendable (Shard) -> [(Int, Value)] = { shard in
+                    sessions.compactMap { index, session, _ in
+                        shard.sessions[ObjectIdentifier(session)].map { (index, body(shard, $0)) }
+                    }
+                }
+                return stores
+                    ? ShardCall(on: shards[owner], storing: work) : ShardCall(on: shards[owner], returning: work)
+            }
+            for call in calls {
+                for (index, value) in try call.wait() { values.updateValue(value, forKey: index) }
+            }
+        }
+        return clientIDs.indices.compactMap { values[$0] }
+    }
+}
+
+extension Connection {
+    /// - Returns: why the subscription was refused; nil if it was not.
+    fileprivate func subscribe(_ wanted: SubscriptionStatus, session: Session) -> String? {
+        guard ExclusiveFilter.inner(wanted.filter) == nil else { return "only the client can subscribe exclusively" }
+        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength,
+            !wanted.filter.hasPrefix("$share/") || SharedFilter(wanted.filter) != nil
+        else { return ReasonCode.topicFilterInvalid.eventName }
+        if let refusal = refusal(of: wanted.filter, session: session) { return refusal.eventName }
+        let options = DeliveryOptions(
+            qos: min(UInt8(clamping: wanted.qos), shard.settings.maxQoS), noLocal: wanted.noLocal,
+            retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
+        let subscription = Subscription(session: session, filter: wanted.filter, options: options)
+        guard shard.save(subscription, of: session) else { return "the subscription cannot be stored" }
+        sendRetained(
+            subscription, isNew: install(subscription, in: session, properties: Properties()), session: session)
+        return nil
+    }
+}
+
+extension String {
+    /// MQTT compares names by bytes, whereas `<` treats canonically equivalent text as equal.
+    package func precedesInBytes(_ other: String) -> Bool {
+        withBytes(self) { left in
+            withBytes(other) { right in
+                guard let a = left.baseAddress, let b = right.baseAddress else { return left.count < right.count }
+                let order = memcmp(a, b, Swift.min(left.count, right.count))
+                return order == 0 ? left.count < right.count : order < 0
+            }
+        }
+    }
+}

@@ -1,0 +1,183 @@
+import Access
+import Buffers
+import Glibc
+package import MQTTCodec
+import Topics
+
+/// Publishes messages that do not come from an MQTT client. They take the same path as a client's, rules included.
+package struct MessageInjector: Sendable {
+    package struct Draft: Sendable {
+        package var topic: String
+        package var payload: [UInt8]
+        package var qos: UInt8 = 0
+        package var isRetained = false
+        package var properties = Properties()
+
+        package init(topic: String, payload: [UInt8]) {
+            self.topic = topic
+            self.payload = payload
+        }
+    }
+
+    package enum Outcome: Sendable {
+        case accepted(id: String, hadSubscribers: Bool)
+        /// The message itself is at fault.
+        case invalid(String)
+        /// It may be sent again. Some subscribers may have it already.
+        case failed(String)
+    }
+
+    private struct Prepared: Sendable {
+        let draft: Draft
+        let properties: [UInt8]
+    }
+
+    /// Bounds of the work in one tick.
+    private static let batchMessages = 256
+    private static let batchBytes = 1 << 20
+    /// How long a call waits for back-pressure to ease.
+    private static let congestionTimeout = Duration.seconds(5)
+
+    private let node: BrokerNode
+
+    package init(_ node: BrokerNode) { self.node = node }
+
+    /// Why no client of this node could have sent the message; nil if one could.
+    package func problem(with draft: Draft) -> String? {
+        let settings = node.adoptedZone.withLock { $0 } ?? node.settings
+        func isText(_ text: String) -> Bool { text.utf8.count <= 65_535 && withBytes(text, UTF8Text.isValid) }
+        func isTopic(_ text: String) -> Bool { isText(text) && withBytes(text, TopicSyntax.isName) }
+        guard isTopic(draft.topic) else { return "the topic is empty, too long, or has a wildcard or a null character" }
+        guard withBytes(draft.topic, TopicSyntax.levels) <= settings.maxTopicLevels else {
+            return "the topic has more than \(settings.maxTopicLevels) levels"
+        }
+        guard AuthorizationChain.isOpenWithoutRules(draft.topic.utf8) else {
+            return "only the broker publishes to $SYS"
+        }
+        guard draft.qos <= settings.maxQoS else { return "the highest QoS is \(settings.maxQoS)" }
+        guard !draft.isRetained || settings.retainAvailable else { return "retained messages are disabled" }
+        let properties = draft.properties
+        let texts = properties.userProperties.flatMap { [$0.name, $0.value] } + [properties.contentType ?? ""]
+        guard texts.allSatisfy(isText), properties.responseTopic.map(isTopic) ?? true,
+            properties.correlationData?.count ?? 0 <= 65_535
+        else { return "a property is too long or has a character that MQTT forbids" }
+        guard properties.payloadFormatIndicator != 1 || String(validating: draft.payload, as: UTF8.self) != nil else {
+            return "the payload is declared as UTF-8 and is not"
+        }
+        let size = draft.topic.utf8.count + draft.payload.count + Self.encoded(properties).count
+        return size <= settings.maxPacketSize ? nil : "the message exceeds mqtt.max_packet_size"
+    }
+
+    /// Publishes in order, and returns when what must be stored of QoS 1 and 2 messages is stored. Blocks; not for a
+    /// shard's thread.
+    /// - Returns: one outcome per draft.
+    package func publish(_ drafts: [Draft], as clientID: String) -> [Outcome] {
+        let problems = drafts.map(problem)
+        let valid = zip(drafts, problems).filter { $1 == nil }.map {
+            Prepared(draft: $0.0, properties: Self.encoded($0.0.properties))
+        }
+        var outcomes = publish(valid, Publisher(clientID: clientID, username: nil, peerHost: "", peerName: ""))[...]
+        return problems.map { $0.map(Outcome.invalid) ?? outcomes.removeFirst() }
+    }
+
+    private func publish(_ messages: [Prepared], _ publisher: Publisher) -> [Outcome] {
+        var outcomes: [Outcome] = []
+        var failure = "the node is overloaded or stopping"
+        let deadline = ContinuousClock.now + Self.congestionTimeout
+        // Always the first shard, so that consecutive calls keep their order.
+        while outcomes.count < messages.count, let shard = node.shards.first {
+            var bytes = 0
+            let batch = messages[outcomes.count...].prefix(Self.batchMessages).prefix { message in
+                defer { bytes += message.draft.payload.count }
+                return bytes < Self.batchBytes
+            }
+            let call = ShardCall(on: shard) { shard, finish in Self.publish(batch, publisher, on: shard, finish) }
+            do throws(ShardTimeout) {
+                let done = try call.wait(milliseconds: 10_000)
+                outcomes += done
+                guard done.count < batch.count else { continue }
+            } catch {
+                failure = "the message was not confirmed in time"
+                break
+            }
+            guard ContinuousClock.now < deadline else { break }
+            usleep(5000)
+        }
+        return outcomes + repeatElement(.failed(failure), count: messages.count - outcomes.count)
+    }
+
+    /// Stops at the first message that back-pressure holds back.
+    private static func publish(
+        _ batch: ArraySlice<Prepared>, _ publisher: Publisher, on shard: Shard,
+        _ finish: @escaping @Sendable ([Outcome]) -> Void
+    ) {
+        guard !shard.isDraining, shard.node.letsClientsIn, !shard.isAnyBehind() else { return finish([]) }
+        var outcomes: [Outcome] = []
+        for message in batch {
+            guard let outcome = publish(message, publisher, on: shard) else { break }
+            outcomes.append(outcome)
+        }
+        shard.forgetStorageTouch()
+        guard let durable = shard.durable, batch.contains(where: { $0.draft.qos > 0 }) else { return finish(outcomes) }
+        durable.whenStored { [unowned shard, outcomes] isStored in
+            guard isStored else { return finish(outcomes.map { _ in notStored }) }
+            // The other shards have committed their parts to the same WAL.
+            shard.execute { shard in
+                shard.durable?.requireCommitted()
+                shard.durable?.whenLogged { finish(outcomes) }
+            }
+        }
+    }
+
+    private static let notStored = Outcome.failed("the message cannot be stored")
+
+    private static func publish(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Outcome? {
+        let draft = prepared.draft
+        let route = withBytes(draft.topic) { topic in
+            let hash = topicHash(topic)
+            return shard.cachedRoute(topic, hash: hash)?.takeUnretainedValue() ?? shard.readRoute(topic, hash: hash)
+        }
+        guard route.rules == nil || !shard.rules.isCongested else { return nil }
+        if draft.qos > 0, shard.durable?.refuses == true, route.isStored || draft.isRetained && !draft.payload.isEmpty {
+            shard.counters.storageRefused.add(1)
+            return notStored
+        }
+        let message = makeMessage(prepared, publisher, on: shard)
+        let (invalid, full) = (shard.counters.topicsRefused.current, shard.counters.delayedFull.current)
+        shard.forgetStorageTouch()
+        shard.counters.injected.add(1)
+        let hadSubscribers = shard.publish(message)
+        if shard.counters.topicsRefused.current != invalid { return .invalid("the special topic is invalid") }
+        if shard.counters.delayedFull.current != full { return .failed("the store of delayed messages is full") }
+        if shard.durable?.takeRefusal() == true, draft.qos > 0 { return notStored }
+        return .accepted(id: message.header.id.hex, hadSubscribers: hadSubscribers)
+    }
+
+    private static func makeMessage(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Message {
+        let draft = prepared.draft
+        var traits = MessageTraits(receivedAt: shard.wall, publisherID: 0, qos: draft.qos, isRetained: draft.isRetained)
+        let lifetime = draft.properties.messageExpiryInterval.map { Int64($0) * 1000 }
+        if let lifetime = lifetime
+            ?? (shard.settings.messageExpiryInterval == .max ? nil : shard.settings.messageExpiryInterval)
+        {
+            traits.expiresAt = shard.wall + lifetime
+        }
+        return withBytes(draft.topic) { topic in
+            prepared.properties.withUnsafeBytes { properties in
+                draft.payload.withUnsafeBytes { payload in
+                    Message.make(
+                        copying: MessageView(
+                            topic: topic, properties: properties, payload: payload, traits: traits,
+                            id: shard.nextMessageID(), publisher: publisher))
+                }
+            }
+        }
+    }
+
+    private static func encoded(_ properties: Properties) -> [UInt8] {
+        guard properties != Properties() else { return [] }
+        let buffer = OutputBuffer()
+        properties.appendForwarded(to: buffer)
+        return Array(buffer.bytes)
+    }
+}

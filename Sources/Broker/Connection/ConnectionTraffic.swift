@@ -1,0 +1,10 @@
+/// What one connection has received or sent. Confined to its shard; administration gets a copy.
+package struct ConnectionTraffic: Sendable {
+    package internal(set) var bytes = 0
+    package internal(set) var packets = 0
+    /// By QoS.
+    package internal(set) var messages = InlineArray<3, Int>(repeating: 0)
+
+    @inline(__always)
+    mutating func countMessage(qos: UInt8) { messages[Int(qos)] &+= 1 }
+}

@@ -1,0 +1,97 @@
+import RuleEngine
+import RuleFiles
+import Sinks
+
+/// Connects rule definitions to running sinks.
+struct RuleBuilder {
+    private let definitions: [RuleDefinition]
+    private let sinks: [String: RunningSink]
+    private let disabled: Set<String>
+    private let generation: Int
+
+    init(_ set: RuleSetDefinition, sinks: [String: RunningSink], generation: Int) {
+        definitions = set.rules
+        self.sinks = sinks
+        disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
+        self.generation = generation
+    }
+
+    /// Unchanged rules are the same objects as in `previous`, with their counters.
+    func rules(replacing previous: [InstalledRule], _ changes: inout ActiveRules.Changes) -> [InstalledRule] {
+        let byID = Dictionary(previous.map { ($0.id, $0) }) { first, _ in first }
+        let rules = definitions.map { definition in
+            let (running, content) = (byID[definition.id], contentHash(definition))
+            if let running, running.contentHash == content { return running }
+            if running == nil { changes.added.append(definition.id) } else { changes.changed.append(definition.id) }
+            return makeRule(definition, running, content: content)
+        }
+        let kept = Set(rules.map(\.id))
+        changes.removed = previous.map(\.id).filter { !kept.contains($0) }
+        return rules
+    }
+
+    /// Changes with the rule and with each sink that it uses.
+    private func contentHash(_ definition: RuleDefinition) -> String {
+        var ids = definition.actions.compactMap { use in if case .action(let id) = use.kind { id } else { nil } }
+        for handling in definition.actions.map(\.onError) + [definition.onError] {
+            if case .deadLetter(let id) = handling { ids.append(id) }
+        }
+        return ids.reduce(definition.content.hash) { $0 + (disabled.contains($1) ? "off" : sinks[$1]?.content ?? "") }
+    }
+
+    private func makeRule(_ definition: RuleDefinition, _ running: InstalledRule?, content: String) -> InstalledRule {
+        func sink(_ worker: SinkWorker, _ place: Int, _ name: String) -> InstalledAction {
+            let use = worker.use(
+                ruleID: definition.id, undefinedAs: definition.undefinedAs,
+                payloadEncoding: definition.payloadEncoding, place: place, generation: generation)
+            return .sink(worker, use: use, name: name)
+        }
+        var actions: [InstalledAction] = []
+        var letters: [InstalledDeadLetter?] = []
+        for (place, item) in definition.actions.enumerated() {
+            let action: InstalledAction
+            switch item.kind {
+            case .republish(let arguments):
+                action = .republish(RepublishAction(arguments, ruleID: definition.id), name: item.name)
+            case .action(let id):
+                guard !disabled.contains(id) else {
+                    actions.append(.disabled(name: item.name))
+                    letters.append(nil)
+                    continue
+                }
+                action = sinks[id].map { sink($0.worker, place, item.name) } ?? .missing(name: item.name)
+            case .console:
+                guard let console = sinks[item.name] else { continue }
+                action = sink(console.worker, place, item.name)
+            }
+            actions.append(item.when.map { .guarded($0, action) } ?? action)
+            letters.append(deadLetter(item.onError, definition, place: -2 - place))
+        }
+        return InstalledRule(
+            definition, actions: actions, gate: gate(definition, running),
+            deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
+            contentHash: content)
+    }
+
+    /// A rule keeps its per-key state as long as its SQL and options stay the same.
+    private func gate(_ definition: RuleDefinition, _ running: InstalledRule?) -> RowGate? {
+        guard let settings = definition.gate else { return nil }
+        if let running, let gate = running.gate, gate.settings == settings, running.sql == definition.sql {
+            return gate
+        }
+        return RowGate(settings)
+    }
+
+    private func deadLetter(_ handling: RuleErrorHandling, _ definition: RuleDefinition, place: Int)
+        -> InstalledDeadLetter?
+    {
+        guard case .deadLetter(let id) = handling, let sink = sinks[id] else { return nil }
+        // An event that makes a rule fail often has a binary payload. It is counted apart from the rule's other uses
+        // of the same sink.
+        let encoding = definition.payloadEncoding == .utf8 ? .auto : definition.payloadEncoding
+        let use = sink.worker.use(
+            ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: encoding, place: place,
+            generation: generation)
+        return InstalledDeadLetter(worker: sink.worker, use: use, name: id)
+    }
+}

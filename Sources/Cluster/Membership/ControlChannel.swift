@@ -1,0 +1,44 @@
+import Dispatch
+import Synchronization
+
+/// Carries administrative requests between members. Their content is the caller's business.
+package struct ControlChannel: Sendable {
+    package typealias Reply = @Sendable (Result<[UInt8], MeshError>) -> Void
+
+    private let mesh: any ClusterMesh
+
+    package init(_ node: ClusterNode) { mesh = node.mesh }
+
+    /// - Parameter handler: runs on the mesh's thread, so it must not block.
+    package func serve(_ handler: @escaping @Sendable (_ request: [UInt8], _ reply: @escaping Reply) -> Void) {
+        mesh.handle(.control) { _, body, reply in handler(body, reply) }
+    }
+
+    /// Sends a request to several nodes at once.
+    /// - Returns: a function that blocks until all have answered or timed out.
+    package func send(
+        _ request: [UInt8], to nodes: [String], timeout: Duration
+    ) -> () -> [String: Result<[UInt8], MeshError>] {
+        let results = Results()
+        let group = DispatchGroup()
+        let milliseconds = Int(timeout / .milliseconds(1))
+        // A mesh that is stopping may never call back.
+        let deadline = DispatchTime.now() + .milliseconds(milliseconds + 500)
+        for node in nodes {
+            group.enter()
+            results.byNode.withLock { $0[node] = .failure(.timedOut) }
+            mesh.call(NodeName(node), method: .control, body: request, timeoutMilliseconds: milliseconds) { result in
+                results.byNode.withLock { $0[node] = result }
+                group.leave()
+            }
+        }
+        return {
+            _ = group.wait(timeout: deadline)
+            return results.byNode.withLock { $0 }
+        }
+    }
+
+    private final class Results: Sendable {
+        let byNode = Mutex<[String: Result<[UInt8], MeshError>]>([:])
+    }
+}

@@ -1,0 +1,160 @@
+package import Access
+import ConfigSchema
+import Glibc
+import Synchronization
+
+/// Turns the credentials of an HTTP request into a ``Caller``. Any thread.
+package final class APIAuthenticator: Sendable {
+    package enum Failure: Error {
+        case badPassword, badKey, badToken, expiredToken
+        case tooManyAttempts
+    }
+
+    /// An API key from `api_key.bootstrap_file`. It is valid on the nodes that have the file.
+    struct FileKey: Sendable {
+        let account: Account
+        /// `file:line`.
+        let origin: String
+    }
+
+    /// Checked for an unknown user, so that the time of a login does not tell which users exist.
+    private static let decoy = PasswordHash.pbkdf2(
+        .sha256, rounds: Account.passwordRounds, salt: [0], key: .init(repeating: 0, count: 32))
+
+    private let settings: APISettings
+    private let accounts: AccountTable
+    private let audit: AuditLog
+    private let keys: Mutex<[FileKey]>
+    private let attempts = Mutex(AttemptLimiter())
+
+    init(_ settings: APISettings, accounts: AccountTable, audit: AuditLog) throws(ControlError) {
+        self.settings = settings
+        self.accounts = accounts
+        self.audit = audit
+        keys = Mutex(try Self.readKeys(settings.keyFile))
+    }
+
+    var fileKeys: [FileKey] { keys.withLock { $0 } }
+
+    /// Whether anybody can use the API.
+    package var hasAccounts: Bool { !accounts.isEmpty || !fileKeys.isEmpty }
+
+    func reloadKeyFile() -> [String] {
+        do throws(ControlError) {
+            let read = try Self.readKeys(settings.keyFile)
+            keys.withLock { $0 = read }
+            return []
+        } catch { return [error.message] }
+    }
+
+    /// Blocks for the password hash.
+    package func logIn(_ name: String, password: String, from address: String) throws(Failure) -> (
+        token: String, role: Role
+    ) {
+        do throws(Failure) {
+            let account = try verify(name, password: password, from: address)
+            guard
+                let token = LoginToken.issue(
+                    for: account, expiresAt: Self.now + settings.tokenLifetime.components.seconds)
+            else { throw .badPassword }
+            audit.record("login", name, by: caller(account, from: address), failure: nil)
+            return (token, account.role)
+        } catch {
+            // Only for users that exist, so that unauthenticated clients cannot fill the audit log with made-up names.
+            if error == .badPassword, accounts.find(.user, name) != nil {
+                audit.record("login", name, by: .anonymous(from: address), failure: ControlError(.unauthenticated, ""))
+            }
+            throw error
+        }
+    }
+
+    /// Blocks for the password hash.
+    package func verify(_ name: String, password: String, from address: String) throws(Failure) -> Account {
+        // Counted in advance, so that parallel guesses count too.
+        let limits = [
+            (key: "user \(address) \(name.utf8.prefix(128).map { $0 })", max: 5), (key: "address \(address)", max: 30),
+        ]
+        guard attempts.withLock({ $0.take(limits, now: .now) }) else { throw .tooManyAttempts }
+        guard let account = accounts.find(.user, name) else {
+            _ = Self.decoy.matches(Array(password.utf8))
+            throw .badPassword
+        }
+        guard account.accepts(secret: password) else { throw .badPassword }
+        attempts.withLock { $0.refund(limits.map(\.key)) }
+        return account
+    }
+
+    package func caller(token: String, from address: String) throws(Failure) -> (caller: Caller, token: LoginToken) {
+        do throws(LoginToken.Failure) {
+            let (token, account) = try LoginToken.verify(token, in: accounts, now: Self.now)
+            return (caller(account, from: address), token)
+        } catch { throw error == .expired ? .expiredToken : .badToken }
+    }
+
+    package func caller(key: String, secret: String, from address: String) throws(Failure) -> Caller {
+        guard let account = fileKeys.first(where: { $0.account.key == key })?.account ?? accounts.find(apiKey: key)
+        else {
+            throw .badKey
+        }
+        // A secret from a file may be weak. The hash is fast, so it is checked under the lock.
+        let limits = [(key: "key \(address) \(key)", max: 20)]
+        let failure: Failure? = attempts.withLock { attempts in
+            guard attempts.take(limits, now: .now) else { return .tooManyAttempts }
+            guard account.accepts(secret: secret) else { return .badKey }
+            attempts.refund(limits.map(\.key))
+            return account.isEnabled && !account.isExpired(now: Self.now) ? nil : .badKey
+        }
+        if let failure { throw failure }
+        return caller(account, from: address)
+    }
+
+    private func caller(_ account: Account, from address: String) -> Caller {
+        Caller(
+            kind: account.kind == .user ? .user : .apiKey, name: account.name, address: address, role: account.role,
+            hasHostAccess: settings.allowsHostAccess && account.role == .administrator)
+    }
+
+    private static var now: Int64 { Int64(time(nil)) }
+
+    /// Lines of `key:secret[:role]`; blank lines and those that begin with `#` are skipped.
+    private static func readKeys(_ path: String?) throws(ControlError) -> [FileKey] {
+        guard let path else { return [] }
+        let bytes: [UInt8]
+        do throws(FileReading.Failure) { bytes = try FileReading.contents(ofFile: path, limit: 1 << 20) } catch {
+            throw ControlError(.rejected, "api_key.bootstrap_file: cannot read \(path): \(error)")
+        }
+        guard let text = String(validating: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self), !bytes.contains(0)
+        else {
+            throw ControlError(.rejected, "api_key.bootstrap_file: \(path) is not UTF-8; save it as UTF-8")
+        }
+        var keys: [FileKey] = []
+        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
+            let parts = line.split(separator: ":", omittingEmptySubsequences: false).map(trimmed)
+            guard parts != [""], !parts[0].hasPrefix("#") else { continue }
+            let origin = "\(path):\(index + 1)"
+            guard (2...3).contains(parts.count), !parts.contains(""),
+                let role = parts.count == 3 ? Role(rawValue: parts[2].lowercased()) : .administrator
+            else {
+                throw ControlError(
+                    .rejected, "\(origin): write key:secret, or key:secret:role with administrator, viewer or publisher"
+                )
+            }
+            if let first = keys.first(where: { $0.account.key == parts[0] }) {
+                throw ControlError(
+                    .rejected, "\(origin): this key is defined at \(first.origin) already; remove one of them")
+            }
+            guard keys.count < AccountTable.maxAccounts else {
+                throw ControlError(.rejected, "\(origin): the file has more than \(AccountTable.maxAccounts) keys")
+            }
+            let (account, _) = Account.apiKey(
+                "from_bootstrap_file_\(parts[0])", credentials: (parts[0], parts[1]), role: role, description: origin,
+                now: now)
+            keys.append(FileKey(account: account, origin: origin))
+        }
+        return keys
+    }
+
+    private static func trimmed(_ text: Substring) -> String {
+        String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
+    }
+}

@@ -1,0 +1,97 @@
+package import Access
+package import Broker
+package import Cluster
+import Glibc
+package import Logging
+
+/// Changes users, access rules, bans and API accounts, and applies the changes to sessions. A standalone node writes its
+/// files; a cluster member commits to the Raft log.
+///
+/// Thread-safe. Changes block on files or on the cluster.
+package final class AccessDeployment: Sendable {
+    /// How long a change waits for concurrent changes, and for the cluster's tables to arrive.
+    private static let timeout = Duration.seconds(5)
+
+    package let access: AccessControl
+    private let node: BrokerNode
+    private let follower: StateFollower
+    private let replica: AccessReplica
+
+    /// - Parameter store: nil for a standalone node.
+    package init(
+        node: BrokerNode, access: AccessControl, store: MetaStore?, memberID: @escaping @Sendable () -> UInt64,
+        logger: Logger
+    ) {
+        self.node = node
+        self.access = access
+        follower = StateFollower("access", store: store, nodeName: node.name, memberID: memberID)
+        replica = AccessReplica(node: node, access: access, follower: follower, logger: logger)
+    }
+
+    /// Applies what the cluster has committed, and from here on whatever it commits. Call it before the listeners open.
+    package func followCluster() {
+        follower.follow(.tables) { [weak replica] in replica?.take($0) }
+        follower.sync { follower.refresh() }
+    }
+
+    /// Writes the tables that are not in their files yet.
+    package func stop() { follower.sync { replica.save() } }
+
+    /// After leaving a cluster: waits until the node has committed its copy of the tables to its own new cluster. Only
+    /// there is it known to be a copy after a restart.
+    package func awaitContribution() {
+        follower.sync { follower.refresh() }
+        // After the contribution that the refresh has queued.
+        follower.sync {}
+    }
+
+    /// What a join would lose; nil for nothing.
+    /// - Parameter cluster: the one to be joined; nil if that is not known yet.
+    package func holdings(joining cluster: UInt64?) -> String? { replica.holdings(joining: cluster) }
+
+    /// - Returns: how many users have changed.
+    @discardableResult
+    package func change(_ changes: [UserStore.Change]) throws(AccessFailure) -> Int {
+        let count = try change(access.users, .users, changes)
+        let removed = changes.compactMap { if case .remove(let id) = $0 { Array(id.utf8) } else { nil } }
+        if !removed.isEmpty { node.expel(users: Set(removed)) }
+        return count
+    }
+
+    package func change(rules changes: [BuiltInRules.Change]) throws(AccessFailure) {
+        try change(access.rules, .accessRules, changes)
+        node.accessChanged()
+    }
+
+    package func change(bans changes: [BanTable.Change]) throws(AccessFailure) {
+        let shared = changes.filter {
+            if case .remove(let kind, let who) = $0 { !access.bans.removeOwn(kind, who) } else { true }
+        }
+        guard !shared.isEmpty else { return }
+        try change(access.bans, .bans, shared)
+        node.accessChanged()
+    }
+
+    func change(account: AccountTable.Change) throws {
+        try follower.requireFeatureLevel(MetaTableName.accounts.featureLevel)
+        try change(access.accounts, .accounts, [account])
+    }
+
+    @discardableResult
+    private func change<Table: AccessTable>(
+        _ table: Table, _ name: MetaTableName, _ changes: [Table.Change]
+    ) throws(AccessFailure) -> Int {
+        let deadline = ContinuousClock.now + Self.timeout
+        repeat {
+            let count = try follower.sync { () throws(AccessFailure) -> Int? in
+                guard let store = follower.store, store.state.clusterID != 0 else { return try table.apply(changes) }
+                return try replica.propose(table, name, changes, store)
+            }
+            if let count { return count }
+            usleep(20_000)
+        } while ContinuousClock.now < deadline
+        throw AccessFailure(
+            "the \(name) are being changed by others, or have not come from the cluster yet\nNext: try again in a moment",
+            .unavailable)
+    }
+}

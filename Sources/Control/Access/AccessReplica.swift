@@ -1,0 +1,214 @@
+import Access
+import Broker
+import Cluster
+import Glibc
+import Logging
+
+/// This node's copy of the cluster's access tables.
+///
+/// A node contributes its own tables to a cluster that it founds; a node that joins gets the cluster's. A table counts
+/// once it has its row with the empty key, which is written last. Until then each node keeps what it has.
+///
+/// `@unchecked Sendable`: the mutable state is confined to the follower's queue.
+final class AccessReplica: @unchecked Sendable {
+    private let node: BrokerNode
+    private let access: AccessControl
+    private let follower: StateFollower
+    private let logger: Logger
+
+    private var clusterID: UInt64 = 0
+    private var tables: [MetaTableName: MetaTable] = [:]
+    private var unsaved: Set<MetaTableName> = []
+    private var isContributing = false
+    /// Why the cluster has not accepted this node's tables, as last logged.
+    private var refusal: String?
+    /// The cluster that this node has left, and the digest of its tables at that time.
+    private var origin: Origin?
+    private var hasAddedBootstrapUsers = false
+
+    init(node: BrokerNode, access: AccessControl, follower: StateFollower, logger: Logger) {
+        self.node = node
+        self.access = access
+        self.follower = follower
+        self.logger = logger
+    }
+
+    /// Stored as the value of the access rules' empty key: the byte 1, the cluster id (8 bytes), the digest (32 bytes).
+    private struct Origin {
+        let cluster: UInt64
+        let digest: [UInt8]
+
+        init(cluster: UInt64, digest: [UInt8]) { (self.cluster, self.digest) = (cluster, digest) }
+
+        init?(_ bytes: [UInt8]?) {
+            guard let bytes, bytes.count == 41 else { return nil }
+            self.init(cluster: bytes[1..<9].reduce(0) { $0 << 8 | UInt64($1) }, digest: Array(bytes[9...]))
+        }
+
+        var bytes: [UInt8] { [1] + (0..<8).map { UInt8(truncatingIfNeeded: cluster >> (56 - 8 * $0)) } + digest }
+    }
+
+    /// Users of `bootstrap_file` are added to any cluster, and a cluster that this node has left still has its tables.
+    /// Any thread.
+    func holdings(joining cluster: UInt64?) -> String? {
+        if let origin = Origin(follower.store?.state.tables[.accessRules]?.entries[[]]),
+            cluster == nil || cluster == origin.cluster, origin.digest == digest
+        {
+            return nil
+        }
+        let known = Set(access.bootstrapUsers.map(\.id))
+        let isEmpty =
+            access.users.list.allSatisfy { known.contains($0.id) } && access.rules.list.isEmpty
+            && access.bans.isEmpty(now: Int64(time(nil)))
+        return !isEmpty ? "users, access rules or bans" : access.accounts.isEmpty ? nil : "administrators or API keys"
+    }
+
+    private var digest: [UInt8] {
+        var bytes: [UInt8] = []
+        for name in MetaTableName.allCases {
+            for row in table(name).rows.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) where !row.key.isEmpty
+            {
+                bytes += PasswordHash.digest(.sha256, row.key) + PasswordHash.digest(.sha256, row.value ?? [])
+            }
+        }
+        return PasswordHash.digest(.sha256, bytes)
+    }
+
+    private func table(_ name: MetaTableName) -> any AccessTable {
+        switch name {
+        case .users: access.users
+        case .accessRules: access.rules
+        case .bans: access.bans
+        case .accounts: access.accounts
+        }
+    }
+
+    /// The tables that exist at the state's feature level and that nobody has contributed yet.
+    private func missingTables(in state: MetaState) -> [MetaTableName] {
+        MetaTableName.allCases.filter { $0.featureLevel <= state.featureLevel && state.tables[$0]?.entries[[]] == nil }
+    }
+
+    // MARK: Committed changes
+
+    func take(_ state: MetaState) {
+        if clusterID != state.clusterID {
+            let wasComplete = MetaTableName.allCases.allSatisfy { $0.featureLevel > 0 || tables[$0] != nil }
+            origin = wasComplete ? Origin(cluster: clusterID, digest: digest) : nil
+            clusterID = state.clusterID
+            tables = [:]
+            // The previous cluster had them, and some may have been deleted since.
+            hasAddedBootstrapUsers = origin != nil
+        }
+        guard follower.isMember(in: state) else { return }
+        for name in MetaTableName.allCases {
+            if let table = state.tables[name], table.entries[[]] != nil { take(name, table) }
+        }
+        if tables[.users] != nil { addBootstrapUsers() }
+        if !missingTables(in: state).isEmpty, follower.isOldest(in: state) { contribute() }
+    }
+
+    private func take(_ name: MetaTableName, _ table: MetaTable) {
+        let before = tables[name]
+        guard before?.version != table.version else { return }
+        var rows = table.entries.filter { before?.entries[$0.key] != $0.value }.map { AccessRow(key: $0, value: $1) }
+        let known =
+            before.map { Array($0.entries.keys) } ?? (name == .users ? access.users.list.map { Array($0.id.utf8) } : [])
+        let removed = known.filter { table.entries[$0] == nil }
+        rows += removed.map { AccessRow(key: $0, value: nil) }
+        do throws(AccessFailure) { try self.table(name).take(rows, replacesAll: before == nil) } catch {
+            logger.error("Some of the cluster's access control could not be applied.", metadata: ["error": "\(error)"])
+        }
+        tables[name] = table
+        if unsaved.isEmpty { follower.schedule(after: .seconds(1)) { [weak self] in self?.save() } }
+        unsaved.insert(name)
+        switch name {
+        case .accessRules, .bans: node.accessChanged()
+        case .users: if !removed.isEmpty { node.expel(users: Set(removed)) }
+        case .accounts: break
+        }
+    }
+
+    func save() {
+        for name in unsaved {
+            do throws(AccessFailure) { try table(name).save() } catch {
+                logger.warning(
+                    "A file of access control cannot be written; the cluster's committed tables are active.",
+                    metadata: ["error": "\(error)"])
+            }
+        }
+        unsaved = []
+    }
+
+    // MARK: This node's changes
+
+    /// Commits changes on the condition that the table is still as this node has it.
+    /// - Returns: the number of changed rows; nil if the caller should try again.
+    func propose<Table: AccessTable>(
+        _ table: Table, _ name: MetaTableName, _ changes: [Table.Change], _ store: MetaStore
+    ) throws(AccessFailure) -> Int? {
+        follower.refresh()
+        guard let version = tables[name]?.version else { return nil }
+        let rows = try table.rows(for: changes)
+        do throws(MetaFailure) {
+            try store.changeTable(name, rows.map { TableChange(key: $0.key, value: $0.value) }, expected: version)
+        } catch {
+            if case .conflict = error { return nil }
+            throw AccessFailure(error.description, .unavailable)
+        }
+        follower.refresh()
+        return rows.count
+    }
+
+    private func contribute() {
+        guard !isContributing else { return }
+        isContributing = true
+        follower.schedule { [self] in
+            defer { isContributing = false }
+            guard let store = follower.store, follower.isOldest(in: store.state) else { return }
+            do throws(MetaFailure) {
+                for name in missingTables(in: store.state) { try contribute(name, store) }
+                refusal = nil
+                follower.schedule { self.follower.refresh() }
+            } catch {
+                if refusal != error.description {
+                    refusal = error.description
+                    logger.warning(
+                        "The cluster has not taken this node's users, access lists and bans yet.",
+                        metadata: ["error": "\(error)"])
+                }
+                follower.retry()
+            }
+        }
+    }
+
+    private func contribute(_ name: MetaTableName, _ store: MetaStore) throws(MetaFailure) {
+        var own = table(name).rows
+        if name == .accessRules, let origin {
+            own = own.map { $0.key.isEmpty ? AccessRow(key: [], value: origin.bytes) : $0 }
+        }
+        let keys = Set(own.map(\.key))
+        // Left by an interrupted attempt.
+        let stale = (store.state.tables[name]?.entries.keys).map { $0.filter { !keys.contains($0) } } ?? []
+        try store.changeTable(
+            name,
+            stale.map { TableChange(key: $0, value: nil) } + own.map { TableChange(key: $0.key, value: $0.value) },
+            expected: nil)
+    }
+
+    private func addBootstrapUsers() {
+        guard !hasAddedBootstrapUsers else { return }
+        hasAddedBootstrapUsers = true
+        let missing = access.bootstrapUsers.filter { access.users.find($0.id) == nil }
+        guard !missing.isEmpty, let store = follower.store else { return }
+        follower.schedule { [self] in
+            do throws(AccessFailure) {
+                let changes = missing.map { UserStore.Change.addMissing($0.id, $0.user) }
+                hasAddedBootstrapUsers = try propose(access.users, .users, changes, store) != nil
+            } catch {
+                hasAddedBootstrapUsers = false
+                logger.info("The users of bootstrap_file are not added yet.", metadata: ["error": "\(error)"])
+            }
+            if !hasAddedBootstrapUsers { follower.retry() }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+/// A request or a response. Its JSON has the properties' names in snake case.
+package typealias ControlMessage = Codable & Sendable
+
+/// One thing that an operator can ask of a node. The command line, the API's routes and other nodes all call these.
+package struct ControlOperation<Request: ControlMessage, Response: ControlMessage>: AnyControlOperation {
+    package let name: String
+    package let permission: Permission
+    /// Set for changes: what the audit log says about the request. It must not return a secret.
+    let audit: (@Sendable (Request) -> String)?
+    /// Whether other nodes wait minutes for it instead of seconds.
+    private(set) var isSlow: Bool
+    let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
+
+    /// An operation that changes nothing.
+    static func query(
+        _ name: String, _ permission: Permission = .read,
+        _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
+    ) -> Self {
+        Self(name: name, permission: permission, audit: nil, isSlow: false, body: body)
+    }
+
+    static func change(
+        _ name: String, _ permission: Permission = .administer,
+        audit: @escaping @Sendable (Request) -> String = { _ in "" },
+        _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
+    ) -> Self {
+        Self(name: name, permission: permission, audit: audit, isSlow: true, body: body)
+    }
+
+    /// For a query that may read from the disk for a long time.
+    var slow: Self {
+        var operation = self
+        operation.isSlow = true
+        return operation
+    }
+
+    package var types: (request: any ControlMessage.Type, response: any ControlMessage.Type) {
+        (Request.self, Response.self)
+    }
+
+    package func run(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8] {
+        try ControlJSON.encode(plane.run(self, ControlJSON.decode(Request.self, from: json), as: caller))
+    }
+
+    package func gather(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8] {
+        try ControlJSON.encode(plane.gather(self, ControlJSON.decode(Request.self, from: json), as: caller))
+    }
+}
+
+package protocol AnyControlOperation: Sendable {
+    var name: String { get }
+    var permission: Permission { get }
+    var types: (request: any ControlMessage.Type, response: any ControlMessage.Type) { get }
+    func run(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8]
+    /// Runs it on all members; the result is a ``Gathered``.
+    func gather(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8]
+}
+
+package enum ControlOperations {
+    package static let all: [any AnyControlOperation] = [
+        NodeOperations.all, AlarmOperations.all, ClientOperations.all, MessageOperations.all, RuleOperations.all,
+        RuleObjectOperations.all, SinkOperations.all, DeadLetterOperations.all, AccessOperations.all,
+        AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
+        MetricOperations.all,
+    ].flatMap { $0 }
+
+    static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
+}
+
+package struct Empty: ControlMessage {
+    package init() {}
+}
+
+/// A request about one object.
+package struct Target: ControlMessage {
+    package var id: String
+
+    package init(id: String) {
+        self.id = id
+    }
+}
+
+/// The response of a change that has nothing else to report.
+package struct Done: ControlMessage {
+    package var result = "ok"
+    /// Why the change has no effect yet.
+    package var note: String?
+}
+
+/// An optional that is written as `null` instead of being left out.
+@propertyWrapper
+package struct Nullable<Value: ControlMessage>: ControlMessage {
+    package var wrappedValue: Value?
+
+    package init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
+    package init(from decoder: any Decoder) throws { wrappedValue = try Value?(from: decoder) }
+    package func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
+}

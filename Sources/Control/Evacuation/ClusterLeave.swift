@@ -1,0 +1,96 @@
+import Broker
+import Cluster
+import Glibc
+
+/// The steps of `cluster leave`: hand over the messages for other nodes, move the clients, leave.
+struct ClusterLeave {
+    private static let failure = "Failed to leave the cluster"
+
+    let plane: ControlPlane
+    let cluster: ClusterNode
+    /// Whether to skip the first two steps.
+    let isImmediate: Bool
+
+    /// - Returns: notes for the operator.
+    func run() throws(ControlError) -> [String] {
+        let evacuation = plane.evacuation
+        let isFirst = evacuation.beginLeaving()
+        guard isFirst || isImmediate else {
+            throw refusal(
+                "is leaving already",
+                next: "wait until sluice ctl cluster status shows it on its own; or leave with --now")
+        }
+        defer { if isFirst { evacuation.endLeaving() } }
+        try awaitHandOver()
+        let wasDrained = evacuation.status.order.map { $0.keeps == nil } ?? false
+        let wasDiscovering = plane.discovery?.isEnabled ?? false
+        var notes = prepare(wasDiscovering: wasDiscovering)
+        do throws(ControlError) {
+            // Clients have published more meanwhile.
+            try awaitHandOver()
+            do throws(MetaFailure) { try cluster.leave(abandons: isImmediate) } catch {
+                throw ClusterOperations.failed(Self.failure, error)
+            }
+        } catch {
+            // It may have left earlier, or through a concurrent `--now`.
+            let hasLeft = evacuation.status.hasLeft
+            if wasDiscovering, !hasLeft { plane.discovery?.setEnabled(true) }
+            if !wasDrained { try evacuation.end(hasLeft: hasLeft) }
+            throw error
+        }
+        plane.access.awaitContribution()
+        // It accepts clients on its own, but tells load balancers to avoid it: its clients reach nobody on other nodes.
+        try evacuation.end(hasLeft: true)
+        let rows = plane.rules.active.undelivered
+        if rows.inMemory + rows.onDisk > 0 {
+            notes.append(
+                "\(rows.inMemory + rows.onDisk) records wait in its sinks: stop the node when sluice ctl sinks list shows none"
+            )
+        }
+        return notes
+    }
+
+    private func prepare(wasDiscovering: Bool) -> [String] {
+        var notes: [String] = []
+        if !isImmediate, cluster.reachesOtherCore, case let left = plane.evacuation.empty(), left.clients > 0 {
+            notes.append("\(left.clients) clients were still connected" + (left.reason.map { ": \($0)" } ?? ""))
+        }
+        if wasDiscovering {
+            plane.discovery?.setEnabled(false)
+            notes.append("automatic discovery is off on this node until sluice ctl cluster discovery enable")
+        }
+        if cluster.options.role == .replicant {
+            notes.append("a replicant has the cluster's rules until it stops; on its own it starts without any")
+        }
+        return notes
+    }
+
+    /// Acknowledged messages that only this node has must not be left behind. Nodes that are up take them within seconds.
+    private func awaitHandOver() throws(ControlError) {
+        guard !isImmediate else { return }
+        let node = plane.node
+        for _ in 0..<20 where !node.keptForNodes.isEmpty || node.hasLeftovers { usleep(500_000) }
+        let drop = "or leave with --now, which drops them"
+        guard let (name, count) = node.keptForNodes.min(by: { $0.key < $1.key }) else {
+            guard node.hasLeftovers else { return }
+            throw refusal(
+                "keeps messages of shared subscriptions whose other members can't store them",
+                next: "make room on the nodes' disks; \(drop)")
+        }
+        let held = "keeps \(count) messages for sessions on \(name)"
+        guard cluster.exclusion == nil else {
+            throw refusal(
+                "\(held), and the cluster goes on without this node",
+                next: "sluice ctl cluster join, which hands them over; \(drop)")
+        }
+        throw refusal(
+            "\(held), which does not take them",
+            next:
+                "start \(name), or let it join again; or, if it is lost for good: sluice ctl cluster force-leave \(name); \(drop)"
+        )
+    }
+
+    private func refusal(_ reason: String, next: String) -> ControlError {
+        ControlError(.conflict, "\(Self.failure): \(plane.node.name) \(reason)\nNext: \(next)")
+    }
+}

@@ -1,0 +1,82 @@
+import Broker
+import Cluster
+import Foundation
+import Logging
+
+/// The end of a node among others: what `node drain` does, in a hurry, and forgotten with the process.
+extension Evacuation {
+    /// Nodes that stop together learn so from each other within this time.
+    private static let announcementSeconds = 0.1
+    /// Between two checks of the destinations and of the offline sessions.
+    private static let checkMilliseconds: Int64 = 500
+    /// The hand-over ends after this long without progress.
+    private static let stallMilliseconds: Int64 = 3000
+    /// Clients, or sessions, in a second, unless time is short.
+    private static let rate = 5000
+
+    /// Refuses new clients, and moves first the clients and then the remaining sessions to the other nodes. Blocks until all have gone,
+    /// at most until the deadline or ``stop()``; not at all when no other node takes clients.
+    package func handOver(until deadline: ContinuousClock.Instant) {
+        guard cluster != nil else { return }
+        let (order, number) = close()
+        guard node.sessionCount > 0, ContinuousClock.now < deadline else { return }
+        Thread.sleep(forTimeInterval: Self.announcementSeconds)
+        let began = Self.now
+        let (clients, sessions) = (node.connectedClients, node.sessionCount)
+        let milliseconds = max(1, Int(ContinuousClock.now.duration(to: deadline) / .milliseconds(1)))
+        // Two thirds of the time for both, one after the other.
+        var pace = EvictionPace(rate: max(Self.rate, (clients + sessions) * 1500 / milliseconds))
+        var found = Destinations()
+        var nextCheck = began
+        var offline = OfflineClients(nextCheck: began)
+        var standstill = Standstill(patience: Self.stallMilliseconds)
+        while ContinuousClock.now < deadline, isCurrent(number) {
+            let now = Self.now
+            let left = node.sessionCount
+            guard !standstill.lasts(left: left + node.connectedClients, now: now) else { break }
+            if now >= nextCheck {
+                found = destinations(of: order)
+                guard found.isSomewhere else { return }
+                nextCheck = now + Self.checkMilliseconds
+            }
+            let due = pace.due(now: now)
+            if node.connectedClients > 0 {
+                node.redirectClients(
+                    atMost: due, Redirection(references: found.references, isPermanent: order.isPermanent))
+                offline.nextCheck = now + Self.checkMilliseconds
+            } else if found.names.isEmpty || left == 0 {
+                // With addresses alone nobody is there to take sessions.
+                break
+            } else {
+                for (index, client) in offline.take(due, of: self, now: now).enumerated() {
+                    _ = node.moveSession(of: client, to: found.names[(Int(now) + index) % found.names.count])
+                }
+            }
+            Thread.sleep(forTimeInterval: 0.01)
+        }
+        logger.notice(
+            "Clients were sent to other nodes, and their sessions.",
+            metadata: [
+                "drain.clients": "\(clients)", "drain.sessions": "\(sessions)", "drain.left": "\(node.sessionCount)",
+                "drain.milliseconds": "\(Self.now - began)", "drain.targets": "\(found.names.joined(separator: ","))",
+            ])
+    }
+
+    /// Clients whose sessions have not followed them.
+    private struct OfflineClients {
+        /// Monotonic milliseconds. Clients get a moment to reconnect first.
+        var nextCheck: Int64
+        private var waiting: ArraySlice<String> = []
+
+        init(nextCheck: Int64) { self.nextCheck = nextCheck }
+
+        mutating func take(_ count: Int, of evacuation: Evacuation, now: Int64) -> ArraySlice<String> {
+            if waiting.isEmpty, now >= nextCheck {
+                waiting = (evacuation.offlineClients() ?? [])[...]
+                nextCheck = now + Evacuation.checkMilliseconds
+            }
+            defer { waiting = waiting.dropFirst(count) }
+            return waiting.prefix(count)
+        }
+    }
+}

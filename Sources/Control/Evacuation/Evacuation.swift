@@ -1,0 +1,355 @@
+package import Broker
+package import Cluster
+import Dispatch
+import JSONTree
+package import Logging
+import Synchronization
+
+/// Moves this node's clients to other nodes at a rate, and sends new ones there, until it is told to take clients again.
+///
+/// Thread-safe; what it does happens on a queue of its own.
+package final class Evacuation: Sendable {
+    private struct State {
+        var order: EvacuationOrder?
+        var phase = EvacuationPhase.none
+        /// Until then the node must not be called.
+        var hasStarted = false
+        /// Distinguishes the ticks of an order from those of the previous one.
+        var number: UInt64 = 0
+        var startedAt: Int64 = 0
+        var pace = EvictionPace(rate: 1)
+        var moved = 0
+        var targets: [String] = []
+        /// Nil until the last client has gone.
+        var sessions: SessionMoves?
+        var nextCheck: Int64 = 0
+        var undelivered = 0
+        var nextSinkCheck: Int64 = 0
+        /// The node has left its cluster: load balancers should avoid it.
+        var hasLeft = false
+        /// A `cluster leave` is in progress.
+        var isLeaving = false
+    }
+
+    private static let tickMilliseconds = 100
+    /// Between two checks of which nodes accept clients.
+    private static let checkMilliseconds: Int64 = 5000
+    private static let sinkCheckMilliseconds: Int64 = 500
+    /// How long after its start a node waits to hear from the others.
+    private static let startupMilliseconds: Int64 = 10_000
+
+    let node: BrokerNode
+    let cluster: ClusterNode?
+    private let undelivered: @Sendable () -> Int
+    private let file: EvacuationFile
+    let logger: Logger
+    private let queue = DispatchQueue(label: "evacuation")
+    private let state = Mutex(State())
+
+    /// Resumes a drain that was active before the restart. Call it before the listeners open.
+    /// - Parameters:
+    ///   - hasLeft: whether the node has left a cluster that it would find again.
+    ///   - undelivered: how many records sinks have that a stop would lose; a drained node has none.
+    package init(
+        _ node: BrokerNode, cluster: ClusterNode?, dataDirectory: String, hasLeft: Bool,
+        undelivered: @escaping @Sendable () -> Int, logger: Logger
+    ) {
+        self.node = node
+        self.cluster = cluster
+        self.undelivered = undelivered
+        file = EvacuationFile(path: dataDirectory + "/drain.json")
+        self.logger = logger
+        state.withLock { $0.hasLeft = hasLeft }
+        cluster?.describeLoad { [weak self] in
+            self?.load ?? NodeLoad(clients: 0, sessions: 0, availability: .available, addresses: [:])
+        }
+        cluster?.acceptShedding { [weak self] in self?.shed($0) }
+        cluster?.acceptKicks { [weak node] clientID in
+            // After a timeout the kick is still queued on its shard.
+            do throws(ShardTimeout) {
+                return try node.map { node throws(ShardTimeout) in try ClientAdministration(node).kick(clientID) }
+                    ?? false
+            } catch { return true }
+        }
+        do {
+            guard let order = try file.read() else { return }
+            logger.warning("The node is drained and takes no clients: sluice ctl node undrain ends that.")
+            carryOut(order)
+        } catch {
+            logger.error(
+                "The stored drain order cannot be read; the node accepts clients.",
+                metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// The node runs.
+    package func start() {
+        let number = state.withLock { state in
+            state.hasStarted = true
+            return state.number
+        }
+        queue.async { self.tick(number) }
+    }
+
+    /// Stops moving clients, also in ``handOver(until:)``.
+    package func stop() { state.withLock { $0.number += 1 } }
+
+    /// The process is to end: no order goes on, nobody comes in, and other nodes hear that this one takes no clients. The next start knows
+    /// nothing of it.
+    /// - Returns: where clients are to go, and the number by which ``isCurrent(_:)`` knows that.
+    func close() -> (EvacuationOrder, number: UInt64) {
+        let (order, number) = state.withLock { state in
+            state.number += 1
+            var order = state.order ?? EvacuationOrder()
+            if order.keeps != nil { order = EvacuationOrder() }
+            state.order = order
+            state.phase = .evictingClients
+            return (order, state.number)
+        }
+        node.redirection = Redirection(to: nil, isPermanent: order.isPermanent)
+        node.setListening(false)
+        return (order, number)
+    }
+
+    func isCurrent(_ number: UInt64) -> Bool { state.withLock { $0.number == number } }
+
+    // MARK: Orders
+
+    /// Starts a drain, or changes the active one. Blocks while the other nodes are asked.
+    /// - Throws: when the clients would have nowhere to go.
+    package func begin(_ order: EvacuationOrder) throws(ControlError) {
+        let found = destinations(of: order)
+        let missing = order.targets.filter { !found.names.contains($0) }
+        guard missing.isEmpty else {
+            throw ControlError(
+                .notFound,
+                "\(missing.joined(separator: ", ")): no such node that takes clients\nNext: sluice ctl cluster status")
+        }
+        guard found.isSomewhere else {
+            throw ControlError(
+                .conflict,
+                "no other node takes clients, so those of \(node.name) would have nowhere to go\n"
+                    + "Next: start another node, or name a server that takes them: --redirect-to host:port")
+        }
+        if order.keeps == nil {
+            do { try file.write(order) } catch {
+                throw ControlError(.failed, "\(file.path) can't be written: \(error)")
+            }
+        }
+        carryOut(order, to: found.names)
+        logger.notice(
+            "Clients are sent to other nodes.",
+            metadata: ["drain.rate": "\(order.rate)", "drain.targets": "\(found.names.joined(separator: ","))"])
+    }
+
+    /// The node takes clients again.
+    /// - Parameter hasLeft: it is no longer in its cluster, so load balancers should still avoid it.
+    /// - Returns: false when it took them already.
+    @discardableResult
+    package func end(hasLeft: Bool = false) throws(ControlError) -> Bool {
+        do { try file.remove() } catch { throw ControlError(.failed, "\(file.path) can't be removed: \(error)") }
+        let was = state.withLock { state in
+            defer {
+                state.order = nil
+                state.phase = .none
+                state.number += 1
+                state.hasLeft = hasLeft
+                node.redirection = nil
+                node.setListening(true)
+            }
+            return state.order != nil || state.hasLeft
+        }
+        if was { logger.notice("The node takes clients.") }
+        return was
+    }
+
+    /// - Returns: false while the node leaves its cluster already.
+    func beginLeaving() -> Bool {
+        state.withLock { state in
+            defer { state.isLeaving = true }
+            return !state.isLeaving
+        }
+    }
+
+    func endLeaving() { state.withLock { $0.isLeaving = false } }
+
+    /// The node is in a cluster again.
+    package func joined() { state.withLock { $0.hasLeft = false } }
+
+    /// Another node's request during a rebalance.
+    /// - Returns: why it is refused.
+    func shed(_ request: SheddingRequest) -> String? {
+        guard state.withLock({ $0.order == nil }) else { return "it is being drained" }
+        var order = EvacuationOrder()
+        order.rate = max(1, Int(request.rate))
+        order.targets = request.targets
+        order.keeps = Int(clamping: request.keeps)
+        carryOut(order, to: request.targets)
+        return nil
+    }
+
+    // MARK: The work
+
+    /// - Parameter targets: nodes that take clients, as far as that is known yet.
+    private func carryOut(_ order: EvacuationOrder, to targets: [String] = []) {
+        let (number, hasStarted) = state.withLock { state in
+            state.number += 1
+            if state.order == nil { state.moved = 0 }
+            state.order = order
+            state.phase = order.grace > 0 ? .waitingHealthCheck : .evictingClients
+            state.startedAt = Self.now
+            state.pace = EvictionPace(rate: order.rate)
+            state.nextCheck = 0
+            state.nextSinkCheck = 0
+            state.sessions = nil
+            state.targets = targets
+            return (state.number, state.hasStarted)
+        }
+        // New clients are refused even before the destinations are known.
+        if order.grace == 0, node.redirection == nil {
+            node.redirection = Redirection(to: nil, isPermanent: order.isPermanent)
+        }
+        if hasStarted { queue.async { self.tick(number) } }
+    }
+
+    private func tick(_ number: UInt64) {
+        let current = state.withLock { state in
+            state.number == number ? state.order.map { ($0, state.startedAt, state.nextCheck) } : nil
+        }
+        guard let (order, startedAt, nextCheck) = current else { return }
+        let now = Self.now
+        let isWaiting = now < startedAt + Int64(order.grace) * 1000
+        if !isWaiting {
+            if now >= nextCheck { updateDestinations(order, number) }
+            if let redirection = node.redirection { evict(order, number, redirection) }
+        }
+        queue.asyncAfter(deadline: .now() + .milliseconds(Self.tickMilliseconds)) { self.tick(number) }
+    }
+
+    /// While no other node accepts clients, this one does.
+    private func updateDestinations(_ order: EvacuationOrder, _ number: UInt64) {
+        let found = destinations(of: order)
+        let isAlone = !found.isSomewhere && node.uptimeMilliseconds > Self.startupMilliseconds
+        // Under the lock, so that an order that has ended meanwhile changes nothing.
+        state.withLock { state in
+            guard state.number == number else { return }
+            state.targets = found.names
+            state.nextCheck = Self.now + Self.checkMilliseconds
+            if isAlone {
+                state.phase = .waitingTargets
+            } else if state.phase == .waitingTargets {
+                state.phase = .evictingClients
+            }
+            node.redirection = isAlone ? nil : Redirection(references: found.references, isPermanent: order.isPermanent)
+            node.setListening(isAlone || !order.closesListeners)
+        }
+    }
+
+    private func evict(_ order: EvacuationOrder, _ number: UInt64, _ redirection: Redirection) {
+        let due = state.withLock { $0.pace.due(now: Self.now) }
+        let count = min(due, node.connectedClients - (order.keeps ?? 0))
+        let gone = count > 0 ? node.redirectClients(atMost: count, redirection) : 0
+        let left = node.connectedClients
+        let isDone = left <= order.keeps ?? 0
+        state.withLock { state in
+            guard state.number == number else { return }
+            state.moved += gone
+            if !isDone { state.phase = .evictingClients }
+        }
+        guard isDone else { return }
+        guard order.keeps != nil else { return moveSessions(number, due: due) }
+        do throws(ControlError) { try end() } catch {
+            logger.error("The node could not take clients again.", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Moves the sessions of clients that do not reconnect.
+    private func moveSessions(_ number: UInt64, due: Int) {
+        let now = Self.now
+        let (known, targets) = state.withLock { ($0.sessions, $0.targets) }
+        var moves = known ?? SessionMoves(now: now)
+        // With addresses alone nobody is there to take them.
+        let isFinished = moves.isFinished || targets.isEmpty || node.sessionCount == 0
+        if !isFinished, moves.needsLook(now: now) {
+            guard let offline = offlineClients() else { return }
+            moves.look(offline)
+        }
+        let clients = isFinished ? [] : moves.take(due, now: now)
+        for (index, client) in clients.enumerated() {
+            _ = node.moveSession(of: client, to: targets[(Int(now) + index) % targets.count])
+        }
+        let isEmpty = isFinished || moves.isFinished
+        // Until they have been empty once: rules may listen to what the node says of itself.
+        let (phase, nextCheck) = state.withLock { ($0.phase, $0.nextSinkCheck) }
+        guard !isEmpty || phase != .drained && now >= nextCheck else { return }
+        let undelivered = isEmpty ? undelivered() : 0
+        state.withLock { state in
+            guard state.number == number else { return }
+            state.sessions = moves
+            state.undelivered = undelivered
+            state.nextSinkCheck = now + Self.sinkCheckMilliseconds
+            state.phase =
+                isEmpty
+                ? undelivered > 0 ? .emptyingSinks : .drained : moves.hasBegun ? .evictingSessions : .waitingTakeover
+        }
+    }
+
+    /// Nil if a shard is too busy to answer; the caller asks again.
+    func offlineClients() -> [String]? {
+        do throws(ShardTimeout) { return try node.offlineClients() } catch {
+            logger.warning("The offline sessions could not be listed.", metadata: ["error": "\(error)"])
+            return nil
+        }
+    }
+
+    struct Destinations {
+        var names: [String] = []
+        var references: [ListenerOptions.Kind: [String]] = [:]
+        var isSomewhere: Bool { !names.isEmpty || !references.isEmpty }
+    }
+
+    /// Blocks for as long as other nodes take to answer, at most some seconds.
+    func destinations(of order: EvacuationOrder) -> Destinations {
+        guard order.addresses.isEmpty else {
+            return Destinations(
+                references: Dictionary(
+                    uniqueKeysWithValues: ListenerOptions.Kind.allCases.map { ($0, order.addresses) }))
+        }
+        var found = Destinations()
+        for other in cluster?.status().nodes ?? [] where !other.isSelf && other.isAlive {
+            guard order.targets.isEmpty || order.targets.contains(other.member.name),
+                let load = other.load, load.availability == .available
+            else { continue }
+            found.names.append(other.member.name)
+            for (kind, address) in load.addresses {
+                if let kind = ListenerOptions.Kind(rawValue: kind) {
+                    found.references[kind, default: []].append(address)
+                }
+            }
+        }
+        return found
+    }
+
+    static var now: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
+
+    // MARK: Status
+
+    package var status: EvacuationStatus {
+        let state = state.withLock { $0 }
+        return EvacuationStatus(
+            phase: state.phase, order: state.order, clients: node.connectedClients, sessions: node.sessionCount,
+            moved: state.moved, targets: state.targets,
+            undelivered: state.phase == .emptyingSinks ? state.undelivered : 0,
+            hasLeft: state.hasLeft && cluster?.hasOthers != true)
+    }
+
+    private var load: NodeLoad {
+        let status = status
+        return NodeLoad(
+            clients: UInt64(status.clients), sessions: UInt64(status.sessions),
+            availability: status.phase == .none
+                ? .available
+                : status.order?.keeps != nil ? .rebalancing : status.phase == .drained ? .drained : .draining,
+            addresses: Dictionary(uniqueKeysWithValues: node.clientAddresses.map { ($0.key.rawValue, $0.value) }))
+    }
+}

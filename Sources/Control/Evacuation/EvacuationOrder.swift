@@ -1,0 +1,41 @@
+import Foundation
+
+/// What an operator, or a rebalance, has asked of a node.
+package struct EvacuationOrder: Codable, Sendable, Equatable {
+    /// Clients that are sent away in a second. [EMQX: conn-evict-rate]
+    package var rate = 500
+    /// Names of the nodes that take them; empty for all that do.
+    package var targets: [String] = []
+    /// Addresses to tell the clients instead of those of nodes. [EMQX: redirect-to]
+    package var addresses: [String] = []
+    /// Seconds in which load balancers may notice, before the first client goes. [EMQX: wait-health-check]
+    package var grace = 0
+    /// Clients that may stay; with more than none, the node takes new ones again as soon as it is done.
+    package var keeps: Int?
+    /// Whether the system refuses connections, for proxies without health checks; otherwise new clients are told where to go.
+    package var closesListeners = false
+    /// The node does not come back under its address.
+    package var isPermanent = false
+
+    package init() {}
+}
+
+/// Persists the order, so that a drained node stays drained after a restart.
+struct EvacuationFile {
+    let path: String
+
+    /// - Returns: nil when there is none.
+    /// - Throws: when there is one that can't be read.
+    func read() throws -> EvacuationOrder? {
+        guard FileManager.default.fileExists(atPath: path) else { return nil }
+        return try JSONDecoder().decode(EvacuationOrder.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
+    }
+
+    func write(_ order: EvacuationOrder) throws {
+        try JSONEncoder().encode(order).write(to: URL(fileURLWithPath: path), options: .atomic)
+    }
+
+    func remove() throws {
+        if FileManager.default.fileExists(atPath: path) { try FileManager.default.removeItem(atPath: path) }
+    }
+}

@@ -1,0 +1,40 @@
+/// How far it is, in EMQX's words where there are some.
+package enum EvacuationPhase: String, ControlMessage, CaseIterable {
+    case none = "disabled"
+    case waitingHealthCheck = "waiting_health_check"
+    case evictingClients = "evicting_conns"
+    /// Clients may take their sessions along.
+    case waitingTakeover = "waiting_takeover"
+    case evictingSessions = "evicting_sessions"
+    /// No client and no session is left; sinks still deliver what these have published.
+    case emptyingSinks = "waiting_sinks"
+    /// No other node takes clients at the moment, so this one does.
+    case waitingTargets = "waiting_recipients"
+    /// No client is left, and none is accepted.
+    case drained = "prohibiting"
+}
+
+package struct EvacuationStatus: Sendable {
+    package var phase: EvacuationPhase
+    package var order: EvacuationOrder?
+    /// Connected now.
+    package var clients: Int
+    /// Including those of offline clients.
+    package var sessions: Int
+    package var moved: Int
+    /// Nodes that take clients.
+    package var targets: [String]
+    /// Records that the sinks have to deliver; 0 while clients are being moved.
+    package var undelivered: Int
+    package var hasLeft: Bool
+
+    /// Whether a load balancer may send clients here; why not.
+    package var unavailability: String? {
+        switch phase {
+        case .none: hasLeft ? "the node has left its cluster" : nil
+        case .waitingTargets: nil
+        case .waitingHealthCheck, .evictingClients, .waitingTakeover, .evictingSessions, .emptyingSinks, .drained:
+            "the node's clients are sent to other nodes"
+        }
+    }
+}

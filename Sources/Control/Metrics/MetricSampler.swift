@@ -1,0 +1,133 @@
+import Access
+import Broker
+import Buffers
+import DequeModule
+import Dispatch
+import Synchronization
+
+/// Events per second.
+package struct Rates: ControlMessage {
+    /// Over the last five seconds.
+    package var current: Double = 0
+    package var max: Double = 0
+    /// A moving average over five minutes.
+    package var average: Double = 0
+
+    package static let zero = Rates()
+
+    package static func + (a: Rates, b: Rates) -> Rates {
+        Rates(current: a.current + b.current, max: a.max + b.max, average: a.average + b.average)
+    }
+}
+
+/// Ten seconds of one node: `received`, `sent` and `dropped` count messages, the others are gauges. [EMQX: monitor]
+package struct MonitorSample: ControlMessage {
+    /// The end of the interval, in milliseconds since 1970.
+    package var time: Int
+    package var values: [String: Int]
+}
+
+/// Reads the counters every five seconds, for rates and for a day of history in memory.
+final class MetricSampler: Sendable {
+    private struct Counter {
+        var total: Int
+        var rates = Rates()
+    }
+
+    private struct State {
+        var counters: [String: Counter] = [:]
+        var lastRead = MonotonicClock.milliseconds
+        var samples = Deque<MonitorSample>()
+        /// The totals at the last sample.
+        var sampled: [String: Int] = [:]
+        var isStopped = false
+    }
+
+    private static let interval: Int64 = 5000
+    private static let maxSamples = 8640
+    private static let messageCounters = [
+        "received": "messages.received", "sent": "messages.sent", "dropped": "messages.dropped",
+    ]
+    private static let gauges = ["connections", "live_connections", "subscriptions", "topics"]
+
+    private let node: BrokerNode
+    private let rules: ActiveRules
+    private let access: AccessControl
+    private let queue = DispatchQueue(label: "metric-sampler")
+    private let state = Mutex(State())
+
+    init(node: BrokerNode, rules: ActiveRules, access: AccessControl) {
+        self.node = node
+        self.rules = rules
+        self.access = access
+    }
+
+    func start() { scheduleRead() }
+
+    func stop() { queue.sync { state.withLock { $0.isStopped = true } } }
+
+    /// - Parameter key: `received`, `sent`, `dropped`, `rule:<id>`, `sink:<id>`, `authentication:<index>` or `authorization:<index>`.
+    func rates(_ key: String) -> Rates { state.withLock { $0.counters[key]?.rates ?? Rates() } }
+
+    func samples(since milliseconds: Int) -> [MonitorSample] {
+        state.withLock { $0.samples.filter { $0.time >= milliseconds } }
+    }
+
+    /// At multiples of the interval on the wall clock, so that the samples of all nodes have the same times.
+    private func scheduleRead() {
+        let now = WallClock.microseconds / 1000
+        let due = (now + 1000) / Self.interval * Self.interval + Self.interval
+        queue.asyncAfter(deadline: .now() + .milliseconds(Int(due - now))) { [weak self] in
+            guard let self, !state.withLock({ $0.isStopped }) else { return }
+            read(at: Int(due))
+            scheduleRead()
+        }
+    }
+
+    private func read(at time: Int) {
+        let (totals, gauges) = (totals, Dictionary(uniqueKeysWithValues: node.statistics))
+        state.withLock { state in
+            let now = MonotonicClock.milliseconds
+            let seconds = max(1, Double(now - state.lastRead) / 1000)
+            state.lastRead = now
+            state.counters = Dictionary(
+                uniqueKeysWithValues: totals.map { key, total in
+                    (key, Self.advanced(state.counters[key], to: total, seconds))
+                })
+            guard time % (2 * Int(Self.interval)) == 0 else { return }
+            var values = Dictionary(uniqueKeysWithValues: Self.gauges.map { ($0, gauges[$0 + ".count"] ?? 0) })
+            for key in Self.messageCounters.keys {
+                values[key] = totals[key, default: 0] - state.sampled[key, default: 0]
+                state.sampled[key] = totals[key]
+            }
+            state.samples.append(MonitorSample(time: time, values: values))
+            if state.samples.count > Self.maxSamples { state.samples.removeFirst() }
+        }
+    }
+
+    private var totals: [String: Int] {
+        let metrics = Dictionary(uniqueKeysWithValues: node.metrics)
+        var totals = Self.messageCounters.mapValues { metrics[$0] ?? 0 }
+        for rule in rules.ruleStatuses { totals["rule:\(rule.id)"] = rule.totals.matched }
+        for sink in rules.sinkStatuses where !sink.isDraining { totals["sink:\(sink.id)"] = sink.counters.received }
+        for (name, chain) in [
+            ("authentication", access.authenticationCounts), ("authorization", access.authorizationChain.counts),
+        ] {
+            for (index, counts) in chain.map(\.totals).enumerated() {
+                totals["\(name):\(index)"] = counts.allowed + counts.denied + counts.unmatched
+            }
+        }
+        return totals
+    }
+
+    private static func advanced(_ counter: Counter?, to total: Int, _ seconds: Double) -> Counter {
+        var counter = counter ?? Counter(total: 0)
+        // The counter of a changed rule starts again at zero.
+        let rate = Double(total >= counter.total ? total - counter.total : total) / seconds
+        counter.total = total
+        counter.rates.current = rate
+        counter.rates.max = max(counter.rates.max, rate)
+        counter.rates.average += (rate - counter.rates.average) * min(1, seconds / 300)
+        return counter
+    }
+}

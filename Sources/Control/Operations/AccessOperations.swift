@@ -1,0 +1,257 @@
+package import Access
+import Broker
+import ConfigSchema
+import Foundation
+package import JSONTree
+
+/// The built-in users, access rules and bans of MQTT clients. All nodes of a cluster have the same.
+package enum AccessOperations {
+    package struct User: ControlMessage {
+        package var userId: String
+        package var isSuperuser: Bool
+    }
+
+    package struct UserRequest: ControlMessage {
+        package var userId: String
+        package var password: String?
+        package var isSuperuser: Bool?
+        /// Whether to store a SCRAM verifier.
+        package var scram: Bool?
+
+        package init(userId: String, password: String? = nil, isSuperuser: Bool? = nil, scram: Bool? = nil) {
+            self.userId = userId
+            self.password = password
+            self.isSuperuser = isSuperuser
+            self.scram = scram
+        }
+    }
+
+    package struct ImportRequest: ControlMessage {
+        /// The file, in base64.
+        package var content: String
+        /// Whether it holds passwords instead of hashes.
+        package var plain: Bool?
+
+        package init(content: String, plain: Bool? = nil) {
+            self.content = content
+            self.plain = plain
+        }
+    }
+
+    package struct Imported: ControlMessage {
+        package var added: Int
+        package var skipped: Int
+    }
+
+    /// `kind` is `clientid`, `username` or `all`.
+    package struct RuleList: ControlMessage {
+        package var kind: String
+        package var name: String = ""
+        package var rules: [JSONValue] = []
+
+        package init(kind: String, name: String = "", rules: [JSONValue] = []) {
+            self.kind = kind
+            self.name = name
+            self.rules = rules
+        }
+    }
+
+    package enum RuleMode: String, ControlMessage, CaseIterable { case append, create, replace, remove }
+
+    package struct RuleChange: ControlMessage {
+        package var mode: RuleMode
+        package var lists: [RuleList]
+
+        package init(mode: RuleMode, lists: [RuleList]) {
+            self.mode = mode
+            self.lists = lists
+        }
+    }
+
+    /// Times are seconds since 1970.
+    package struct BanRecord: ControlMessage {
+        package var kind: Ban.Kind
+        package var who: String
+        package var by: String?
+        package var reason: String?
+        package var at: Int64?
+        /// Nil for no end.
+        package var until: Int64?
+
+        package init(
+            kind: Ban.Kind, who: String, by: String? = nil, reason: String? = nil, at: Int64? = nil, until: Int64? = nil
+        ) {
+            self.kind = kind
+            self.who = who
+            self.by = by
+            self.reason = reason
+            self.at = at
+            self.until = until
+        }
+    }
+
+    package struct BanRequest: ControlMessage {
+        package var ban: BanRecord
+        /// Whether to replace an existing ban instead of failing.
+        package var replace: Bool
+
+        package init(ban: BanRecord, replace: Bool) {
+            self.ban = ban
+            self.replace = replace
+        }
+    }
+
+    static let all: [any AnyControlOperation] = [
+        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, bans,
+        addBan, removeBans,
+    ]
+
+    package static let reload = ControlOperation<Empty, Done>.change("access.reload") { plane, _, _ in
+        let problems = plane.reloadCredentials() + plane.node.reloadCertificates()
+        guard problems.isEmpty else {
+            throw ControlError(.rejected, "the previous content stays active:\n" + problems.joined(separator: "\n"))
+        }
+        switch plane.settings.pending {
+        case .broken(let reason):
+            throw ControlError(
+                .rejected,
+                "the files were read, but the configuration file has errors: \(reason)\nNext: sluice config show")
+        case .keys(let keys):
+            let changed = keys.filter { ["authentication", "authorization"].contains($0) }
+            guard !changed.isEmpty else { return Done() }
+            throw ControlError(
+                .rejected,
+                "the files were read, but the configuration file has changed in \(changed.joined(separator: " and ")), too\n"
+                    + "Next: restart the node; that file is read only at the start")
+        }
+    }
+
+    // MARK: Users
+
+    package static let users = ControlOperation<Empty, [User]>.query("users.list") { plane, _, _ in
+        plane.access.access.users.list.map { User(userId: $0.id, isSuperuser: $0.isSuperuser) }
+    }
+
+    package static let user = ControlOperation<Target, User>.query("users.show") { plane, _, target in
+        guard let record = plane.access.access.users.find(target.id) else {
+            throw ControlError(.notFound, "there is no user \"\(target.id)\"")
+        }
+        return User(userId: target.id, isSuperuser: record.isSuperuser)
+    }
+
+    package static let addUser = ControlOperation<UserRequest, Done>.change("users.add", audit: \.userId) {
+        plane, _, request in
+        guard let hash = try hash(request, plane) else { throw ControlError(.invalid, "the password is missing") }
+        try plane.access.change([.add(request.userId, UserRecord(hash: hash, isSuperuser: request.isSuperuser == true))]
+        )
+        return Done(
+            note: plane.access.access.asksUsers
+                ? nil : "it has no effect: the configuration's authentication has no built_in_database")
+    }
+
+    package static let updateUser = ControlOperation<UserRequest, Done>.change("users.update", audit: \.userId) {
+        plane, _, request in
+        try plane.access.change([
+            .update(request.userId, password: hash(request, plane), isSuperuser: request.isSuperuser)
+        ])
+        return Done()
+    }
+
+    /// Also ends the user's sessions.
+    package static let removeUser = ControlOperation<Target, Done>.change("users.del", audit: \.id) { plane, _, user in
+        try plane.access.change([.remove(user.id)])
+        return Done()
+    }
+
+    package static let importUsers = ControlOperation<ImportRequest, Imported>.change("users.import") {
+        plane, _, request in
+        guard let bytes = Data(base64Encoded: request.content).map(Array.init) else {
+            throw ControlError(.invalid, "the content is not base64")
+        }
+        let access = plane.access.access
+        let users = try UserFile.parse(
+            bytes, content: request.plain == true ? .plain(access.passwordAlgorithm) : .hash(access.importAlgorithm))
+        let added = try plane.access.change(users.map { .addMissing($0.id, $0.user) })
+        return Imported(added: added, skipped: users.count - added)
+    }
+
+    /// With the hashes of their passwords.
+    package static let exportUsers = ControlOperation<Empty, JSONValue>.query("users.export", .administer) {
+        plane, _, _ in
+        plane.access.access.users.exported
+    }
+
+    private static func hash(_ request: UserRequest, _ plane: ControlPlane) throws(ControlError) -> PasswordHash? {
+        guard let password = request.password else { return nil }
+        guard !password.isEmpty else { throw ControlError(.invalid, "the password is empty") }
+        let access = plane.access.access
+        guard
+            let hash = (request.scram == true ? access.scramAlgorithm : access.passwordAlgorithm).hash(
+                Array(password.utf8))
+        else {
+            throw ControlError(.rejected, "the configured algorithm can't take this password")
+        }
+        return hash
+    }
+
+    // MARK: Access rules
+
+    package static let rules = ControlOperation<Empty, [RuleList]>.query("acl.list") { plane, _, _ in
+        plane.access.access.rules.list.map { RuleList(kind: $0.subject.kind, name: $0.subject.value, rules: $0.rules) }
+    }
+
+    package static let changeRules = ControlOperation<RuleChange, Done>.change(
+        "acl.change", audit: { "\($0.mode) " + $0.lists.map { "\($0.kind) \($0.name)" }.joined(separator: ", ") }
+    ) { plane, _, request in
+        let changes = try request.lists.flatMap { list -> [BuiltInRules.Change] in
+            guard let subject = BuiltInRules.subject(list.kind, list.name) else {
+                throw ControlError(.invalid, "rules are for a clientid or a username, each with a name, or for all")
+            }
+            return switch request.mode {
+            case .append: list.rules.map { .add($0, subject) }
+            case .create: [.create(list.rules, subject)]
+            case .replace: [.replace(list.rules, subject)]
+            case .remove: [.remove(subject)]
+            }
+        }
+        try plane.access.change(rules: changes)
+        let hasEffect = request.mode == .remove || plane.access.access.asksRules
+        return Done(
+            note: hasEffect
+                ? nil : "it has no effect: the configuration's authorization.sources has no built_in_database")
+    }
+
+    // MARK: Bans
+
+    package static let bans = ControlOperation<Empty, [BanRecord]>.query("banned.list") { plane, _, _ in
+        plane.access.access.bans.list(now: Int64(time(nil))).map(record)
+    }
+
+    /// Also ends the matching sessions.
+    package static let addBan = ControlOperation<BanRequest, BanRecord>.change(
+        "banned.add", audit: { "\($0.ban.kind.rawValue) \($0.ban.who)" }
+    ) { plane, caller, request in
+        let (given, now) = (request.ban, Int64(time(nil)))
+        // The table removes the bans that have ended by a new ban's `at`.
+        guard (0...now + 60).contains(given.at ?? now), (now..<1 << 37).contains(given.until ?? now) else {
+            throw ControlError(.rejected, "until must be in the future, and at must not")
+        }
+        let ban = Ban(
+            kind: given.kind, who: given.who, by: given.by ?? caller.signature(local: "sluice ctl"),
+            reason: given.reason ?? "",
+            at: min(now, given.at ?? now), until: given.until)
+        try plane.access.change(bans: [request.replace ? .add(ban) : .create(ban)])
+        return record(ban)
+    }
+
+    package static let removeBans = ControlOperation<[BanRecord], Done>.change(
+        "banned.del", audit: { $0.prefix(20).map { "\($0.kind.rawValue) \($0.who)" }.joined(separator: ", ") }
+    ) { plane, _, bans in
+        try plane.access.change(bans: bans.map { .remove($0.kind, $0.who) })
+        return Done()
+    }
+
+    private static func record(_ ban: Ban) -> BanRecord {
+        BanRecord(kind: ban.kind, who: ban.who, by: ban.by, reason: ban.reason, at: ban.at, until: ban.until)
+    }
+}

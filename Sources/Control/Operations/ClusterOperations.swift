@@ -1,0 +1,158 @@
+import Broker
+import Cluster
+
+package enum ClusterOperations {
+    package struct JoinRequest: ControlMessage {
+        /// A member's name or address.
+        package var node: String
+        /// Whether to discard the data that only this node has.
+        package var discard: Bool?
+
+        package init(node: String, discard: Bool? = nil) {
+            self.node = node
+            self.discard = discard
+        }
+    }
+
+    package struct LeaveRequest: ControlMessage {
+        /// Whether to leave without moving the clients first.
+        package var now: Bool?
+
+        package init(now: Bool? = nil) {
+            self.now = now
+        }
+    }
+
+    package struct RemoveRequest: ControlMessage {
+        package var node: String
+        /// Whether to remove it even if it is alive.
+        package var live: Bool?
+
+        package init(node: String, live: Bool? = nil) {
+            self.node = node
+            self.live = live
+        }
+    }
+
+    package struct Comparison: ControlMessage {
+        package var same: Bool
+        package var nodes: [String]
+        package var problems: [String: String]
+    }
+
+    package struct DiscoveryRequest: ControlMessage {
+        package var enable: Bool
+
+        package init(enable: Bool) {
+            self.enable = enable
+        }
+    }
+
+    package struct Discovery: ControlMessage {
+        package var strategy: String
+        package var enabled: Bool
+        package var lastResult: String?
+    }
+
+    package struct BlockRequest: ControlMessage {
+        /// Whether to drop packets instead of closing the links.
+        package var silent: Bool
+        package var nodes: [String]
+
+        package init(silent: Bool, nodes: [String]) {
+            self.silent = silent
+            self.nodes = nodes
+        }
+    }
+
+    static let all: [any AnyControlOperation] = [
+        status, join, leave, forceLeave, check, discovery, setDiscovery, block,
+    ]
+
+    package static let status = ControlOperation<Empty, ClusterSummary>.query("cluster.status") { plane, _, _ in
+        ClusterSummary(plane)
+    }
+
+    package static let join = ControlOperation<JoinRequest, ClusterSummary>.change("cluster.join", audit: \.node) {
+        plane, _, request in
+        let cluster = try member(plane)
+        do throws(MetaFailure) {
+            let notes = try cluster.join(request.node, discards: request.discard == true)
+            plane.evacuation.joined()
+            return changed(plane, notes)
+        } catch {
+            // The join continues in the background.
+            if case .outcomeUnknown = error { plane.evacuation.joined() }
+            throw failed("Failed to join the cluster", error)
+        }
+    }
+
+    package static let leave = ControlOperation<LeaveRequest, ClusterSummary>.change("cluster.leave") {
+        plane, _, request in
+        changed(plane, try ClusterLeave(plane: plane, cluster: member(plane), isImmediate: request.now == true).run())
+    }
+
+    package static let forceLeave = ControlOperation<RemoveRequest, ClusterSummary>.change(
+        "cluster.force-leave", audit: \.node
+    ) {
+        plane, _, request in
+        let cluster = try member(plane)
+        do throws(MetaFailure) { try cluster.forceLeave(request.node, mayBeAlive: request.live == true) } catch {
+            throw failed("Failed to remove the node from cluster", error)
+        }
+        return changed(plane, [])
+    }
+
+    package static let check = ControlOperation<Empty, Comparison>.query("cluster.check") { plane, _, _ in
+        let (compared, problems) = try member(plane).check()
+        guard problems.isEmpty else {
+            let lines = problems.sorted { $0.key < $1.key }.map { "\n\($0.key): \($0.value)" }
+            throw ControlError(.rejected, "the state is not the same on all nodes:" + lines.joined())
+        }
+        return Comparison(same: true, nodes: compared, problems: problems)
+    }
+
+    package static let discovery = ControlOperation<Empty, Discovery>.query("cluster.discovery") { plane, _, _ in
+        Discovery(
+            strategy: plane.discovery?.strategy ?? "manual", enabled: plane.discovery?.isEnabled ?? false,
+            lastResult: plane.discovery?.lastResult)
+    }
+
+    package static let setDiscovery = ControlOperation<DiscoveryRequest, Discovery>.change(
+        "cluster.set-discovery", audit: { "\($0.enable)" }
+    ) { plane, caller, request in
+        guard let running = plane.discovery else {
+            throw ControlError(
+                .rejected,
+                "cluster.discovery_strategy is manual\nNext: set it to static or dns, and start the node again")
+        }
+        running.setEnabled(request.enable)
+        return try discovery.body(plane, caller, Empty())
+    }
+
+    /// Fault injection for tests: blocks the links to the named nodes, and unblocks all others.
+    package static let block = ControlOperation<BlockRequest, Done>.change(
+        "cluster.block", .local, audit: { $0.nodes.joined(separator: " ") }
+    ) { plane, _, request in
+        try member(plane).setBlocked(
+            Dictionary(request.nodes.map { (NodeName($0), request.silent ? MeshBlock.silent : .cut) }) { $1 })
+        return Done()
+    }
+
+    private static func member(_ plane: ControlPlane) throws(ControlError) -> ClusterNode {
+        guard let cluster = plane.cluster else { throw .noCluster }
+        return cluster
+    }
+
+    private static func changed(_ plane: ControlPlane, _ notes: [String]) -> ClusterSummary {
+        var summary = ClusterSummary(plane)
+        (summary.result, summary.notes) = ("ok", notes)
+        return summary
+    }
+
+    /// EMQX's sentence, with the reason and the next step.
+    static func failed(_ sentence: String, _ failure: MetaFailure) -> ControlError {
+        failure == .isSelf
+            ? ControlError(.conflict, "Ignore.") : ControlError(ControlError(failure).kind, "\(sentence): \(failure)")
+    }
+}

@@ -1,0 +1,152 @@
+import Broker
+import Cluster
+
+/// The cluster as one node sees it. A standalone node has only the two lists and `advice`.
+package struct ClusterSummary: ControlMessage {
+    package var runningNodes: [String]
+    package var stoppedNodes: [String]
+    package var name: String?
+    package var id: String?
+    package var epoch: Int?
+    package var featureLevel: Int?
+    package var quorum: Bool?
+    @Nullable package var leader: String?
+    package var voters: Int?
+    /// The number of commands that this node has applied.
+    package var applied: Int?
+    @Nullable package var problem: String?
+    /// Of this node's Raft log.
+    @Nullable package var snapshots: Snapshots?
+    package var nodes: [Node]?
+    /// What is wrong, and the next step.
+    package var advice: String?
+    /// `ok` after a change, like the next.
+    package var result: String?
+    package var notes: [String]?
+
+    package struct Node: ControlMessage {
+        package var node: String
+        package var role: String
+        /// `voter`, `standby`, `joining`, `stream`, `core` or `none`.
+        package var part: String
+        package var leader: Bool
+        package var alive: Bool
+        package var isSelf: Bool
+        package var state: String
+        @Nullable package var clients: Int?
+        @Nullable package var sessions: Int?
+        @Nullable package var lag: Int?
+        @Nullable package var rulesGeneration: Int?
+        package var address: String
+        package var version: String
+        /// Seconds since 1970.
+        package var joined: Int
+        @Nullable package var failure: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case isSelf = "self"
+            case node, role, part, leader, alive, state, clients, sessions, lag, rulesGeneration, address, version,
+                joined, failure
+        }
+    }
+
+    package struct Snapshots: ControlMessage {
+        @Nullable package var newest: Snapshot?
+        package var taken: Int
+        package var installed: Int
+        package var dropped: Int
+        package var relabelled: Int
+        package var refused: Int
+    }
+
+    package struct Snapshot: ControlMessage {
+        package var index: Int
+        package var bytes: Int
+        /// Seconds since 1970.
+        package var time: Int
+    }
+}
+
+extension ClusterSummary {
+    /// Asks all nodes, for at most a second.
+    init(_ plane: ControlPlane) {
+        guard let member = plane.cluster else {
+            self.init(runningNodes: [plane.node.name], stoppedNodes: [], advice: ControlError.noCluster.message)
+            return
+        }
+        let status = member.status()
+        let isKnown = status.clusterID != 0
+        let snapshots = status.snapshots.map { all in
+            Snapshots(
+                newest: all.newest.map {
+                    Snapshot(index: Int(clamping: $0.index), bytes: Int(clamping: $0.bytes), time: Int($0.time))
+                },
+                taken: Int(clamping: all.taken), installed: Int(clamping: all.installed),
+                dropped: Int(clamping: all.dropped),
+                relabelled: Int(clamping: all.relabelled), refused: Int(clamping: all.refused))
+        }
+        self.init(
+            runningNodes: isKnown ? status.nodes.filter(\.isAlive).map(\.member.name) : [plane.node.name],
+            stoppedNodes: isKnown ? status.nodes.filter { !$0.isAlive }.map(\.member.name) : member.others.sorted(),
+            name: status.name, id: metaHex(status.clusterID), epoch: Int(status.epoch),
+            featureLevel: Int(status.featureLevel),
+            quorum: status.hasQuorum, leader: status.leader, voters: status.voters, applied: Int(status.sequence),
+            problem: status.problem,
+            snapshots: snapshots, nodes: status.nodes.map(Self.node),
+            advice: isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member))
+    }
+
+    /// False until the node has received its cluster's state.
+    package var hasState: Bool { id != nil && id != metaHex(0) }
+
+    private static func node(_ node: ClusterStatus.Node) -> Node {
+        let state =
+            switch node.load?.availability {
+            case _ where !node.isAlive: "down"
+            case _ where node.failure != nil: "failed"
+            case .draining: "draining"
+            case .drained: "drained"
+            case .rebalancing: "rebalancing"
+            case .available, nil: "up"
+            }
+        return Node(
+            node: node.member.name, role: "\(node.member.role)", part: node.part, leader: node.isLeader,
+            alive: node.isAlive,
+            isSelf: node.isSelf, state: state, clients: node.load.map { Int(clamping: $0.clients) },
+            sessions: node.load.map { Int(clamping: $0.sessions) }, lag: node.lag.map(Int.init),
+            rulesGeneration: node.rulesGeneration.map(Int.init),
+            address: node.member.address, version: node.member.version, joined: Int(node.member.joined),
+            failure: node.failure)
+    }
+
+    private static func advice(_ status: ClusterStatus, _ member: ClusterNode) -> String? {
+        if let exclusion = member.exclusion { return advice(exclusion) }
+        guard !status.hasQuorum else { return nil }
+        if let problem = status.problem { return "\(problem).\nNext: \(status.remedy ?? "read its log")" }
+        guard member.options.role == .core else {
+            return
+                "Next: start the cores that are down; if more than half of them are lost for good, sluice ctl cluster recover on one that is left"
+        }
+        return
+            "\(startOthers); if they are lost for good, stop this one and: sluice ctl cluster recover --keep \(member.options.name)"
+    }
+
+    private static func adviceWithoutState(_ member: ClusterNode) -> String {
+        if let seed = member.identity.joining.first {
+            return "The node joins the cluster at \(seed), and has not heard yet that it is in.\n"
+                + "Next: see that a core there can be reached; sluice ctl cluster leave abandons the join"
+        }
+        if let exclusion = member.exclusion { return advice(exclusion) }
+        guard member.hasOthers else { return "The node is in no cluster.\nNext: sluice ctl cluster join <Node>" }
+        let others = member.others.sorted().joined(separator: ", ")
+        return
+            "The node is in a cluster with \(others), and waits for a majority of the cores to get its state.\n\(startOthers)"
+    }
+
+    private static func advice(_ exclusion: MeshRefusal) -> String {
+        "The others refuse this node: \(exclusion.explanation).\nNext: sluice ctl cluster join <Node>"
+    }
+
+    private static let startOthers =
+        "Next: start the nodes that are down; if one has a new address: sluice ctl cluster join <Address>"
+}

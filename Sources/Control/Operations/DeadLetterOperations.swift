@@ -1,0 +1,191 @@
+import Broker
+import Buffers
+import ConfigSchema
+import Sinks
+
+/// All conditions must hold. A time is a duration before the present, such as `2h`, or RFC 3339.
+package struct DeadLetterQuery: ControlMessage {
+    /// A letter's number, a `webhook-id` or a message id.
+    package var id: String?
+    package var sink: String?
+    /// A part of the cause.
+    package var cause: String?
+    package var since: String?
+    package var until: String?
+    /// For showing: how many of the latest.
+    package var limit: Int?
+    /// For showing: by node, only letters with a lower number.
+    package var before: [String: UInt64]?
+    package var dryRun: Bool?
+
+    package init(
+        id: String? = nil, sink: String? = nil, cause: String? = nil, since: String? = nil, until: String? = nil,
+        limit: Int? = nil, before: [String: UInt64]? = nil, dryRun: Bool? = nil
+    ) {
+        self.id = id
+        self.sink = sink
+        self.cause = cause
+        self.since = since
+        self.until = until
+        self.limit = limit
+        self.before = before
+        self.dryRun = dryRun
+    }
+
+    fileprivate var summary: String {
+        [
+            ("id", id), ("sink", sink), ("cause", cause), ("since", since), ("until", until),
+            ("dry_run", dryRun == true ? "true" : nil),
+        ]
+        .compactMap { name, value in value.map { "\(name)=\($0)" } }.joined(separator: " ")
+    }
+}
+
+package struct DeadLetterRecord: ControlMessage {
+    package var number: UInt64
+    /// The row's `webhook-id`.
+    package var id: String
+    @Nullable package var messageId: String?
+    /// Milliseconds since 1970.
+    package var at: Int
+    package var sink: String
+    package var rule: String
+    package var cause: String
+    package var error: String
+    package var attempts: Int
+    @Nullable package var status: Int?
+    @Nullable package var location: String?
+    package var response: String
+    package var request: RequestRecord
+}
+
+/// One node's dead letters.
+package enum DeadLetterOperations {
+    package struct Group: ControlMessage {
+        package var sink: String
+        package var cause: String
+        package var count: Int
+        package var firstAt: Int
+        package var lastAt: Int
+        /// Of the latest letter, like the next.
+        package var error: String
+        package var response: String
+    }
+
+    package struct Replayed: ControlMessage {
+        package var replayed: Int
+        package var skipped: Int
+        /// How many letters stay, by reason.
+        package var reasons: [String: Int]
+        package var dryRun: Bool
+    }
+
+    package struct Purged: ControlMessage {
+        package var purged: Int
+        package var dryRun: Bool
+    }
+
+    private static let maxShownBytes = 16 << 20
+
+    static let all: [any AnyControlOperation] = [groups, show, replay, purge]
+
+    /// By sink and cause.
+    package static let groups = ControlOperation<DeadLetterQuery, [Group]>.query("dlq.list") { plane, caller, query in
+        var groups: [[String]: Group] = [:]
+        try forEachPage(query, plane) { page in
+            for letter in page {
+                let known = groups[[letter.sink, letter.cause]]
+                groups[[letter.sink, letter.cause]] = Group(
+                    sink: letter.sink, cause: letter.cause, count: (known?.count ?? 0) + 1,
+                    firstAt: known?.firstAt ?? Int(letter.time),
+                    lastAt: Int(letter.time), error: letter.reason, response: caller.seesPayloads ? letter.response : ""
+                )
+            }
+        }
+        return groups.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)
+    }.slow
+
+    /// The latest letters, the oldest of them first; fewer than the limit if their bodies exceed 16 MiB.
+    package static let show = ControlOperation<DeadLetterQuery, Page<DeadLetterRecord>>.query("dlq.show", .administer) {
+        plane, _, query in
+        let limit = query.limit ?? 10
+        guard (1...1000).contains(limit) else { throw ControlError(.invalid, "the limit is a number from 1 to 1000") }
+        var (latest, count): ([DeadLetter], Int) = ([], 0)
+        try forEachPage(query, plane) { page in
+            let page = page.filter { $0.number < query.before?[plane.node.name] ?? .max }
+            count += page.count
+            latest = (latest + page).suffix(limit)
+            var bytes = latest.reduce(0) { $0 + ($1.request.body?.count ?? 0) }
+            while latest.count > 1, bytes > maxShownBytes { bytes -= latest.removeFirst().request.body?.count ?? 0 }
+        }
+        let records = latest.map {
+            DeadLetterRecord(
+                number: $0.number, id: $0.deliveryID, messageId: $0.messageID, at: Int($0.time), sink: $0.sink,
+                rule: $0.ruleID,
+                cause: $0.cause, error: $0.reason, attempts: $0.attempts, status: $0.status, location: $0.location,
+                response: $0.response, request: RequestRecord($0.request))
+        }
+        return Page(data: records, count: count)
+    }.slow
+
+    package static let replay = ControlOperation<DeadLetterQuery, Replayed>.change("dlq.replay", audit: \.summary) {
+        plane, _, query in
+        let replay = try plane.rules.active.runtime.replay(filter(query, plane), isDryRun: query.dryRun == true)
+        guard query.id == nil || replay.replayed > 0 || !replay.skipped.isEmpty else { throw notFound }
+        return Replayed(
+            replayed: replay.replayed, skipped: replay.skipped.values.reduce(0, +), reasons: replay.skipped,
+            dryRun: query.dryRun == true)
+    }
+
+    package static let purge = ControlOperation<DeadLetterQuery, Purged>.change("dlq.purge", audit: \.summary) {
+        plane, _, query in
+        var count = 0
+        try forEachPage(query, plane) { page throws(SinkFailure) in
+            if query.dryRun != true { try plane.rules.active.runtime.deadLetters.remove(page.map(\.number)) }
+            count += page.count
+        }
+        return Purged(purged: count, dryRun: query.dryRun == true)
+    }
+
+    private static let notFound = ControlError(.notFound, "there is no such dead letter\nNext: sluice ctl dlq list")
+
+    private static func forEachPage(
+        _ query: DeadLetterQuery, _ plane: ControlPlane, _ body: ([DeadLetter]) throws(SinkFailure) -> Void
+    ) throws {
+        var isFound = false
+        try plane.rules.active.runtime.deadLetters.forEachPage(matching: filter(query, plane)) {
+            page throws(SinkFailure) in
+            isFound = true
+            try body(page)
+            return true
+        }
+        guard isFound || query.id == nil else { throw notFound }
+    }
+
+    private static func filter(_ query: DeadLetterQuery, _ plane: ControlPlane) throws(ControlError) -> DeadLetterFilter
+    {
+        // An unset shell variable must not turn a filter into "all".
+        for (name, value) in [("sink", query.sink), ("cause", query.cause)] where value == "" {
+            throw ControlError(.invalid, "\(name) is empty")
+        }
+        var filter = DeadLetterFilter()
+        filter.id = query.id
+        let running = Set(plane.rules.active.sinkStatuses.flatMap { [$0.id, $0.name] })
+        filter.sink = query.sink.map { SinkOperations.names(for: $0).first(where: running.contains) ?? $0 }
+        filter.cause = query.cause
+        filter.since = try query.since.map { text throws(ControlError) in try milliseconds(text, of: "since") } ?? .min
+        filter.until = try query.until.map { text throws(ControlError) in try milliseconds(text, of: "until") } ?? .max
+        return filter
+    }
+
+    private static func milliseconds(_ text: String, of name: String) throws(ControlError) -> Int64 {
+        if let duration = Units.duration(text), let past = Int64(exactly: (duration / .milliseconds(1)).rounded()) {
+            return WallClock.microseconds / 1000 - past
+        }
+        guard let nanoseconds = Timestamp.nanoseconds(text) else {
+            throw ControlError(
+                .invalid, "\(name) is a duration such as 2h, or a time such as 2026-01-02T03:04:05Z, not \"\(text)\"")
+        }
+        return nanoseconds / 1_000_000
+    }
+}

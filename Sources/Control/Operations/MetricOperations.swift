@@ -1,0 +1,155 @@
+import Access
+import Broker
+import Buffers
+import ConfigSchema
+
+/// An authenticator or an authorization source, with this node's counts.
+package struct DeciderRecord: ControlMessage {
+    package var id: String
+    /// Why it cannot be reached.
+    package var problem: String?
+    package var allowed: Int
+    package var denied: Int
+    package var unmatched: Int
+    package var rates: Rates
+}
+
+/// Everything that one node reports to Prometheus.
+package struct MetricsReport: ControlMessage {
+    package var node: String
+    package var version: String
+    package var uptimeMs: Int
+    package var host: HostStatus
+    package var gauges: [String: Int]
+    package var counters: [String: Int]
+    package var activeAlarms: Int
+    package var runningNodes: Int
+    package var stoppedNodes: Int
+    package var snapshotsTaken: Int?
+    package var snapshotsInstalled: Int?
+    package var rulesGeneration: Int
+    package var rulesLoaded: Bool
+    /// Seconds since 1970.
+    package var rulesLoadedAt: Int
+    package var rules: [RuleRecord]
+    package var sinks: [SinkRecord]
+    package var connectors: [ConnectorState]
+    package var deadLetters: [String: Int]
+    package var deciders: MetricOperations.Deciders
+    package var users: Int
+    package var accessRules: Int
+    package var bans: Int
+
+    package struct ConnectorState: ControlMessage {
+        package var id: String
+        package var isEnabled: Bool
+        package var isConnected: Bool
+    }
+}
+
+package enum MetricOperations {
+    package struct History: ControlMessage {
+        package var seconds: Int
+
+        package init(seconds: Int) {
+            self.seconds = seconds
+        }
+    }
+
+    package struct Current: ControlMessage {
+        package var rates: [String: Double]
+        package var gauges: [String: Int]
+        package var uptimeMs: Int
+    }
+
+    package struct Deciders: ControlMessage {
+        package var authentication: [DeciderRecord]
+        package var authorization: [DeciderRecord]
+    }
+
+    static let all: [any AnyControlOperation] = [statistics, counters, history, current, deciders, report]
+
+    package static let statistics = ControlOperation<Empty, [String: Int]>.query("broker.stats") { plane, _, _ in
+        Dictionary(uniqueKeysWithValues: plane.node.statistics)
+    }
+
+    package static let counters = ControlOperation<Empty, [String: Int]>.query("broker.metrics") { plane, _, _ in
+        Dictionary(uniqueKeysWithValues: plane.node.metrics)
+    }
+
+    package static let history = ControlOperation<History, [MonitorSample]>.query("monitor.history") {
+        plane, _, request in
+        guard (0...1 << 32).contains(request.seconds) else {
+            throw ControlError(.invalid, "the period is out of range")
+        }
+        return plane.monitor.samples(since: Int(WallClock.microseconds / 1000) - request.seconds * 1000)
+    }
+
+    package static let current = ControlOperation<Empty, Current>.query("monitor.current") { plane, _, _ in
+        Current(
+            rates: Dictionary(
+                uniqueKeysWithValues: ["received", "sent", "dropped"].map { ($0, plane.monitor.rates($0).current) }),
+            gauges: Dictionary(uniqueKeysWithValues: plane.node.statistics),
+            uptimeMs: Int(plane.node.uptimeMilliseconds))
+    }
+
+    package static let deciders = ControlOperation<Empty, Deciders>.query("access.deciders") { plane, _, _ in
+        let access = plane.access.access
+        func records(_ chain: String, _ ids: [String], _ counts: [DecisionCounts]) -> [DeciderRecord] {
+            zip(ids, counts.map(\.totals)).enumerated().map { index, entry in
+                DeciderRecord(
+                    id: entry.0,
+                    problem: access.problems.first { $0.source.hasPrefix("\(chain):\(index + 1):") }?.reason,
+                    allowed: entry.1.allowed, denied: entry.1.denied, unmatched: entry.1.unmatched,
+                    rates: plane.monitor.rates("\(chain):\(index)"))
+            }
+        }
+        let types = access.settings.authorization.sources.map { source in
+            switch source {
+            case .file, .inline: "file"
+            case .builtIn: "built_in_database"
+            case .http: "http"
+            }
+        }
+        return Deciders(
+            authentication: records(
+                "authentication", access.settings.authenticators.map(\.id), access.authenticationCounts),
+            authorization: records("authorization", types, access.authorizationChain.counts))
+    }
+
+    package static let report = ControlOperation<Empty, MetricsReport>.query("metrics.report") { plane, caller, none in
+        let (node, access, summary) = (plane.node, plane.access.access, plane.rules.summary)
+        let (letters, members) = (plane.rules.active.runtime.deadLetters, plane.cluster?.memberCounts)
+        let (size, losses, snapshots) = (letters.size, letters.losses, plane.cluster?.logSnapshots)
+        let sinks = try SinkOperations.list.body(plane, caller, none)
+        return MetricsReport(
+            node: node.name, version: node.version, uptimeMs: Int(node.uptimeMilliseconds), host: .current,
+            gauges: try statistics.body(plane, caller, none), counters: try counters.body(plane, caller, none),
+            activeAlarms: node.alarms.activated.count, runningNodes: members?.running ?? 1,
+            stoppedNodes: members?.stopped ?? 0,
+            snapshotsTaken: snapshots.map { Int(clamping: $0.taken) },
+            snapshotsInstalled: snapshots.map { Int(clamping: $0.installed) },
+            rulesGeneration: summary.generation, rulesLoaded: summary.lastFailure == nil,
+            rulesLoadedAt: summary.lastSuccess,
+            rules: plane.rules.ruleStatuses.map { RuleRecord($0, plane, caller) }, sinks: sinks,
+            connectors: connectors(plane, sinks),
+            deadLetters: [
+                "count": size.count, "bytes": size.bytes, "expired": losses.expired, "over_limit": losses.overLimit,
+                "unstored": losses.unstored,
+            ], deciders: try deciders.body(plane, caller, none), users: access.users.count,
+            accessRules: access.rules.count,
+            bans: access.bans.list(now: WallClock.microseconds / 1_000_000).count)
+    }
+
+    /// A connector has no connection of its own: it counts as connected unless one of its actions is disconnected.
+    private static func connectors(_ plane: ControlPlane, _ sinks: [SinkRecord]) -> [MetricsReport.ConnectorState] {
+        let documents = plane.rules.editor.catalog.entries.values.map(\.document)
+        let down = Set(sinks.filter { $0.status == "disconnected" }.map(\.id))
+        let failing = Set(
+            documents.filter { $0.kind == .action && down.contains($0.typedName) }.compactMap(\.connectorID))
+        return documents.filter { $0.kind == .connector }.map {
+            .init(
+                id: $0.typedName, isEnabled: $0.isEnabled, isConnected: $0.isEnabled && !failing.contains($0.typedName))
+        }.sorted { $0.id < $1.id }
+    }
+}

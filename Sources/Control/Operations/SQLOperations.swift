@@ -1,0 +1,98 @@
+import Buffers
+package import JSONTree
+import RuleEngine
+import RuleFiles
+
+/// Checks and evaluates a statement without installing it.
+package enum SQLOperations {
+    package struct Statement: ControlMessage {
+        package var sql: String
+        /// `event_type` and that event's columns; the others have example values.
+        package var context: [String: JSONValue]?
+
+        package init(sql: String, context: [String: JSONValue]? = nil) {
+            self.sql = sql
+            self.context = context
+        }
+    }
+
+    package struct Diagnostic: ControlMessage {
+        package var severity: String
+        package var code: String
+        package var message: String
+        package var hint: String?
+        package var line: Int
+        package var column: Int
+    }
+
+    package struct CheckResult: ControlMessage {
+        package var valid: Bool
+        package var diagnostics: [Diagnostic]
+    }
+
+    package struct TestResult: ControlMessage {
+        /// One JSON text per row.
+        package var rows: [String]
+        package var isForeach: Bool
+        /// Why there is no row: `from`, `where`, `incase` or `foreach`.
+        package var reason: String?
+        package var message: String?
+    }
+
+    private static let maxStatementBytes = 256 * 1024
+
+    package static let check = ControlOperation<Statement, CheckResult>.query("rules.check") { _, _, request in
+        let (rule, findings) = try compile(request.sql)
+        return CheckResult(
+            valid: rule != nil,
+            diagnostics: findings.map {
+                Diagnostic(
+                    severity: $0.isError ? "error" : "warning", code: $0.code, message: $0.message, hint: $0.hint,
+                    line: $0.line, column: $0.column)
+            })
+    }
+
+    /// `getenv` sees no variables here.
+    package static let test = ControlOperation<Statement, TestResult>.query("rules.test", .administer) {
+        _, _, request in
+        let (compiled, findings) = try compile(request.sql)
+        guard let rule = compiled else {
+            throw ControlError(.rejected, findings.filter(\.isError).map(\.picture).joined(separator: "\n"))
+        }
+        let outcome: TriedRule.Outcome
+        do throws(TryRequest.Mistake) { outcome = try rule.run(event(request.context ?? [:])) } catch {
+            throw ControlError(.rejected, "context: " + error.description.replacing(#/^--\w+: /#, with: ""))
+        }
+        switch outcome {
+        case .rows(let rows): return TestResult(rows: rows, isForeach: rule.isForeach)
+        case .noRow(let reason, let text):
+            return TestResult(rows: [], isForeach: rule.isForeach, reason: reason.rawValue, message: text)
+        case .failed(let name, let explanation, _): throw ControlError(.rejected, "\(name): \(explanation)")
+        }
+    }
+
+    private static func compile(_ sql: String) throws(ControlError) -> (rule: TriedRule?, findings: [TriedRule.Finding])
+    {
+        guard sql.utf8.count <= maxStatementBytes else {
+            throw ControlError(.tooLarge, "a statement has at most \(maxStatementBytes) bytes")
+        }
+        return TriedRule.compile(sql)
+    }
+
+    /// EMQX's example values apply to the columns that are left out.
+    private static func event(_ context: [String: JSONValue]) -> TryRequest {
+        var request = TryRequest(nowNanoseconds: WallClock.microseconds * 1000)
+        var columns = context.filter { $0.value != .null }
+        request.event = columns.removeValue(forKey: "event_type")?.string
+        if request.event == "message_publish" || request.event == nil && columns["topic"] != nil {
+            request.event = "message_publish"
+            columns.merge(["clientid": "c_emqx", "username": "u_emqx", "qos": 1, "payload": #"{"msg":"hello"}"#]) {
+                given, _ in given
+            }
+        }
+        request.settings = columns.sorted { $0.key < $1.key }.map { name, value in
+            "\(name)=\(name == "payload" ? value.string ?? value.text : value.text)"
+        }
+        return request
+    }
+}

@@ -1,0 +1,135 @@
+import Foundation
+import Sinks
+
+/// A sink with one node's counters.
+package struct SinkRecord: ControlMessage {
+    package var id: String
+    package var type: String
+    package var name: String
+    package var status: String
+    @Nullable package var statusReason: String?
+    /// It has been removed, and delivers what it still has.
+    package var draining: Bool
+    package var paused: Bool
+    package var concurrencyLimit: Int
+    package var problems: [String]
+    /// Short forms of the problems, such as `losing rows`.
+    package var flags: [String]
+    /// By EMQX's names.
+    package var metrics: [String: Int]
+    package var rates: Rates
+    package var bufferedBytes: Int
+    package var oldestAgeMs: Int?
+    @Nullable package var lastError: String?
+    @Nullable package var lastRefusal: AttemptRecord?
+    package var rules: [Use]
+    /// Nil for a sink that sends no requests.
+    package var requests: Requests?
+
+    package struct Use: ControlMessage {
+        package var id: String
+        package var metrics: [String: Int]
+    }
+
+    package struct Requests: ControlMessage {
+        /// By class: `2xx` to `5xx`, or `none`.
+        package var responses: [String: Int]
+        /// The upper bounds of the buckets, in seconds.
+        package var bounds: [Double]
+        /// Not cumulative; the last one has no bound.
+        package var buckets: [Int]
+        package var totalSeconds: Double
+    }
+
+    /// The keys of ``metrics`` in the order in which they are shown.
+    package static let metricNames = SinkCounters().named.map(\.name)
+}
+
+extension SinkRecord {
+    init(_ sink: SinkStatus, rates: Rates, _ caller: Caller) {
+        var flags: [String] = []
+        if sink.trouble.loss != nil {
+            flags.append(sink.trouble.losesRows ? "losing rows" : "losing rows to dead letters")
+        }
+        if sink.trouble.holdsPublishers { flags.append("holding publishers") }
+        let reason: String? = if case .disconnected(let text) = sink.state { text } else { nil }
+        let requests = sink.deliveries.map(\.statistics).map {
+            Requests(
+                responses: Dictionary(uniqueKeysWithValues: $0.statusClasses),
+                bounds: DeliveryStatistics.bounds.map { Double($0) / 1e6 },
+                buckets: $0.buckets, totalSeconds: Double($0.totalMicroseconds) / 1e6)
+        }
+        self.init(
+            id: sink.id, type: sink.type, name: sink.name, status: sink.state.name, statusReason: reason,
+            draining: sink.isDraining,
+            paused: sink.isPaused, concurrencyLimit: sink.concurrencyLimit, problems: sink.trouble.phrases,
+            flags: flags,
+            metrics: Dictionary(uniqueKeysWithValues: sink.counters.named), rates: rates,
+            bufferedBytes: sink.bufferedBytes,
+            oldestAgeMs: sink.oldestAge.map { Int($0 / .milliseconds(1)) }, lastError: sink.lastError,
+            lastRefusal: sink.deliveries?.lastRefusal.map { AttemptRecord($0, caller) },
+            rules: sink.rules.map { Use(id: $0.ruleID, metrics: Dictionary(uniqueKeysWithValues: $0.counters.named)) },
+            requests: requests)
+    }
+}
+
+/// One request of a webhook. A receiver may echo the payload, so a viewer sees neither `response` nor `location`.
+package struct AttemptRecord: ControlMessage {
+    /// Milliseconds since 1970.
+    package var at: Int
+    /// The request's `webhook-id`.
+    package var id: String
+    @Nullable package var messageId: String?
+    package var rows: Int
+    package var attempt: Int
+    @Nullable package var status: Int?
+    /// `delivered`, `refused` or `retry`.
+    package var outcome: String
+    @Nullable package var error: String?
+    @Nullable package var location: String?
+    package var response: String
+    package var timingsMs: [String: Double]
+}
+
+extension AttemptRecord {
+    init(_ attempt: DeliveryAttempt, _ caller: Caller) {
+        let outcome =
+            switch attempt.verdict {
+            case .delivered: "delivered"
+            case .permanent: "refused"
+            case .retryable, .paused, .obstructed: "retry"
+            }
+        let timings = attempt.timings
+        let phases = [
+            "resolved": timings.resolved, "connected": timings.connected, "tls": timings.tlsDone,
+            "first_byte": timings.firstByte,
+            "total": timings.total,
+        ]
+        self.init(
+            at: Int(attempt.time), id: attempt.id.text, messageId: attempt.messageID.text, rows: attempt.rows,
+            attempt: attempt.number,
+            status: attempt.status, outcome: outcome, error: attempt.verdict.reason,
+            location: caller.seesPayloads ? attempt.location : nil,
+            response: caller.seesPayloads ? attempt.response : "", timingsMs: phases.mapValues { Double($0) / 1000 })
+    }
+}
+
+/// With secrets masked.
+package struct RequestRecord: ControlMessage {
+    package var method: String
+    package var url: String
+    package var headers: [String: String]
+    @Nullable package var body: String?
+    /// `utf8` or `base64`.
+    package var bodyEncoding: String
+}
+
+extension RequestRecord {
+    init(_ request: RequestPreview) {
+        let text = request.body.flatMap { String(validating: $0, as: UTF8.self) }
+        self.init(
+            method: request.method, url: request.url, headers: Dictionary(request.headers) { first, _ in first },
+            body: text ?? request.body.map { Data($0).base64EncodedString() },
+            bodyEncoding: text == nil && request.body != nil ? "base64" : "utf8")
+    }
+}

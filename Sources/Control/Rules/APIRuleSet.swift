@@ -1,0 +1,135 @@
+import Cluster
+import ConfigSchema
+import JSONTree
+import RuleFiles
+
+/// The objects that were made through the API. They are stored as rule files of their own owner, so the variables and
+/// defaults of other files never reach them. [ADR-0025]
+struct APIRuleSet {
+    /// Objects are spread over this many files, so that one change stores a small file again.
+    private static let fileCount: UInt64 = 16
+
+    /// By id.
+    private(set) var documents: [String: RuleObjectDocument]
+    let catalog: RuleCatalog
+
+    init(_ catalog: RuleCatalog) {
+        self.catalog = catalog
+        documents = catalog.entries.filter { $0.value.owned.owner == RuleOwner.api }.mapValues(\.document)
+    }
+
+    // MARK: Changes
+
+    /// - Throws: if the object is defined in a file.
+    func editable(_ id: String) throws(ControlError) -> RuleObjectDocument? {
+        if let entry = catalog.entries[id], let origin = entry.origin {
+            let next =
+                entry.owned.owner == RuleOwner.applied
+                ? "change that file and run sluice rules apply" : "change that file on \(entry.owned.owner)"
+            throw ControlError(
+                .readOnly, "\(id) is defined in \(origin), so it is read-only\nNext: \(next)",
+                details: ["file": .string(entry.owned.object.file), "line": .integer(Int(entry.owned.object.line))])
+        }
+        return documents[id]
+    }
+
+    mutating func put(_ document: RuleObjectDocument) throws(ControlError) {
+        guard document.hasValidName, !document.name.hasPrefix("x-") else {
+            throw ControlError(
+                .rejected,
+                "a name has up to 255 letters, digits, - and _, and begins with a letter or digit but not with x-")
+        }
+        let previous = try editable(document.id)
+        var document = document
+        document.value = try RuleSecrets.restored(document.value, from: previous?.value)
+        documents[document.id] = document
+    }
+
+    mutating func remove(_ id: String) { documents[id] = nil }
+
+    // MARK: Files
+
+    /// Whether a definition's `file:line` is in one of these files.
+    static func isOrigin(_ origin: String) -> Bool { origin.hasPrefix("<api ") }
+
+    var files: [RuleFileContent] {
+        Dictionary(grouping: documents.values) { metaHash($0.id.utf8) % Self.fileCount }
+            .sorted { $0.key < $1.key }.map { Self.file("<api \($0.key)>", $0.value) }
+    }
+
+    /// Nil if there are no objects.
+    var exported: RuleFileContent? {
+        let masked = documents.values.map { document in
+            var document = document
+            document.value = RuleSecrets.masked(document.value)
+            return document
+        }
+        return masked.isEmpty ? nil : Self.file("api.yaml", masked)
+    }
+
+    private static func file(_ path: String, _ documents: [RuleObjectDocument]) -> RuleFileContent {
+        var roots: JSONValue = [:]
+        for document in documents {
+            var root = roots[document.kind.root] ?? [:]
+            if document.type.isEmpty {
+                root[document.name] = document.value
+            } else {
+                var typed = root[document.type] ?? [:]
+                typed[document.name] = document.value
+                root[document.type] = typed
+            }
+            roots[document.kind.root] = root
+        }
+        return RuleFileContent(path: path, bytes: Array(("version: 1\n" + roots.yaml).utf8))
+    }
+
+    // MARK: Checks
+
+    /// Only new errors count: an object whose action has left another owner's files must not block other changes.
+    /// - Returns: the index of the files.
+    func check(against before: APIRuleSet, _ options: RuleFileLoader.LoadOptions) throws(ControlError) -> [RuleObject] {
+        var errors = errors(options)
+        if !errors.isEmpty {
+            let known = Dictionary(before.errors(options).map { ($0, 1) }, uniquingKeysWith: +)
+            let counts = Dictionary(errors.map { ($0, 1) }, uniquingKeysWith: +)
+            errors.removeAll { counts[$0, default: 0] <= known[$0, default: 0] }
+        }
+        guard errors.isEmpty else { throw Self.invalid(errors) }
+        return SubmittedRuleFiles.index(files.map(\.source))
+    }
+
+    static func compile(_ draft: RuleObjectDocument, _ options: RuleFileLoader.LoadOptions) throws(ControlError)
+        -> RuleSetDefinition
+    {
+        let loaded = RuleFileLoader.load([file("<api>", [draft]).source], restricted(options))
+        guard loaded.isValid else { throw invalid(errors(in: loaded)) }
+        return loaded.definition
+    }
+
+    private func errors(_ options: RuleFileLoader.LoadOptions) -> [String] {
+        var options = Self.restricted(options)
+        for entry in catalog.entries.values where entry.origin != nil && entry.document.kind == .action {
+            options.externalActions.insert("\(entry.document.type):\(entry.document.name)")
+        }
+        return Self.errors(in: RuleFileLoader.load(files.map(\.source), options))
+    }
+
+    /// Without their positions, which are in files that the caller has never seen.
+    private static func errors(in loaded: LoadedRules) -> [String] {
+        loaded.problems.filter { $0.severity == .error }.map {
+            "\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? "")
+        }
+    }
+
+    private static func restricted(_ options: RuleFileLoader.LoadOptions) -> RuleFileLoader.LoadOptions {
+        var options = options
+        options.isRestricted = true
+        options.acceptsLiteralSecrets = true
+        options.actionsElsewhere = [:]
+        return options
+    }
+
+    private static func invalid(_ errors: [String]) -> ControlError {
+        ControlError(.rejected, errors.prefix(20).joined(separator: "\n"))
+    }
+}

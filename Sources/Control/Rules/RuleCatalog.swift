@@ -1,0 +1,44 @@
+import Cluster
+import RuleFiles
+
+/// The active rules, actions and connectors as they are written, with their owners.
+struct RuleCatalog: Sendable {
+    struct Entry: Sendable {
+        let document: RuleObjectDocument
+        let owned: OwnedRuleObject
+
+        /// `file:line`; nil for an object that was made through the API.
+        var origin: String? { owned.owner == RuleOwner.api ? nil : owned.object.origin }
+    }
+
+    /// By id.
+    let entries: [String: Entry]
+    private let parsed: [BlobID: [RuleObjectDocument]]
+
+    /// - Parameter previous: its files are not parsed again.
+    init(_ state: MetaState, reusing previous: RuleCatalog?) {
+        var parsed: [BlobID: [RuleObjectDocument]] = [:]
+        var entries: [String: Entry] = [:]
+        for (owner, bundle) in state.rules.bundles {
+            for file in bundle.files {
+                let content = RuleFileContent(path: file.path, bytes: state.bytes(of: file) ?? [])
+                let documents =
+                    parsed[file.blob] ?? previous?.parsed[file.blob] ?? RuleObjectDocument.all(in: [content.source])
+                parsed[file.blob] = documents
+                for document in documents {
+                    guard let owned = state.rules.objects[document.id], owned.owner == owner,
+                        owned.object.file == file.path
+                    else { continue }
+                    entries[document.id] = Entry(document: document, owned: owned)
+                }
+            }
+        }
+        self.entries = entries
+        self.parsed = parsed
+    }
+
+    /// A rule by its id, or by the name of the short form that made it.
+    func rule(named name: String) -> Entry? {
+        RuleObjectDocument.ruleIDs(forName: name).lazy.compactMap { entries["rule:\($0)"] }.first
+    }
+}

@@ -1,0 +1,101 @@
+package import Broker
+package import Cluster
+package import ConfigSchema
+package import Logging
+
+/// Decides which rules a node runs: those in its files, and those that were applied or made through the API.
+/// A rule set is checked, tested and activated as a whole or not at all.
+package final class RuleDeployment: Sendable {
+    package struct Options: Sendable {
+        package var paths: [String]
+        /// Whether a missing path is an error.
+        package var requiresPaths: Bool
+        package var testsOnLoad: RuleFileSettings.TestsOnLoad
+        package var nodeName: String
+        package var sinks: ActiveRules.Options
+        /// Whether this node's files count, or only the cluster's rules.
+        package var readsFiles = true
+        /// Whether a node that starts with invalid files is not ready until they are fixed.
+        package var requiresValid = false
+
+        package init(
+            paths: [String], requiresPaths: Bool, testsOnLoad: RuleFileSettings.TestsOnLoad, nodeName: String,
+            dataDirectory: String
+        ) {
+            self.paths = paths
+            self.requiresPaths = requiresPaths
+            self.testsOnLoad = testsOnLoad
+            self.nodeName = nodeName
+            sinks = ActiveRules.Options(dataDirectory: dataDirectory)
+        }
+    }
+
+    package static let refusedAlarm = "rules_not_loaded"
+    package static let driftAlarm = "rules_drift"
+    package static let incompleteAlarm = "rules_incomplete"
+
+    package let editor: RuleEditor
+    private let installer: RuleInstaller
+    private let status: RuleLoadStatus
+    private let source: any RuleSource
+    private let follower: StateFollower
+    private let options: Options
+
+    /// - Parameter store: nil for a standalone node.
+    /// - Throws: if the file of applied rules cannot be read.
+    package init(
+        node: BrokerNode, options: Options, environment: Environment, store: MetaStore? = nil, logger: Logger
+    ) throws(ControlError) {
+        self.options = options
+        let local = try LocalRuleStore.open(in: options.sinks.dataDirectory)
+        follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName) { 0 }
+        installer = RuleInstaller(node: node, options: options, environment: environment, logger: logger)
+        status = RuleLoadStatus(alarms: node.alarms)
+        if let store {
+            source = ClusterRules(store, local: local, installer, status, follower, alarms: node.alarms, logger: logger)
+        } else {
+            source = StandaloneRules(local, installer, status, alarms: node.alarms)
+        }
+        editor = RuleEditor(source, compiler: installer.compiler, follower: follower)
+    }
+
+    package var active: ActiveRules { installer.active }
+
+    /// From here on, activates whatever the cluster commits.
+    package func followCluster() { source.follow() }
+
+    /// Reads the rule files and activates them if they are valid. Blocks on files, tests, sinks and other nodes.
+    /// - Parameter again: whether to submit files that the cluster has seen already.
+    package func load(again: Bool = false) -> RuleLoadReport { follower.sync { source.load(again: again) } }
+
+    /// Stops reporting, on all nodes, the objects that this node has removed and other nodes still have. Blocks.
+    package func acceptRemovals() throws(MetaFailure) {
+        try follower.sync { () throws(MetaFailure) in try source.acceptRemovals() }
+    }
+
+    package var summary: RuleLoadSummary { status.summary(generation: installer.generation) }
+
+    /// Whether the node needs valid files to be ready, and has had none since it started. [ADR-0014]
+    var awaitsValidFiles: Bool { options.requiresValid && follower.store != nil && status.hasOnlyFailed }
+
+    /// The active rules, with counters that include every message acknowledged before the call.
+    package var ruleStatuses: [RuleStatus] {
+        active.settle()
+        return installer.annotated(active.ruleStatuses)
+    }
+
+    /// Committed rules that this node cannot run, with the reasons.
+    package var missingRules: [(id: String, reason: String)] { installer.missingRules }
+}
+
+/// How a node's files and the stored rules become the active rules. All calls but ``state`` run on the follower's queue.
+protocol RuleSource: Sendable {
+    var store: any RuleStore { get }
+    /// All objects with their owners, including those in this node's files.
+    var state: MetaState { get }
+    func follow()
+    func load(again: Bool) -> RuleLoadReport
+    /// Activates what has just been committed to ``store``.
+    func installCommitted()
+    func acceptRemovals() throws(MetaFailure)
+}

@@ -1,0 +1,185 @@
+package import Cluster
+import ConfigSchema
+import Dispatch
+import RuleFiles
+import Synchronization
+
+/// Changes the stored rules: `rules apply`, `rules rollback` and the API's objects. Changes block until they are
+/// committed and active on this node.
+package final class RuleEditor: Sendable {
+    package struct Difference: ControlMessage, Equatable {
+        package var added: [String]
+        package var changed: [String]
+        package var removed: [String]
+
+        package var isEmpty: Bool { added.isEmpty && changed.isEmpty && removed.isEmpty }
+
+        init(from before: [String: OwnedRuleObject], to after: [String: OwnedRuleObject]) {
+            added = after.keys.filter { before[$0] == nil }.sorted()
+            changed = after.filter { id, new in before[id].map { $0.object.hash != new.object.hash } ?? false }.keys
+                .sorted()
+            removed = before.keys.filter { after[$0] == nil }.sorted()
+        }
+    }
+
+    package struct Applied: Sendable {
+        package var generation: UInt64
+        package var difference: Difference
+        /// Objects that the applied files give up and a node's files still define; they run as written there.
+        package var returned: [OwnedRuleObject] = []
+        package var warnings: [String] = []
+    }
+
+    package struct ApplyOptions: Sendable {
+        /// Whether to remove the applied files that are not given.
+        package var prunes = false
+        package var isDryRun = false
+        /// Whether to take objects from other owners.
+        package var takesOver = false
+        /// Whether the files come from a caller without access to the host.
+        package var isRestricted = false
+        package var by = "sluice rules apply"
+
+        package init() {}
+    }
+
+    /// Large files take longer to check than small ones take to commit. After so many lost races, or one so slow,
+    /// other changes wait for this one.
+    private static let precedenceAfter = (losses: 3, time: Duration.seconds(1))
+    /// How long it keeps retrying from then on.
+    private static let maxRace = Duration.seconds(10)
+
+    private let source: any RuleSource
+    private let compiler: RuleCompiler
+    private let follower: StateFollower
+    private let apiEdits = DispatchQueue(label: "rule-edits")
+    private let cachedCatalog = Mutex<RuleCatalog?>(nil)
+
+    init(_ source: any RuleSource, compiler: RuleCompiler, follower: StateFollower) {
+        self.source = source
+        self.compiler = compiler
+        self.follower = follower
+    }
+
+    /// Every active object as it is written.
+    var catalog: RuleCatalog {
+        let state = source.state
+        return cachedCatalog.withLock { cached in
+            let catalog = RuleCatalog(state, reusing: cached)
+            cached = catalog
+            return catalog
+        }
+    }
+
+    /// Checks and tests files, and stores them in place of the applied files with the same names or the same objects.
+    package func apply(_ files: [RuleFileContent], _ options: ApplyOptions) throws(ControlError) -> Applied {
+        try retrying { state throws(ControlError) in
+            let plan = try RuleApplication(files, options, to: state, compiler)
+            var applied = plan.result
+            guard !options.isDryRun else { return applied }
+            applied.generation = try commit(plan.commit)
+            // A former member may have come back meanwhile.
+            for removal in plan.orphanRemovals where !source.state.isMember(removal.owner) {
+                applied.generation = try commit(removal)
+            }
+            return applied
+        }
+    }
+
+    /// Changes the API's objects in one commit.
+    /// - Parameter edit: called again if another change was committed first.
+    func editAPIObjects(by: String, _ edit: (inout APIRuleSet) throws(ControlError) -> Void) throws(ControlError) {
+        try follower.requireFeatureLevel(ClusterFeatures.managementAPI)
+        try apiEdits.sync {
+            Result { () throws(ControlError) in
+                try retrying { state throws(ControlError) in
+                    let before = APIRuleSet(RuleCatalog(state, reusing: cachedCatalog.withLock { $0 }))
+                    var after = before
+                    try edit(&after)
+                    let objects = try after.check(against: before, compiler.loadOptions(in: state))
+                    _ = try commit(
+                        RuleCommit(
+                            owner: RuleOwner.api, files: after.files, objects: objects, expected: state.rules.number,
+                            by: by))
+                }
+            }
+        }.get()
+    }
+
+    /// Compiles a draft as if it were the API's only object.
+    func compile(draft: RuleObjectDocument) throws(ControlError) -> RuleSetDefinition {
+        try APIRuleSet.compile(draft, compiler.loadOptions(in: source.state))
+    }
+
+    /// The active rule files; the API's objects are one file, without secrets. Files without `version: 1` come first,
+    /// so that they mean the same when all are concatenated.
+    package func exported() -> [(owner: String, file: RuleFileContent)] {
+        let state = source.state
+        var files = state.rules.bundles.filter { $0.key != RuleOwner.api }.sorted { $0.key < $1.key }.flatMap {
+            owner, bundle in
+            // Several nodes may have the same file; only the owner's copy counts.
+            let accepted = state.rules.accepted(of: owner)
+            let paths = Set(bundle.objects.filter { accepted.contains($0.id) }.map(\.file))
+            return state.files(of: owner).filter { paths.contains($0.path) }.map { (owner: owner, file: $0) }
+        }
+        if let file = APIRuleSet(catalog).exported { files.append((RuleOwner.api, file)) }
+        let isVersioned = files.map { SourceFile(name: $0.file.path, bytes: $0.file.bytes).saysVersion }
+        return zip(files, isVersioned).filter { !$1 }.map(\.0) + zip(files, isVersioned).filter { $1 }.map(\.0)
+    }
+
+    /// The stored generations, the active one first.
+    package func history() -> [(generation: RuleGeneration, difference: Difference)] {
+        let state = source.store.state
+        guard state.rules.number > 0 else { return [] }
+        let all = state.history + [state.rules]
+        return all.indices.reversed().map {
+            (all[$0], Difference(from: $0 > 0 ? all[$0 - 1].objects : [:], to: all[$0].objects))
+        }
+    }
+
+    /// Makes an earlier generation the newest.
+    package func rollBack(to number: UInt64, by: String) throws(ControlError) -> Applied {
+        let before = source.store.state.rules
+        let generation = try stored { store throws(MetaFailure) in
+            try store.rollBack(to: number, expected: before.number, by: by)
+        }
+        return Applied(
+            generation: generation, difference: Difference(from: before.objects, to: source.store.state.rules.objects))
+    }
+
+    private func commit(_ commit: RuleCommit) throws(ControlError) -> UInt64 {
+        try stored { store throws(MetaFailure) in try store.commit(commit) }
+    }
+
+    private func stored(_ change: (any RuleStore) throws(MetaFailure) -> UInt64) throws(ControlError) -> UInt64 {
+        do throws(MetaFailure) {
+            let generation = try change(source.store)
+            follower.sync { source.installCommitted() }
+            return generation
+        } catch { throw ControlError(error) }
+    }
+
+    /// Repeats a change on the newest state for as long as it loses the race against other changes.
+    private func retrying<Value>(_ change: (MetaState) throws(ControlError) -> Value) throws(ControlError) -> Value {
+        let (precedence, id) = (source.store.precedence, UInt64.random(in: .min ... .max))
+        var losses = 0
+        var claimedAt: ContinuousClock.Instant?
+        defer { if claimedAt != nil { precedence.release(id) } }
+        while true {
+            if claimedAt == nil { precedence.giveWay() }
+            let (state, began) = (source.state, ContinuousClock.now)
+            do throws(ControlError) { return try change(state) } catch {
+                guard error.kind == .conflict, source.store.state.rules.number != state.rules.number,
+                    claimedAt.map({ .now < $0 + Self.maxRace }) ?? true
+                else { throw error }
+            }
+            losses += 1
+            let took = began.duration(to: .now)
+            guard claimedAt != nil || losses >= Self.precedenceAfter.losses || took >= Self.precedenceAfter.time else {
+                continue
+            }
+            claimedAt = claimedAt ?? .now
+            precedence.claim(id, for: took * 2)
+        }
+    }
+}

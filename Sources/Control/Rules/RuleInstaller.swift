@@ -1,0 +1,110 @@
+import Broker
+import Cluster
+import ConfigSchema
+import Logging
+import RuleFiles
+import Sinks
+import Synchronization
+
+/// Hands compiled rules to the broker, numbers the generations, and reports the objects that cannot run on this node.
+final class RuleInstaller: Sendable {
+    private struct State {
+        /// The cluster's number, or on a standalone node the number of loads.
+        var generation = 0
+        /// By rule, the generation that last changed it.
+        var ruleGenerations: [String: Int] = [:]
+        var incomplete = IncompleteRules()
+    }
+
+    let active: ActiveRules
+    let compiler: RuleCompiler
+    private let alarms: AlarmTable
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    init(node: BrokerNode, options: RuleDeployment.Options, environment: Environment, logger: Logger) {
+        active = ActiveRules(node: node, options: options.sinks, logger: logger)
+        compiler = RuleCompiler(options: options, environment: environment)
+        alarms = node.alarms
+        self.logger = logger
+    }
+
+    var generation: Int { state.withLock { $0.generation } }
+
+    var missingRules: [(id: String, reason: String)] {
+        state.withLock { $0.incomplete.failures }.sorted { $0.key < $1.key }.filter { $0.key.hasPrefix("rule:") }
+            .map { (String($0.key.dropFirst(5)), $0.value) }
+    }
+
+    func annotated(_ statuses: [RuleStatus]) -> [RuleStatus] {
+        let state = state.withLock { $0 }
+        return statuses.map { status in
+            var status = status
+            status.generation = state.ruleGenerations[status.id] ?? 0
+            status.problems = state.incomplete.reasons(for: status)
+            return status
+        }
+    }
+
+    func compile(_ committed: MetaState) -> CommittedRules {
+        compiler.compileCommitted(committed, known: state.withLock { $0.incomplete.failures })
+    }
+
+    /// - Parameters:
+    ///   - generation: the cluster's; nil counts up.
+    ///   - mayFail: whether the rules may run without this action's sink.
+    func install(
+        _ rules: CommittedRules, as generation: RuleGeneration?, mayFail: (ActionDefinition) -> Bool
+    ) throws(SinkFailure) -> ActiveRules.Changes {
+        let changes = try active.install(rules.loaded, mayFail: mayFail)
+        compiler.remember(referencedFiles: rules.files)
+        state.withLock { state in
+            state.generation = generation.map { Int($0.number) } ?? state.generation + 1
+            for id in changes.removed { state.ruleGenerations[id] = nil }
+            for id in changes.added + changes.changed { state.ruleGenerations[id] = state.generation }
+            for (id, owned) in generation?.objects ?? [:] where id.hasPrefix("rule:") {
+                state.ruleGenerations[String(id.dropFirst(5))] = Int(owned.generation)
+            }
+        }
+        var incomplete = rules.incomplete
+        incomplete.failures.merge(changes.failures) { _, new in new }
+        report(incomplete)
+        return changes
+    }
+
+    /// For committed rules that could not be installed at all; the previous ones stay active.
+    func report(_ failure: SinkFailure) {
+        var incomplete = state.withLock { $0.incomplete }
+        incomplete.failures["sinks"] = failure.reason
+        report(incomplete)
+    }
+
+    private func report(_ incomplete: IncompleteRules) {
+        let isNew = state.withLock { state in
+            defer { state.incomplete = incomplete }
+            return state.incomplete != incomplete
+        }
+        guard isNew else { return }
+        let groups = [("cannot run", incomplete.failures), ("use the earlier content of files", incomplete.outdated)]
+            .filter { !$0.1.isEmpty }
+            .map { (what: $0.0, lines: $0.1.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }) }
+        guard !groups.isEmpty else {
+            alarms.deactivate(RuleDeployment.incompleteAlarm)
+            return
+        }
+        let node = compiler.options.nodeName
+        let sentences = groups.map { what, lines in
+            "\(lines.count) of the cluster's rules, actions or connectors \(what) on \(node): \(lines[0])"
+        }
+        alarms.activate(
+            RuleDeployment.incompleteAlarm,
+            details: ["node": .text(node), "objects": .list(Array(groups.flatMap(\.lines).prefix(10)))],
+            message: sentences.joined(separator: "; ")
+                + ". Next: fix it there; then run sluice ctl rules reload for a file, or restart for a variable")
+        for (what, lines) in groups {
+            logger.error(
+                "Some of the cluster's rules \(what) on this node.",
+                metadata: ["rules.broken": "\(lines.joined(separator: "; "))"])
+        }
+    }
+}

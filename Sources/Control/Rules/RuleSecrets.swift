@@ -1,0 +1,71 @@
+import ConfigSchema
+import JSONTree
+
+/// Masks the secrets in a rule, action or connector, and puts them back when a caller returns the mask.
+enum RuleSecrets {
+    private static let mask = "******"
+    private static let secretKeys: Set = ["password", "secret", "previous_secret", "client_secret", "bearer"]
+    private static let urlKeys: Set = ["url", "path", "proxy", "token_url", "webhook", "http"]
+    /// Mappings whose keys the user chooses.
+    private static let freeMappings: Set = ["headers", "body"]
+
+    static func masked(_ value: JSONValue) -> JSONValue { masked(value, key: "", isFree: false) }
+
+    /// - Throws: if a value is masked that `previous` does not have.
+    static func restored(_ value: JSONValue, from previous: JSONValue?) throws(ControlError) -> JSONValue {
+        try restored(value, previous, previous.map(masked), path: "")
+    }
+
+    private static func masked(_ value: JSONValue, key: String, isFree: Bool) -> JSONValue {
+        switch value {
+        case .object(let members):
+            let isFree = isFree || freeMappings.contains(key)
+            return .object(Dictionary(uniqueKeysWithValues: members.map { ($0, masked($1, key: $0, isFree: isFree)) }))
+        case .array(let items): return .array(items.map { masked($0, key: key, isFree: isFree) })
+        case .null, .boolean: return value
+        case .string, .integer, .number:
+            if isFree ? CredentialName.isOne(key) : secretKeys.contains(key) {
+                return isReference(value.string ?? "") ? value : .string(mask)
+            }
+            guard !isFree, urlKeys.contains(key), let text = value.string else { return value }
+            // A path gets a scheme so that its query is recognised.
+            let prefix = key == "path" ? "http://" : ""
+            return URLText.withoutPassword(prefix + text).map { .string(String($0.dropFirst(prefix.count))) } ?? value
+        }
+    }
+
+    /// `${env:TOKEN}` or `Bearer ${token}`: the text holds no secret itself.
+    private static func isReference(_ text: String) -> Bool {
+        let rest =
+            text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
+        return rest.hasPrefix("${") && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
+    }
+
+    private static func restored(
+        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, path: String
+    ) throws(ControlError) -> JSONValue {
+        switch value {
+        case .object(var members):
+            for (key, member) in members {
+                members[key] = try restored(
+                    member, previous?[key], shown?[key], path: path.isEmpty ? key : "\(path).\(key)")
+            }
+            return .object(members)
+        case .array(var items):
+            for index in items.indices {
+                func item(_ list: JSONValue?) -> JSONValue? { list?.items?.dropFirst(index).first }
+                items[index] = try restored(items[index], item(previous), item(shown), path: "\(path)[\(index)]")
+            }
+            return .array(items)
+        case .string(let text) where text.contains(mask):
+            if shown == value, let previous { return previous }
+            let key = path.split(separator: ".").last.map(String.init) ?? ""
+            // Elsewhere, such as in SQL, asterisks are ordinary text.
+            guard urlKeys.contains(key) || secretKeys.contains(key) || CredentialName.isOne(key) else { return value }
+            throw ControlError(
+                .rejected,
+                "\(path) has \(mask) in place of a secret that is not stored there\nNext: send the secret itself")
+        default: return value
+        }
+    }
+}

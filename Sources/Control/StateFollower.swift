@@ -1,0 +1,84 @@
+import Cluster
+import Dispatch
+import Glibc
+import Synchronization
+
+/// Applies one part of the replicated state to this node: at each change, and again after a failure.
+///
+/// It owns a serial queue, which also orders the node's own changes to that part. Without a cluster, only the queue is used.
+final class StateFollower: Sendable {
+    typealias Apply = @Sendable (MetaState) -> Void
+
+    /// Nil on a standalone node.
+    let store: MetaStore?
+    private let nodeName: String
+    private let memberID: @Sendable () -> UInt64
+    private let queue: DispatchQueue
+    private let apply = Mutex<Apply?>(nil)
+    private let isRetryScheduled = Atomic(false)
+
+    init(_ label: String, store: MetaStore?, nodeName: String, memberID: @escaping @Sendable () -> UInt64) {
+        self.store = store
+        self.nodeName = nodeName
+        self.memberID = memberID
+        queue = DispatchQueue(label: label)
+    }
+
+    /// Calls `body` on the queue, with the newest state, whenever that part or the membership has changed.
+    func follow(_ part: MetaChange, _ body: @escaping Apply) {
+        apply.withLock { $0 = body }
+        store?.machine.observe { [weak self] _, change in
+            guard let self, !change.isDisjoint(with: [part, .members]) else { return }
+            queue.async { self.refresh() }
+        }
+    }
+
+    /// Applies the newest state. On the queue.
+    func refresh() {
+        // A state without a cluster id belongs to a cluster that the node is leaving or joining.
+        guard let state = store?.state, state.clusterID != 0 else { return }
+        apply.withLock { $0 }?(state)
+    }
+
+    /// Refreshes after a delay, unless that is scheduled already.
+    func retry(after delay: Duration = .seconds(1)) {
+        guard !isRetryScheduled.exchange(true, ordering: .relaxed) else { return }
+        schedule(after: delay) { [weak self] in
+            self?.isRetryScheduled.store(false, ordering: .relaxed)
+            self?.refresh()
+        }
+    }
+
+    func schedule(after delay: Duration = .zero, _ body: @escaping @Sendable () -> Void) {
+        if delay == .zero { return queue.async(execute: body) }
+        queue.asyncAfter(deadline: .now() + .milliseconds(Int(delay / .milliseconds(1))), execute: body)
+    }
+
+    /// Runs `body` on the queue and waits for it.
+    func sync<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(Failure) -> Value {
+        try queue.sync { Result { () throws(Failure) in try body() } }.get()
+    }
+
+    /// False while the node is still receiving the state of a cluster that it has joined.
+    func isMember(in state: MetaState) -> Bool { state.members[nodeName]?.id == memberID() }
+
+    /// Whether this node contributes its own data where the cluster has none yet.
+    func isOldest(in state: MetaState) -> Bool { state.isOldest(memberID()) }
+
+    /// Waits until the cluster has reached a feature level, which a new one does within seconds.
+    func requireFeatureLevel(_ level: UInt32) throws(ControlError) {
+        guard let store else { return }
+        let deadline = ContinuousClock.now + .seconds(8)
+        while case let state = store.state, state.featureLevel < level {
+            if let old = state.members.values.filter({ $0.featureLevel < level }).map(\.name).min() {
+                throw ControlError(
+                    .conflict, "\(old) runs an older version, which cannot store this\nNext: upgrade all nodes")
+            }
+            guard ContinuousClock.now < deadline else {
+                throw ControlError(
+                    .unavailable, "the cluster is not ready for this change\nNext: sluice ctl cluster status")
+            }
+            usleep(20_000)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import Control
+
+/// One method on one path. The router and the OpenAPI document both read these.
+struct Route: Sendable {
+    struct Parameter: Sendable, ExpressibleByStringLiteral {
+        enum Kind: String { case string, integer, boolean, array }
+
+        let name: String
+        let kind: Kind
+
+        init(_ name: String, _ kind: Kind) { (self.name, self.kind) = (name, kind) }
+        init(stringLiteral name: String) { self.init(name, .string) }
+
+        static let paging = [Parameter("page", .integer), Parameter("limit", .integer)]
+    }
+
+    enum Method: String { case get = "GET", post = "POST", put = "PUT", delete = "DELETE" }
+
+    let method: Method
+    /// With `{name}` for a segment; a final `{topic}` or `{who}` takes the rest of the path, because proxies decode `%2F`.
+    var path: String
+    let summary: String
+    let permission: Permission
+    var parameters: [Parameter] = []
+    var bodyType: (any ControlMessage.Type)?
+    /// Nil for a response that is empty or not JSON.
+    var replyType: (any ControlMessage.Type)?
+    /// The statuses that are not errors.
+    var statuses = [200]
+    var contentType = "application/json"
+    var maxBodyBytes = 1 << 20
+    /// Sluice's own routes reject unknown query parameters; EMQX's ignore them.
+    var isStrict = false
+    /// Where EMQX departs from the usual code or status.
+    var notFoundCode = ControlError.Kind.notFound.rawValue
+    var duplicateStatus = 409
+    let handler: @Sendable (APIRequest) throws -> HTTPReply
+
+    func with<Value>(_ property: WritableKeyPath<Route, Value>, _ value: Value) -> Route {
+        var route = self
+        route[keyPath: property] = value
+        return route
+    }
+}
+
+extension Route {
+    static let base = "/api/v5"
+
+    /// A route that writes its own response.
+    static func raw(
+        _ method: Method, _ path: String, _ summary: String, _ permission: Permission, query: [Parameter] = [],
+        handler: @escaping @Sendable (APIRequest) throws -> HTTPReply
+    ) -> Route {
+        Route(
+            method: method, path: base + path, summary: summary, permission: permission, parameters: query,
+            handler: handler)
+    }
+
+    static func get<Reply: ControlMessage>(
+        _ path: String, _ summary: String, _ permission: Permission = .read, query: [Parameter] = [],
+        handler: @escaping @Sendable (APIRequest) throws -> Reply
+    ) -> Route {
+        raw(.get, path, summary, permission, query: query) { HTTPReply(body: try ControlJSON.encode(handler($0))) }
+            .with(\.replyType, Reply.self)
+    }
+
+    /// A route with a JSON body and a JSON response.
+    static func send<Body: ControlMessage, Reply: ControlMessage>(
+        _ method: Method, _ path: String, _ summary: String, _ permission: Permission = .administer, status: Int = 200,
+        body: Body.Type, handler: @escaping @Sendable (APIRequest, Body) throws -> Reply
+    ) -> Route {
+        raw(method, path, summary, permission) {
+            HTTPReply(status: status, body: try ControlJSON.encode(handler($0, $0.decode(Body.self))))
+        }
+        .with(\.bodyType, Body.self).with(\.replyType, Reply.self).with(\.statuses, [status])
+    }
+
+    /// A change that answers 204.
+    static func change(
+        _ method: Method, _ path: String, _ summary: String, _ permission: Permission = .administer,
+        query: [Parameter] = [],
+        handler: @escaping @Sendable (APIRequest) throws -> Void
+    ) -> Route {
+        raw(method, path, summary, permission, query: query) {
+            try handler($0)
+            return HTTPReply(status: 204)
+        }.with(\.statuses, [204])
+    }
+
+    static func change<Body: ControlMessage>(
+        _ method: Method, _ path: String, _ summary: String, _ permission: Permission = .administer, body: Body.Type,
+        handler: @escaping @Sendable (APIRequest, Body) throws -> Void
+    ) -> Route {
+        change(method, path, summary, permission) { try handler($0, $0.decode(Body.self)) }.with(\.bodyType, Body.self)
+    }
+}
+
+/// All routes, by the heading that they have in the reference.
+enum RouteTable {
+    static let groups: [(name: String, routes: [Route])] = [
+        ("Accounts", AccountRoutes.all), ("Nodes", NodeRoutes.all), ("Cluster", ClusterRoutes.all),
+        ("Metrics", MetricRoutes.all),
+        ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all), ("Authentication", AuthenticationRoutes.all),
+        ("Authorization", AuthorizationRoutes.all), ("Bans", BanRoutes.all), ("Rules", RuleRoutes.all),
+        ("Connectors, actions and webhooks", ObjectRoutes.all), ("Deliveries", DeliveryRoutes.all),
+        ("Operations", OperationRoutes.all),
+    ]
+}

@@ -1,0 +1,112 @@
+package import ConfigSchema
+package import Control
+import Glibc
+import HummingbirdCore
+package import Logging
+import Synchronization
+
+/// A node's HTTP listeners: the admin socket, the REST API, and the addresses for probes and Prometheus.
+///
+/// Each has its own workers, so that load on the API delays neither `sluice ctl` nor a load balancer's probe.
+package final class ManagementServer: Sendable {
+    private let plane: ControlPlane
+    private let configuration: BrokerConfiguration
+    private let logger: Logger
+    private let socket = Mutex<HTTPListener?>(nil)
+    private let listeners = Mutex<[HTTPListener]>([])
+
+    package init(_ plane: ControlPlane, _ configuration: BrokerConfiguration, logger: Logger) {
+        self.plane = plane
+        self.configuration = configuration
+        self.logger = logger
+    }
+
+    private var socketPath: String { AdminSocket.path(dataDirectory: configuration.node.dataDirectory) }
+
+    /// Where the REST API is served.
+    package var urls: [String] {
+        [configuration.api.http.map { "http://\($0)" }, configuration.api.https.map { "https://\($0.bind)" }].compactMap
+        { $0 }
+    }
+
+    package func startSocket() throws(ControlError) {
+        let listener = apiListener(isLocal: true)
+        socket.withLock { $0 = listener }
+        do { try AdminSocket.bind(socketPath) { try listener.start(.unixDomainSocket(path: $0)) } } catch {
+            throw ControlError(.failed, "the admin socket \(socketPath) can't be made: \(error)")
+        }
+    }
+
+    /// Opens the configured addresses. After a failure, ``stopListeners()`` closes those that are open.
+    package func startListeners() throws(ControlError) {
+        try startProbes()
+        if let address = configuration.api.http {
+            try start(apiListener(isLocal: false), address, key: "dashboard.listeners.http.bind")
+        }
+        guard let https = configuration.api.https else { return }
+        let listener = apiListener(isLocal: false)
+        let loadCertificate: @Sendable () -> [String] = {
+            do { try listener.useCertificate(https.certificateFile, keyFile: https.keyFile) } catch {
+                return [
+                    "dashboard.listeners.https: \(https.certificateFile) and \(https.keyFile) are not a readable certificate and its key: \(error)"
+                ]
+            }
+            return []
+        }
+        if let problem = loadCertificate().first {
+            listener.stop()
+            throw ControlError(.failed, problem)
+        }
+        plane.onReload(loadCertificate)
+        try start(listener, https.bind, key: "dashboard.listeners.https.bind")
+    }
+
+    package func stopListeners() {
+        for listener in listeners.withLock({ exchange(&$0, with: []) }) { listener.stop() }
+    }
+
+    package func stopSocket() {
+        socket.withLock { $0.take() }?.stop()
+        unlink(socketPath)
+    }
+
+    private func apiListener(isLocal: Bool) -> HTTPListener {
+        let router = APIRouter(plane, isLocal: isLocal, prometheusNeedsKey: configuration.prometheusNeedsKey)
+        let responder = HTTPResponder(
+            workers: WorkerPool(isLocal ? "admin" : "api", threads: 8, queued: 64), keepsAlive: true,
+            admit: router.admit)
+        return HTTPListener(responder, idleTimeout: .seconds(75), logger: logger)
+    }
+
+    /// Two keys with one address share a listener.
+    private func startProbes() throws(ControlError) {
+        let (health, metrics) = (configuration.healthListen, configuration.prometheusListen)
+        if let health, let metrics,
+            health == metrics || health.overlaps(metrics) && health.isEverywhere && metrics.isEverywhere
+        {
+            return try start(
+                probeListener([.health, .metrics]), health.isIPv6 ? health : metrics,
+                key: "health.listen and prometheus.listen")
+        }
+        if let health { try start(probeListener([.health]), health, key: "health.listen") }
+        if let metrics { try start(probeListener([.metrics]), metrics, key: "prometheus.listen") }
+    }
+
+    private func probeListener(_ kinds: Set<ProbePages.Kind>) -> HTTPListener {
+        let responder = HTTPResponder(
+            workers: WorkerPool("metrics", threads: 2, queued: 64), keepsAlive: false,
+            admit: ProbePages(plane: plane, kinds: kinds).admit)
+        return HTTPListener(responder, idleTimeout: .seconds(10), logger: logger)
+    }
+
+    private func start(_ listener: HTTPListener, _ address: ConfigSchema.BindAddress, key: String) throws(ControlError)
+    {
+        listeners.withLock { $0.append(listener) }
+        do {
+            try listener.start(
+                address.path.map { .unixDomainSocket(path: $0) } ?? .hostname(address.host, port: address.port))
+        } catch {
+            throw ControlError(.failed, "cannot listen for HTTP requests on \(address): \(error); change \(key)")
+        }
+    }
+}

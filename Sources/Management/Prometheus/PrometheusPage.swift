@@ -1,0 +1,180 @@
+import Control
+
+/// The pages for Prometheus. Labels name rules, sinks and nodes, never topics, clients or users, which are unbounded.
+enum PrometheusPage: String, CaseIterable {
+    /// Counters as `sluice_…_total`, gauges as `sluice_…`. The others have EMQX's names, for its Grafana boards.
+    case own
+    case stats
+    case auth
+    case dataIntegration = "data_integration"
+
+    private enum Mode: String {
+        case node, aggregated = "all_nodes_aggregated", unaggregated = "all_nodes_unaggregated"
+    }
+
+    var path: String { self == .own ? "/metrics" : "/api/v5/prometheus/\(rawValue)" }
+
+    var summary: String {
+        switch self {
+        case .own, .stats: "The broker's metrics for Prometheus"
+        case .auth: "Those of authentication and authorization"
+        case .dataIntegration: "Those of rules, actions and connectors"
+        }
+    }
+
+    func reply(_ plane: ControlPlane, mode name: String?) throws -> HTTPReply {
+        guard let mode = Mode(rawValue: self == .own ? "node" : name ?? "node") else {
+            throw ControlError(.invalid, "mode is node, all_nodes_aggregated or all_nodes_unaggregated")
+        }
+        let reports = try plane.gather(
+            MetricOperations.report, Empty(), as: .local("prometheus"), on: mode == .node ? [plane.nodeName] : nil
+        ).requiringAnswer()
+        var writer = MetricWriter(hasOwnNames: self == .own)
+        for report in reports.values {
+            if mode == .unaggregated { writer.commonLabels = [("node", report.node)] }
+            if self == .own { writer.addProcess(report) }
+            if self == .own || self == .stats { writer.addBroker(report) }
+            if self == .own || self == .auth { writer.addAccess(report) }
+            if self != .auth { writer.addRules(report) }
+            if self == .own { writer.addDeliveries(report) }
+        }
+        writer.commonLabels = []
+        if mode != .node { writer.add("scrape.missing_nodes", .gauge, reports.missingNodes.count) }
+        return .text(writer.page.text, type: PrometheusText.contentType)
+    }
+}
+
+/// Writes the values of reports under Prometheus names.
+private struct MetricWriter {
+    let hasOwnNames: Bool
+    var commonLabels: PrometheusText.Labels = []
+    var page = PrometheusText()
+
+    /// Of rules and sinks: what goes down again.
+    private static let gauges: Set<String> = ["actions.queued", "queuing", "queuing_bytes", "inflight"]
+    /// Every node has the same value, so an aggregated page does not add them up.
+    private static let shared: Set<String> = [
+        "retained.count", "retained.max", "cluster.nodes_running", "cluster.nodes_stopped", "rules.count",
+        "actions.count", "connectors.count",
+        "authn.users_count", "authz.rules_count", "banned.count",
+    ]
+
+    mutating func add(_ key: String, _ kind: PrometheusText.Kind, _ value: Int, _ labels: PrometheusText.Labels = []) {
+        add(key, kind, number: Double(value), labels)
+    }
+
+    private mutating func add(
+        _ key: String, _ kind: PrometheusText.Kind, number: Double, _ labels: PrometheusText.Labels = []
+    ) {
+        var name = (key.hasPrefix("process.") ? "" : hasOwnNames ? "sluice_" : "emqx_") + key.replacing(".", with: "_")
+        if hasOwnNames, kind == .counter, !name.hasSuffix("_total") { name += "_total" }
+        let isFlag = key.hasSuffix(".status") || key.hasSuffix(".enable")
+        page.add(name, kind, help: MetricHelp.text(key), commonLabels + labels, number) {
+            isFlag ? min($0, $1) : Self.shared.contains(key) ? max($0, $1) : $0 + $1
+        }
+    }
+
+    private mutating func add(_ key: String, _ flag: Bool, _ labels: PrometheusText.Labels = []) {
+        add(key, .gauge, flag ? 1 : 0, labels)
+    }
+
+    mutating func addProcess(_ report: MetricsReport) {
+        add("build_info", true, [("node", report.node), ("version", report.version)])
+        add("uptime_seconds", .gauge, number: Double(report.uptimeMs) / 1000)
+        if let seconds = report.host.cpuSeconds { add("process.cpu_seconds", .counter, number: seconds) }
+        for (key, value) in [
+            ("resident_memory_bytes", report.host.residentMemory), ("open_fds", report.host.openFiles),
+            ("max_fds", report.host.maxFiles),
+        ] {
+            if let value { add("process.\(key)", .gauge, value) }
+        }
+        if let taken = report.snapshotsTaken { add("cluster.snapshots_taken", .counter, taken) }
+        if let installed = report.snapshotsInstalled { add("cluster.snapshots_installed", .counter, installed) }
+        add("rules.config.last_reload_successful", report.rulesLoaded)
+        add("rules.config.last_success_timestamp_seconds", .gauge, report.rulesLoadedAt)
+        add("rules.config.generation", .gauge, report.rulesGeneration, [("node", report.node)])
+    }
+
+    mutating func addBroker(_ report: MetricsReport) {
+        for (key, value) in report.gauges.sorted(by: <) { add(key, .gauge, value) }
+        for (key, value) in report.counters.sorted(by: <) { add(key, .counter, value) }
+        add("alarms.active", .gauge, report.activeAlarms)
+        add("cluster.nodes_running", .gauge, report.runningNodes)
+        add("cluster.nodes_stopped", .gauge, report.stoppedNodes)
+        guard !hasOwnNames else { return }
+        add("packets.connect", .counter, report.counters["packets.connect.received"] ?? 0)
+        if let used = report.host.residentMemory { add("vm.used_memory", .gauge, used) }
+        if let total = report.host.totalMemory { add("vm.total_memory", .gauge, total) }
+    }
+
+    mutating func addAccess(_ report: MetricsReport) {
+        let chains = [
+            ("authn", "id", "success", "failed", report.deciders.authentication),
+            ("authz", "type", "allow", "deny", report.deciders.authorization),
+        ]
+        for (chain, label, allowed, denied, records) in chains {
+            for record in records {
+                let labels = [(name: label, value: record.id)]
+                add("\(chain).enable", true, labels)
+                add("\(chain).status", record.problem == nil, labels)
+                let total = record.allowed + record.denied + record.unmatched
+                for (key, value) in [
+                    ("total", total), (allowed, record.allowed), (denied, record.denied), ("nomatch", record.unmatched),
+                ] {
+                    add("\(chain).\(key)", .counter, value, labels)
+                }
+            }
+        }
+        add("authn.users_count", .gauge, report.users)
+        add("authz.rules_count", .gauge, report.accessRules)
+        add("banned.count", .gauge, report.bans)
+    }
+
+    mutating func addRules(_ report: MetricsReport) {
+        add("rules.count", .gauge, report.rules.count)
+        for rule in report.rules {
+            add("rule.enable", rule.enable, [("id", rule.id)])
+            addCounters(
+                "rule", hasOwnNames ? rule.metrics : rule.emqxMetrics.filter { $0.key != "actions.dropped" },
+                id: rule.id)
+        }
+        add("actions.count", .gauge, report.sinks.count)
+        for sink in report.sinks {
+            add("action.enable", true, [("id", sink.id)])
+            add("action.status", sink.status == "connected", [("id", sink.id)])
+            addCounters("action", hasOwnNames ? sink.metrics : sink.emqxMetrics, id: sink.id)
+        }
+        add("connectors.count", .gauge, report.connectors.count)
+        for connector in report.connectors {
+            add("connector.enable", connector.isEnabled, [("id", connector.id)])
+            add("connector.status", connector.isConnected, [("id", connector.id)])
+        }
+    }
+
+    mutating func addDeliveries(_ report: MetricsReport) {
+        for sink in report.sinks where !sink.draining {
+            let labels = [(name: "id", value: sink.id)]
+            add("action.paused", sink.paused, labels)
+            guard let requests = sink.requests else { continue }
+            add("action.concurrency_limit", .gauge, sink.concurrencyLimit, labels)
+            for (name, count) in requests.responses.sorted(by: <) {
+                add("action.responses", .counter, count, labels + [("class", name)])
+            }
+            page.addHistogram(
+                "sluice_action_request_duration_seconds", help: "Duration of a webhook's requests.", labels,
+                bounds: requests.bounds,
+                counts: requests.buckets, sum: requests.totalSeconds)
+        }
+        add("dead_letters", .gauge, report.deadLetters["count"] ?? 0)
+        add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)
+        for reason in ["expired", "over_limit", "unstored"] {
+            add("dead_letters.dropped", .counter, report.deadLetters[reason] ?? 0, [("reason", reason)])
+        }
+    }
+
+    private mutating func addCounters(_ object: String, _ metrics: [String: Int], id: String) {
+        for (key, value) in metrics.sorted(by: <) {
+            add("\(object).\(key)", Self.gauges.contains(key) ? .gauge : .counter, value, [("id", id)])
+        }
+    }
+}

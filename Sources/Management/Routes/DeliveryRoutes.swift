@@ -1,0 +1,130 @@
+import Control
+import JSONTree
+
+/// What the sinks do: counters, requests and dead letters. `{id}` is a sink's `type:name`, or a webhook's name.
+enum DeliveryRoutes {
+    struct Bridge: ControlMessage {
+        var type: String
+        var name: String
+        var enable = true
+        var status: String
+    }
+    struct DeadLetterChange: ControlMessage {
+        var node: String?
+        var id: String?
+        var sink: String?
+        var cause: String?
+        var since: String?
+        var until: String?
+        var dryRun: Bool?
+    }
+
+    static let all = metrics + (requests + deadLetters).map { $0.with(\.isStrict, true) }
+
+    private static let metrics: [Route] = [
+        .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
+        .get("/bridges", "List all sinks, in the shape of EMQX before 5.4") { request -> [Bridge] in
+            let sinks = try request.gather(SinkOperations.list, Empty()).flatMap(\.value).filter { !$0.draining }
+            return Dictionary(grouping: sinks, by: \.id).sorted { $0.key < $1.key }.map {
+                Bridge(type: $1[0].type, name: $1[0].name, status: ObjectRoutes.status($1.map(\.status)))
+            }
+        },
+        .get("/bridges/{id}/metrics", "Show a sink's counters", handler: counters),
+    ]
+
+    private static let requests: [Route] = [
+        .get("/actions/{id}/deliveries", "List a webhook's latest requests, the newest first", query: ["node"]) {
+            request -> Listing<JSONValue> in
+            let attempts = try withNodes(request.gather(SinkOperations.deliveries, Target(id: request["id"])))
+            return try request.listing(
+                attempts.sorted { $0["at"]?.integer ?? 0 > $1["at"]?.integer ?? 0 }, next: Int?.none)
+        },
+        .change(.post, "/actions/{id}/pause", "Stop delivering; rows are buffered", query: ["node"]) {
+            try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: true))
+        },
+        .change(.post, "/actions/{id}/resume", "Continue delivering", query: ["node"]) {
+            try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
+        },
+    ]
+
+    private static let deadLetters: [Route] = [
+        .get(
+            "/dead_letters",
+            "List dead letters, the newest first (administrators only), or with group=cause count them",
+            query: ["group", "node", "id", "sink", "cause", "since", "until", "cursor", .init("limit", .integer)],
+            handler: listDeadLetters),
+        .send(.post, "/dead_letters/replay", "Queue the matching dead letters again", body: DeadLetterChange.self) {
+            try change(DeadLetterOperations.replay, $1, $0)
+        },
+        .send(.post, "/dead_letters/purge", "Delete the matching dead letters", body: DeadLetterChange.self) {
+            try change(DeadLetterOperations.purge, $1, $0)
+        },
+    ]
+
+    private static func counters(_ request: APIRequest) throws -> NodeMetrics {
+        let answers = try request.gather(SinkOperations.show, Target(id: request["id"]))
+        return NodeMetrics(
+            id: answers[0].value.id, answers.map { .init($0.node, $0.value.emqxMetrics, $0.value.rates) }, request)
+    }
+
+    private static func withNodes<Item>(_ answers: [Gathered<[Item]>.Answer]) throws -> [JSONValue] {
+        try answers.flatMap { answer in
+            try answer.value.map { try JSONValue(record: $0).adding(["node": .string(answer.node)]) }
+        }
+    }
+
+    private static func listDeadLetters(_ request: APIRequest) throws -> Listing<JSONValue> {
+        let limit = try request.integer("limit", in: 1...1000) ?? 100
+        var query = DeadLetterQuery(
+            id: request.string("id"), sink: request.string("sink"), cause: request.string("cause"),
+            since: request.string("since"),
+            until: request.string("until"), limit: limit)
+        if try request.value("group", "cause", { $0 == "cause" ? true : nil }) == true {
+            return try request.listing(withNodes(request.gather(DeadLetterOperations.groups, query)), next: Int?.none)
+        }
+        try Permission.administer.check(request.caller)
+        // By node, the lowest number that has been listed.
+        var cursor = try request.cursor([String: UInt64].self) ?? [:]
+        query.before = cursor
+        var pages = try request.gather(DeadLetterOperations.show, query)
+        var letters: [JSONValue] = []
+        while letters.count < limit,
+            let index = pages.indices.max(by: {
+                pages[$0].value.data.last?.at ?? .min < pages[$1].value.data.last?.at ?? .min
+            }),
+            let letter = pages[index].value.data.popLast()
+        {
+            letters.append(try JSONValue(record: letter).adding(["node": .string(pages[index].node)]))
+            cursor[pages[index].node] = letter.number
+            pages[index].value.count -= 1
+        }
+        return try request.listing(letters, next: pages.contains { $0.value.count > 0 } ? cursor : nil)
+    }
+
+    /// One entry per node.
+    private static func change<Response>(
+        _ operation: ControlOperation<DeadLetterQuery, Response>, _ change: DeadLetterChange, _ request: APIRequest
+    ) throws -> Listing<JSONValue> {
+        // A misspelt filter must not select everything.
+        let known = ["node", "id", "sink", "cause", "since", "until", "dry_run"]
+        if let unknown = JSONValue(request.body)?.members?.keys.first(where: { !known.contains($0) }) {
+            throw ControlError(
+                .rejected, "there is no filter \"\(unknown)\"; there are \(known.joined(separator: ", "))")
+        }
+        guard change.node != nil || change.id.flatMap({ UInt64($0) }) == nil || request.plane.members.count == 1 else {
+            throw ControlError(.rejected, "each node numbers its own dead letters\nNext: add \"node\"")
+        }
+        let query = DeadLetterQuery(
+            id: change.id, sink: change.sink, cause: change.cause, since: change.since, until: change.until,
+            dryRun: change.dryRun)
+        let results = try request.gather(operation, query, on: change.node).map {
+            try JSONValue(record: $0.value).adding(["node": .string($0.node)])
+        }
+        return try request.listing(results, next: Int?.none)
+    }
+}
+
+extension SinkRecord {
+    /// EMQX counts an action's rows as `matched`, too.
+    var emqxMetrics: [String: Int] { metrics.merging(["matched": metrics["received"] ?? 0]) { $1 } }
+}

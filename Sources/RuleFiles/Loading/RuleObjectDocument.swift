@@ -1,0 +1,49 @@
+package import ConfigSchema
+package import JSONTree
+
+/// An object of a rule file as it is written: without defaults, and with its references unresolved.
+package struct RuleObjectDocument: Sendable {
+    package enum Kind: String, Sendable, Codable, CaseIterable {
+        case rule, action, connector, webhook, archive
+
+        /// Its key at the root of a rule file.
+        package var root: String { self == .archive ? "archive" : rawValue + "s" }
+    }
+
+    package let kind: Kind
+    /// Empty except for actions and connectors.
+    package let type: String
+    package let name: String
+    /// Without its tests.
+    package var value: JSONValue
+
+    package init(_ kind: Kind, type: String = "", name: String, value: JSONValue = [:]) {
+        self.kind = kind
+        self.type = type
+        self.name = name
+        self.value = value
+    }
+
+    /// As ``RuleIndexEntry/id``. A short form has the id of the rule that it becomes.
+    package var id: String {
+        switch kind {
+        case .connector, .action: "\(kind.rawValue):\(type):\(name)"
+        case .rule: "rule:\(name)"
+        case .webhook, .archive: "rule:\(name)\(RootSugar.suffix(kind))"
+        }
+    }
+
+    /// The ids of the rules that a name may mean: itself, or what a short form of that name becomes.
+    package static func ruleIDs(forName name: String) -> [String] {
+        [name, name + RootSugar.suffix(.webhook), name + RootSugar.suffix(.archive)]
+    }
+
+    package var hasValidName: Bool { RuleDocuments.isName(name) }
+
+    package static func all(in sources: [SourceFile]) -> [RuleObjectDocument] {
+        RuleDocuments(sources).objects.map { object in
+            let value = JSONValue(Array(object.node.removing("tests").0.json.utf8))
+            return RuleObjectDocument(object.kind, type: object.type, name: object.name, value: value ?? [:])
+        }
+    }
+}

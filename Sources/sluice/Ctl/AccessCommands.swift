@@ -1,0 +1,228 @@
+import Access
+import ArgumentParser
+import ConfigSchema
+import Control
+import Foundation
+import JSONTree
+
+struct AccessCommands: ParsableCommand {
+    static let configuration = group("access", "The files of access control.", [Reload.self])
+
+    struct Reload: NodeCommand {
+        static let configuration = command("reload", "Read password files, keys, certificates and access lists again.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws { try node.change(AccessOperations.reload, Empty()) }
+    }
+}
+
+struct UserCommands: ParsableCommand {
+    static let configuration = group(
+        "users", "Built-in users of MQTT clients: add [--scram], passwd, del, import, export.",
+        [List.self, Add.self, Passwd.self, Delete.self, Import.self, Export.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List built-in users.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(AccessOperations.users, Empty()) { users in
+                users.lines(or: "No users.") { "User(\($0.userId.escaped), is_superuser=\($0.isSuperuser))" }
+            }
+        }
+    }
+
+    struct Add: NodeCommand {
+        static let configuration = command("add", "Add a built-in user.")
+        @OptionGroup var target: NodeTarget
+        enum Rank: String, CaseIterable, ExpressibleByArgument { case superuser }
+
+        @Argument(help: "The user's name, or client id.") var userID: String
+        @Argument(help: "- reads it from standard input.") var password: String
+        @Argument(help: "A superuser passes all authorization.") var rank: Rank?
+        @Flag(help: "Store a verifier for SCRAM.") var scram = false
+
+        func run(on node: NodeSession) throws {
+            try node.change(
+                AccessOperations.addUser,
+                .init(userId: userID, password: Input.password(password), isSuperuser: rank != nil, scram: scram))
+        }
+    }
+
+    struct Passwd: NodeCommand {
+        static let configuration = command("passwd", "Change a built-in user's password.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The user's name, or client id.") var userID: String
+        @Argument(help: "- reads it from standard input.") var password: String
+        @Flag(help: "Store a verifier for SCRAM.") var scram = false
+
+        func run(on node: NodeSession) throws {
+            try node.change(
+                AccessOperations.updateUser, .init(userId: userID, password: Input.password(password), scram: scram))
+        }
+    }
+
+    struct Delete: NodeCommand {
+        static let configuration = command("del", "Remove a built-in user and end their sessions.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The user's name, or client id.") var userID: String
+
+        func run(on node: NodeSession) throws { try node.change(AccessOperations.removeUser, Target(id: userID)) }
+    }
+
+    struct Import: NodeCommand {
+        static let configuration = command(
+            "import", "Add the users of an export, a mosquitto_passwd file, or EMQX's CSV or JSON.")
+        @OptionGroup var target: NodeTarget
+        enum Content: String, CaseIterable, ExpressibleByArgument { case plain, hash }
+
+        @Argument(help: "The file.", completion: .file()) var file: String
+        @Argument(help: "Whether it has passwords or their hashes.") var content = Content.hash
+
+        func run(on node: NodeSession) throws {
+            let bytes = try Input.file(file, failure: .rejected)
+            try node.show(
+                AccessOperations.importUsers,
+                .init(content: Data(bytes).base64EncodedString(), plain: content == .plain)
+            ) {
+                "\($0.added) of \($0.added + $0.skipped) users were added\($0.skipped > 0 ? "; the others are there already" : "").\n"
+            }
+        }
+    }
+
+    struct Export: NodeCommand {
+        static let configuration = command("export", "Print built-in users with the hashes of their passwords.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(AccessOperations.exportUsers, Empty()) {
+                String(decoding: $0.encoded(pretty: true), as: UTF8.self) + "\n"
+            }
+        }
+    }
+}
+
+struct ACLCommands: ParsableCommand {
+    static let configuration = group("acl", "Built-in access rules.", [List.self, Add.self, Delete.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List built-in access rules.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            func name(_ list: AccessOperations.RuleList) -> String {
+                list.kind == "all" ? "all" : "\(list.kind) \(list.name)"
+            }
+            func json(_ list: AccessOperations.RuleList) -> JSONValue {
+                ["for": .string(name(list)), "rules": .array(list.rules.map { .string($0.text) })]
+            }
+            try node.show(AccessOperations.rules, Empty(), json: { $0.map(json) }) { lists in
+                lists.lines(or: "No rules.") { name($0).escaped + $0.rules.map { "\n  \($0.text)" }.joined() }
+            }
+        }
+    }
+
+    struct Add: NodeCommand {
+        static let configuration = command("add", "Add a built-in access rule.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
+            String
+        @Argument(
+            help: "The name, except for all; then the rule in YAML: '{permission: allow, action: publish, topic: a/#}'."
+        ) var nameAndRule: [String]
+
+        func run(on node: NodeSession) throws {
+            let usage = "usage: sluice ctl acl add clientid|username <Name> <Rule>, or: acl add all <Rule>"
+            guard nameAndRule.count <= 2, let text = nameAndRule.last else { throw ControlError(.invalid, usage) }
+            let parsed = YAMLParser.parse(SourceFile(name: "rule", text: text))
+            guard let document = parsed.documents.first, !parsed.problems.hasErrors,
+                let rule = AccessFile.json(ofRule: document)
+            else {
+                throw ControlError(.invalid, "the rule is not YAML; \(usage)")
+            }
+            try node.change(
+                AccessOperations.changeRules,
+                .init(
+                    mode: .append, lists: [.init(kind: kind, name: nameAndRule.dropLast().first ?? "", rules: [rule])]))
+        }
+    }
+
+    struct Delete: NodeCommand {
+        static let configuration = command("del", "Remove the rules of a client, of a user, or those for all.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
+            String
+        @Argument(help: "The name, except for all.") var name: String?
+
+        func run(on node: NodeSession) throws {
+            guard (kind == "all") == (name == nil) else {
+                throw ControlError(.invalid, "usage: sluice ctl acl del clientid|username <Name>, or: acl del all")
+            }
+            try node.change(
+                AccessOperations.changeRules, .init(mode: .remove, lists: [.init(kind: kind, name: name ?? "")]))
+        }
+    }
+}
+
+extension Ban.Kind: ExpressibleByArgument {}
+
+struct BanCommands: ParsableCommand {
+    static let configuration = group("banned", "Bans.", [List.self, Add.self, Delete.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List the active bans.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            func until(_ ban: AccessOperations.BanRecord) -> String {
+                ban.until.map { Text.time($0 * 1000) } ?? "infinity"
+            }
+            func json(_ ban: AccessOperations.BanRecord) -> JSONValue {
+                [
+                    "as": .string(ban.kind.rawValue), "who": .string(ban.who), "by": JSONValue(text: ban.by),
+                    "reason": JSONValue(text: ban.reason),
+                    "at": .integer(Int(ban.at ?? 0)), "until": .string(until(ban)),
+                ]
+            }
+            try node.show(AccessOperations.bans, Empty(), json: { $0.map(json) }) { bans in
+                bans.lines(or: "Nobody is banned.") {
+                    "Banned(\($0.kind.rawValue) \($0.who), by=\($0.by ?? ""), reason=\($0.reason ?? ""), until=\(until($0)))"
+                        .escaped
+                }
+            }
+        }
+    }
+
+    struct Add: NodeCommand {
+        static let configuration = command("add", "Ban clients and end their sessions.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "What is compared.") var kind: Ban.Kind
+        @Argument(help: "The name, address, pattern or network.") var who: String
+        @Argument(help: "Such as 10m or 2h.") var duration = "infinity"
+        @Argument(help: "Why.") var reason: [String] = []
+
+        func run(on node: NodeSession) throws {
+            var ban = AccessOperations.BanRecord(kind: kind, who: who, reason: reason.joined(separator: " "))
+            if duration != "infinity" {
+                guard let length = Units.duration(duration), length > .zero else {
+                    throw ControlError(.invalid, "\"\(duration)\" is no duration such as 10m or 2h, and not infinity")
+                }
+                ban.until = Int64(time(nil)) + max(1, length.components.seconds)
+            }
+            try node.show(AccessOperations.addBan, .init(ban: ban, replace: true), json: { _ in ["result": "ok"] }) {
+                _ in "ok\n"
+            }
+        }
+    }
+
+    struct Delete: NodeCommand {
+        static let configuration = command("del", "Lift a ban.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "What is compared.") var kind: Ban.Kind
+        @Argument(help: "The name, address, pattern or network.") var who: String
+
+        func run(on node: NodeSession) throws {
+            try node.change(AccessOperations.removeBans, [.init(kind: kind, who: who)])
+        }
+    }
+}

@@ -1,0 +1,192 @@
+import ArgumentParser
+import Control
+
+struct ClusterCommands: ParsableCommand {
+    static let configuration = group(
+        "cluster",
+        "Membership: join [--discard], leave [--now], force-leave [--live], recover [--keep | --inspect], rebalance [--dry-run] [--threshold | --rel-conn-threshold].",
+        [
+            Status.self, Join.self, Leave.self, ForceLeave.self, Check.self, Discovery.self, Rebalance.self,
+            Recover.self, Block.self,
+        ])
+
+    struct Status: NodeCommand {
+        static let configuration = command("status", "Show the cluster.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws { try node.show(ClusterOperations.status, Empty(), text: \.details) }
+    }
+
+    struct Join: NodeCommand {
+        static let configuration = command("join", "Join the cluster that a node is in.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "A member's name or address.") var member: String
+        @Flag(help: "Discard the data that only this node has.") var discard = false
+
+        func run(on node: NodeSession) throws {
+            try node.show(ClusterOperations.join, .init(node: member, discard: discard)) {
+                "Join the cluster successfully.\n" + $0.details
+            }
+        }
+    }
+
+    struct Leave: NodeCommand {
+        static let configuration = command("leave", "Send the node's clients to others, then leave the cluster.")
+        @OptionGroup var target: NodeTarget
+        @Flag(help: "Without moving the clients first.") var now = false
+
+        func run(on node: NodeSession) throws {
+            try node.show(ClusterOperations.leave, .init(now: now)) { "Leave the cluster successfully.\n" + $0.details }
+        }
+    }
+
+    struct ForceLeave: NodeCommand {
+        static let configuration = command("force-leave", "Remove another node from the cluster.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The member's name.") var member: String
+        @Flag(help: "Even if it is alive.") var live = false
+
+        func run(on node: NodeSession) throws {
+            try node.show(ClusterOperations.forceLeave, .init(node: member, live: live)) {
+                "Remove the node from cluster successfully.\n" + $0.details
+            }
+        }
+    }
+
+    struct Check: NodeCommand {
+        static let configuration = command("check", "Compare the state of all nodes.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(ClusterOperations.check, Empty()) {
+                "The state is the same on \($0.nodes.joined(separator: ", ")).\n"
+            }
+        }
+    }
+
+    struct Discovery: NodeCommand {
+        static let configuration = command("discovery", "Show or switch how the node finds others by itself.")
+        @OptionGroup var target: NodeTarget
+        enum Switch: String, CaseIterable, ExpressibleByArgument { case enable, disable }
+
+        @Argument(help: "Switch it on or off.") var action: Switch?
+
+        func run(on node: NodeSession) throws {
+            func state(_ discovery: ClusterOperations.Discovery) -> String {
+                "Automatic cluster discovery \(discovery.enabled ? "enabled" : "disabled").\n"
+            }
+            if let action {
+                return try node.show(ClusterOperations.setDiscovery, .init(enable: action == .enable), text: state)
+            }
+            try node.show(ClusterOperations.discovery, Empty()) { discovery in
+                discovery.lastResult.map { state(discovery) + "Strategy \(discovery.strategy): \($0).\n" }
+                    ?? "Discovery is manual: sluice ctl cluster join <Node>.\n"
+            }
+        }
+    }
+
+    struct Rebalance: NodeCommand {
+        static let configuration = command("rebalance", "Move clients from nodes with many to the others.")
+        @OptionGroup var target: NodeTarget
+        @OptionGroup var pace: EvictionPace
+        @Option(name: [.long, .customLong("rel-conn-threshold")], help: "How many times the average a node may have.")
+        var threshold = 1.1
+        @Flag(help: "Only say what would be done.") var dryRun = false
+
+        func run(on node: NodeSession) throws {
+            guard threshold.isFinite else { throw ControlError(.invalid, "--threshold is a number such as 1.1") }
+            let plan = try node.client.run(
+                EvacuationOperations.rebalance,
+                .init(threshold: threshold, rate: pace.clientsPerSecond(), dryRun: dryRun))
+            guard pace.wait else { return try node.print(plan, text: plan.details) }
+            try pace.waitIfWanted {
+                let busy =
+                    try node.client.run(ClusterOperations.status, Empty()).nodes?.filter { $0.state == "rebalancing" }
+                    ?? []
+                return busy.isEmpty ? nil : "clients leave \(busy.map(\.node).joined(separator: ", "))"
+            }
+            try node.show(ClusterOperations.status, Empty(), text: \.details)
+        }
+    }
+
+    struct Recover: ParsableCommand {
+        static let configuration = command(
+            "recover", "Make a stopped core a cluster again after the majority was lost.")
+        @OptionGroup var target: NodeTarget
+        @Option(help: "This node, the only core that is kept.") var keep: String?
+        @Flag(help: "Show what the stopped node's log knows.") var inspect = false
+        @Flag(help: "Even if other cores answer.") var live = false
+
+        func run() throws {
+            let configuration = try Configuration.find(target.config)
+            do throws(ControlError) {
+                guard target.url == nil else {
+                    throw ControlError(.invalid, "recover works on a stopped node's files, so not with --url")
+                }
+                try Recovery(configuration, json: target.json).run(inspect, keep, live)
+            } catch { throw error.reported(json: target.json) }
+        }
+    }
+
+    /// Fault injection for tests.
+    struct Block: NodeCommand {
+        enum Mode: String, CaseIterable, ExpressibleByArgument { case cut, silent }
+
+        static let configuration = CommandConfiguration(
+            abstract: "Block the links to the named nodes, and unblock all others.", shouldDisplay: false)
+        @OptionGroup var target: NodeTarget
+        @Argument var mode: Mode
+        @Argument var members: [String] = []
+
+        func run(on node: NodeSession) throws {
+            try node.change(ClusterOperations.block, .init(silent: mode == .silent, nodes: members))
+        }
+    }
+}
+
+extension ClusterSummary {
+    fileprivate var details: String {
+        func quoted(_ names: [String]) -> String { "[" + names.map { "'\($0)'" }.joined(separator: ",") + "]" }
+        func figure(_ value: Int?) -> String { value.map { "\($0)" } ?? "-" }
+        let (before, after) = ((notes ?? []).lines { "Note: \($0)." }, advice.map { $0 + "\n" } ?? "")
+        guard let nodes else {
+            return "Cluster status: #{running_nodes => \(quoted(runningNodes)),stopped_nodes => []}\n" + after
+        }
+        guard hasState else { return before + after }
+        var text = "Cluster status: #{running_nodes =>\n                      \(quoted(runningNodes)),\n"
+        text += "                  stopped_nodes => \(quoted(stoppedNodes))}\n"
+        let widths = [max(4, nodes.map(\.node.count).max() ?? 0), 9, 7, 11, 3, 10, 7, 0]
+        func row(_ cells: [String]) -> String {
+            zip(cells, widths).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
+        }
+        text += row(["Node", "Role", "Votes", "State", "Lag", "Generation", "Clients", "Version"])
+        for node in nodes {
+            text += row([
+                node.node, node.role, node.leader ? "leader" : node.part, node.state, figure(node.lag),
+                figure(node.rulesGeneration), figure(node.clients), node.version,
+            ])
+            if let failure = node.failure { text += "  \(failure)\n" }
+        }
+        text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
+        text +=
+            quorum == true ? "quorum, changes are possible.\n" : "no quorum, changes are refused; what runs goes on.\n"
+        if let newest = snapshots?.newest, let own = nodes.first(where: \.isSelf) {
+            text += "Last snapshot on \(own.node): \(Text.time(newest.time * 1000)).\n"
+        }
+        return before + text + after
+    }
+}
+
+extension EvacuationOperations.Plan {
+    fileprivate var details: String {
+        let width = max(4, clients.keys.map(\.count).max() ?? 0)
+        var text = "\("Node".padded(to: width))  Clients  Gives\n"
+        for (name, count) in clients.sorted(by: <) {
+            let given = donors.first { $0.node == name }.map { "\($0.clients - $0.goal)" } ?? "-"
+            text += "\(name.padded(to: width))  \("\(count)".padded(to: 7))  \(given)\n"
+        }
+        guard !donors.isEmpty, !recipients.isEmpty else { return text + "The nodes are balanced.\n" }
+        text += "\(moves) clients \(dryRun ? "would go" : "go") to \(recipients.joined(separator: ", "))"
+        return text + (dryRun ? "; nothing was done.\n" : ".\nNext: sluice ctl cluster status shows how far it is\n")
+    }
+}

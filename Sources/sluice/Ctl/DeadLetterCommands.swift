@@ -1,0 +1,102 @@
+import Access
+import ArgumentParser
+import Control
+
+struct DeadLetterCommands: ParsableCommand {
+    static let configuration = group(
+        "dlq", "Dead letters: rows that a webhook gave up on.", [List.self, Show.self, Replay.self, Purge.self])
+
+    struct Filter: ParsableArguments {
+        @Argument(help: "A letter's number, a webhook-id or a message id.") var id: String?
+        @Option(help: "Only the letters of this sink.") var sink: String?
+        @Option(help: "Only letters whose cause contains this text.") var cause: String?
+        @Option(help: "Only letters from this time on: a duration such as 2h, or an RFC 3339 time.") var since: String?
+        @Option(help: "Only letters up to this time.") var until: String?
+
+        func query(limit: Int? = nil, dryRun: Bool? = nil) -> DeadLetterQuery {
+            DeadLetterQuery(id: id, sink: sink, cause: cause, since: since, until: until, limit: limit, dryRun: dryRun)
+        }
+    }
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "Count dead letters by sink and cause.")
+        @OptionGroup var target: ClusterTarget
+        @OptionGroup var filter: Filter
+
+        func run(on node: NodeSession) throws {
+            try node.show(DeadLetterOperations.groups, filter.query()) { groups in
+                let lines = groups.lines(or: "No dead letters.") {
+                    let example = $0.response.isEmpty ? $0.error : String($0.response.prefix(200))
+                    return
+                        "\($0.sink)  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \(example.escaped)"
+                }
+                return lines
+                    + (groups.isEmpty
+                        ? "" : "Next: sluice ctl dlq show, dlq replay or dlq purge, with --sink and --cause\n")
+            }
+        }
+    }
+
+    struct Show: NodeCommand {
+        static let configuration = command("show", "Show the latest dead letters with request and response.")
+        @OptionGroup var target: ClusterTarget
+        @OptionGroup var filter: Filter
+        @Option(help: "How many of the latest, up to 1000.") var limit = 10
+
+        func run(on node: NodeSession) throws {
+            try node.show(DeadLetterOperations.show, filter.query(limit: limit), json: \.data) { page in
+                let more =
+                    page.count > page.data.count
+                    ? "\nThese are the latest \(page.data.count) of \(page.count); --limit shows more.\n" : ""
+                return page.data.isEmpty ? "No dead letters.\n" : page.data.map(details).joined(separator: "\n") + more
+            }
+        }
+    }
+
+    struct Replay: NodeCommand {
+        static let configuration = command("replay", "Queue dead letters for their sinks again.")
+        @OptionGroup var target: ClusterTarget
+        @OptionGroup var filter: Filter
+        @Flag(help: "Only say what would be done.") var dryRun = false
+
+        func run(on node: NodeSession) throws {
+            var isIncomplete = false
+            try node.show(DeadLetterOperations.replay, filter.query(dryRun: dryRun)) { result in
+                let text =
+                    "\(dryRun ? "Would replay" : "Replayed") \(letters(result.replayed))."
+                    + result.reasons.sorted(by: <).map { "\n\($0.value) left: \($0.key.escaped)" }.joined()
+                isIncomplete = isIncomplete || result.skipped > 0 && !dryRun
+                if isIncomplete, !target.allNodes { throw ControlError(.rejected, text) }
+                return text + "\n"
+            }
+            if isIncomplete { throw ExitCode(1) }
+        }
+    }
+
+    struct Purge: NodeCommand {
+        static let configuration = command("purge", "Delete dead letters.")
+        @OptionGroup var target: ClusterTarget
+        @OptionGroup var filter: Filter
+        @Flag(help: "Only say what would be done.") var dryRun = false
+
+        func run(on node: NodeSession) throws {
+            try node.show(DeadLetterOperations.purge, filter.query(dryRun: dryRun)) {
+                "\(dryRun ? "Would delete" : "Deleted") \(letters($0.purged)).\n"
+            }
+        }
+    }
+
+    private static func letters(_ count: Int) -> String { "\(count) dead letter\(count == 1 ? "" : "s")" }
+
+    private static func details(_ letter: DeadLetterRecord) -> String {
+        let fields = Text.fields(
+            width: 12,
+            [
+                ("time", Text.time(letter.at)), ("sink", letter.sink), ("rule", letter.rule), ("cause", letter.cause),
+                ("error", letter.error),
+                ("attempts", letter.attempts), ("webhook-id", letter.id), ("message id", letter.messageId),
+                ("location", letter.location), ("response", letter.response),
+            ])
+        return "Dead letter \(letter.number):\n\(fields)Request:\n\(letter.request.details)"
+    }
+}

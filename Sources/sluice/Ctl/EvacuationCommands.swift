@@ -1,0 +1,124 @@
+import ArgumentParser
+import Control
+import Foundation
+
+struct EvacuationCommands: ParsableCommand {
+    static let configuration = group(
+        "node",
+        "Move this node's clients: drain [--rate | --conn-evict-rate] [--to | --migrate-to] [--redirect-to] [--grace | --wait-health-check] [--close-listeners] [--wait].",
+        [Status.self, Drain.self, Undrain.self])
+
+    struct Status: NodeCommand {
+        static let configuration = command("status", "Show whether the node takes clients, and how far a drain is.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws { try node.show(EvacuationOperations.status, Empty(), text: details) }
+    }
+
+    struct Drain: NodeCommand {
+        static let configuration = command("drain", "Send the node's clients, and new ones, to other nodes.")
+        @OptionGroup var target: NodeTarget
+        @OptionGroup var pace: EvictionPace
+        @Option(name: [.long, .customLong("migrate-to")], help: "The nodes that take them, with commas between them.")
+        var to: String?
+        @Option(help: "Addresses for the clients instead of those of nodes.") var redirectTo: String?
+        @Option(
+            name: [.long, .customLong("wait-health-check")],
+            help: "Seconds for load balancers to notice before the first client goes.") var grace = 0
+        @Flag(help: "Refuse connections, for proxies without health checks.") var closeListeners = false
+
+        func run(on node: NodeSession) throws {
+            func list(_ text: String?) -> [String]? { text?.split { $0 == "," || $0 == " " }.map(String.init) }
+            var status = try node.client.run(
+                EvacuationOperations.drain,
+                .init(
+                    rate: pace.clientsPerSecond(), to: list(to), redirectTo: list(redirectTo), grace: grace,
+                    closeListeners: closeListeners))
+            var (fewest, lastProgress) = (Int.max, ContinuousClock.now)
+            try pace.waitIfWanted {
+                status = try node.client.run(EvacuationOperations.status, Empty())
+                guard status.state != .drained, status.state != .none else { return nil }
+                if status.undelivered < fewest || status.undelivered == 0 {
+                    (fewest, lastProgress) = (status.undelivered, .now)
+                }
+                guard .now - lastProgress < .seconds(10) else {
+                    throw ControlError(
+                        .rejected,
+                        "the clients are gone, and \(status.undelivered) records wait in sinks that deliver nothing: a stop would lose them\n"
+                            + "Next: sluice ctl sinks list shows which; start their receivers, or stop the node anyway")
+                }
+                return "\(status.state.rawValue): \(status.clients) clients, \(status.moved) moved"
+                    + (status.undelivered > 0 ? ", \(status.undelivered) records in sinks" : "")
+            }
+            try node.print(status, text: details(status))
+        }
+    }
+
+    struct Undrain: NodeCommand {
+        static let configuration = command("undrain", "Take clients again.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(EvacuationOperations.undrain, Empty()) {
+                $0.note == nil ? "The node takes clients.\n" : "The node takes clients already.\n"
+            }
+        }
+    }
+
+    private static func details(_ status: EvacuationOperations.Status) -> String {
+        var fields: [(name: String, value: (any CustomStringConvertible)?)] = []
+        if let rate = status.rate {
+            let targets = status.to.isEmpty ? "nobody at the moment" : status.to.joined(separator: ", ")
+            fields = [
+                ("state", status.state.rawValue), ("moved", status.moved), ("rate", "\(rate)/s"), ("to", targets),
+            ]
+        }
+        fields += [("clients", status.clients), ("sessions", status.sessions)]
+        if status.undelivered > 0 { fields.append(("in sinks", "\(status.undelivered) records")) }
+        if status.stored > 0 {
+            fields.append(("on disk", "\(status.stored) records, which sinks get after a restart, too"))
+        }
+        return "\(status.node) \(sentence(status))\n" + Text.fields(width: 8, fields)
+    }
+
+    private static func sentence(_ status: EvacuationOperations.Status) -> String {
+        switch status.state {
+        case .none:
+            status.available ? "takes clients." : "takes clients, and tells load balancers that it left its cluster."
+        case .waitingHealthCheck: "tells load balancers to look elsewhere; its clients stay until then."
+        case .evictingClients: "sends its clients to other nodes."
+        case .waitingTakeover: "has no clients; they may still take their sessions along."
+        case .evictingSessions: "has no clients, and sends the offline sessions to other nodes."
+        case .emptyingSinks:
+            "has no clients; a stop would lose what its sinks have not delivered yet.\nNext: sluice ctl sinks list"
+        case .waitingTargets: "takes clients, since no other node does; they go as soon as one does."
+        case .drained: "has no clients and takes none.\nNext: sluice ctl node undrain, when it is to take them again"
+        }
+    }
+}
+
+/// Options of the commands that move clients.
+struct EvictionPace: ParsableArguments {
+    @Option(name: [.long, .customLong("conn-evict-rate")], help: "Clients per second, such as 500 or 500/s.") var rate:
+        String?
+    @Flag(help: "Return when it is done.") var wait = false
+
+    func clientsPerSecond() throws(ControlError) -> Int? {
+        guard let rate else { return nil }
+        guard let number = Int(rate.hasSuffix("/s") ? rate.dropLast(2) : rate[...]) else {
+            throw ControlError(.invalid, "--rate is clients per second, from 1/s to 1000000/s, not \"\(rate)\"")
+        }
+        return number
+    }
+
+    /// Shows the progress on a terminal.
+    /// - Parameter remaining: what is still to be done; nil when it is done.
+    func waitIfWanted(_ remaining: () throws -> String?) rethrows {
+        let showsProgress = wait && isatty(2) == 1
+        defer { if showsProgress { Console.write("\r\u{1B}[K", to: STDERR_FILENO) } }
+        while wait, let text = try remaining() {
+            if showsProgress { Console.write("\r\u{1B}[K\(text)", to: STDERR_FILENO) }
+            Thread.sleep(forTimeInterval: 0.3)
+        }
+    }
+}

@@ -1,0 +1,155 @@
+import Access
+import ArgumentParser
+import Control
+import Foundation
+
+struct PublishCommand: NodeCommand {
+    static let configuration = command("publish", "Publish a message.")
+    @OptionGroup var target: NodeTarget
+    @Argument(help: "The topic.") var topic: String
+    @Argument(help: "The payload; - reads it from standard input.") var payload: String
+    @Option(help: "0, 1 or 2.") var qos = 0
+    @Flag(help: "Retain the message.") var retain = false
+
+    func run(on node: NodeSession) throws {
+        let bytes = payload == "-" ? Data(try Input.file("/dev/stdin", failure: .rejected)) : Data(payload.utf8)
+        let request = PublishRequest(
+            topic: topic, payload: bytes.base64EncodedString(), payloadEncoding: .base64, qos: qos, retain: retain)
+        let result = try node.client.run(MessageOperations.publish, [request]).first
+        guard let result, let id = result.id else {
+            throw ControlError(.rejected, "the message was not published: \(result?.message ?? "")")
+        }
+        try node.print(
+            result, text: "Published \(id)\(result.reasonCode == nil ? "" : "; nobody is subscribed to it").\n")
+    }
+}
+
+struct TopicCommands: ParsableCommand {
+    static let configuration = group("topics", "What is subscribed to, and on which nodes.", [List.self, Show.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List the subscribed filters of all nodes.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws { try node.show(MessageOperations.routes, .init(), text: lines) }
+    }
+
+    struct Show: NodeCommand {
+        static let configuration = command("show", "Show on which nodes a filter is subscribed to.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The topic filter.") var topic: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.routes, .init(filter: topic), text: lines)
+        }
+    }
+
+    private static func lines(_ routes: [MessageOperations.Route]) -> String {
+        routes.flatMap { route in route.nodes.map { "\(route.topic.escaped) -> \($0)" } }.lines(or: "No topics.") { $0 }
+    }
+}
+
+struct RetainerCommands: ParsableCommand {
+    static let configuration = group("retainer", "Retained messages.", [Info.self, Topics.self, Clean.self])
+
+    struct Info: NodeCommand {
+        static let configuration = command("info", "Show how many messages are retained.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.retainedCount, Empty()) {
+                "Number of retained messages: \($0.retainedMessages)\n"
+            }
+        }
+    }
+
+    struct Topics: NodeCommand {
+        static let configuration = command("topics", "List topics with a retained message.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "Only topics that this filter matches.") var filter: String?
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.retainedTopics, .init(filter: filter)) { $0.lines(\.escaped) }
+        }
+    }
+
+    struct Clean: NodeCommand {
+        static let configuration = command("clean", "Delete retained messages on all nodes.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "A topic filter; # is everything.") var filter: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.deleteRetained, Target(id: filter)) { "\($0.deleted) deleted\n" }
+        }
+    }
+}
+
+struct DelayedCommands: ParsableCommand {
+    static let configuration = group("delayed", "Delayed messages.", [Status.self, List.self, Delete.self])
+
+    struct Status: NodeCommand {
+        static let configuration = command("status", "Show how many messages wait.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.delayedSummary, Empty()) {
+                Text.fields(
+                    width: 22, indent: "",
+                    [
+                        ("enable", $0.enable), ("messages", $0.messages),
+                        ("max_delayed_messages", $0.maxDelayedMessages), ("bytes", $0.bytes),
+                        ("max_delayed_bytes", $0.maxDelayedBytes),
+                    ])
+            }
+        }
+    }
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List the messages that wait.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.delayed, Empty()) { messages in
+                messages.lines(or: "No delayed messages.") {
+                    "\($0.msgid) -> topic:\($0.topic.escaped) qos:\($0.qos) retain:\($0.retain ? 1 : 0) bytes:\($0.payloadBytes) "
+                        + "from:\($0.fromClientid?.escaped ?? "undefined") expected_at:\($0.expectedAt)"
+                }
+            }
+        }
+    }
+
+    struct Delete: NodeCommand {
+        static let configuration = command("delete", "Delete messages that wait.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: "A message id or a topic.") var message: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.deleteDelayed, Target(id: message)) { "\($0.deleted) deleted\n" }
+        }
+    }
+}
+
+struct ExclusiveCommands: ParsableCommand {
+    static let configuration = group("exclusive", "Exclusive subscriptions.", [List.self, Delete.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List the exclusive subscriptions of all nodes.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(MessageOperations.exclusive, Empty()) { all in
+                all.lines(or: "No exclusive subscriptions.") {
+                    "topic:\($0.topic.escaped) -> ClientId:\($0.clientid.escaped)"
+                }
+            }
+        }
+    }
+
+    struct Delete: NodeCommand {
+        static let configuration = command("delete", "Let others subscribe exclusively.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The topic filter.") var topic: String
+
+        func run(on node: NodeSession) throws { try node.change(MessageOperations.deleteExclusive, Target(id: topic)) }
+    }
+}

@@ -1,0 +1,121 @@
+import ArgumentParser
+import ConfigSchema
+import Control
+import Foundation
+import JSONTree
+import Management
+
+/// A command that asks a node.
+protocol NodeCommand: ParsableCommand {
+    associatedtype Selection: NodeSelection
+
+    var target: Selection { get }
+    func run(on node: NodeSession) throws
+}
+
+extension NodeCommand {
+    func run() throws {
+        let node = target.node
+        do {
+            try run(on: NodeSession(client: node.client(), isJSON: node.json, isClusterWide: target.allNodes))
+        } catch let error as ControlError {
+            throw error.reported(json: node.json)
+        }
+    }
+}
+
+protocol NodeSelection: ParsableArguments {
+    var node: NodeTarget { get }
+    var allNodes: Bool { get }
+}
+
+/// Which node is asked, and how its answer is printed.
+struct NodeTarget: NodeSelection {
+    @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
+    var config: String?
+
+    @Option(help: "Ask the REST API at this address instead of the local node, such as https://mqtt.example.com:18084.")
+    var url: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "For --url. Other users can see it in the list of processes; \(EnvironmentOverrides.apiKeyVariable) avoids that.",
+            valueName: "key:secret"))
+    var apiKey: String?
+
+    @Option(help: "For --url: the certificate authorities to trust instead of the system's.", completion: .file())
+    var cacert: String?
+
+    @Flag(help: "Print JSON.")
+    var json = false
+
+    var node: NodeTarget { self }
+    var allNodes: Bool { false }
+
+    func client() throws -> ControlClient {
+        guard let url else {
+            guard apiKey == nil, cacert == nil else {
+                throw ControlError(.invalid, "--api-key and --cacert need --url")
+            }
+            return ControlClient(
+                .socket(path: AdminSocket.path(dataDirectory: try Configuration.find(config).node.dataDirectory)))
+        }
+        let parts = (apiKey ?? ProcessInfo.processInfo.environment[EnvironmentOverrides.apiKeyVariable] ?? "").split(
+            separator: ":", maxSplits: 1)
+        guard parts.count == 2 else {
+            throw ControlError(
+                .invalid,
+                "--url needs KEY:SECRET in \(EnvironmentOverrides.apiKeyVariable) or --api-key\nNext: sluice ctl api-keys add NAME, on the node"
+            )
+        }
+        return ControlClient(.url(url, key: String(parts[0]), secret: String(parts[1]), caFile: cacert))
+    }
+}
+
+/// For commands about what each node has for itself.
+struct ClusterTarget: NodeSelection {
+    @OptionGroup var node: NodeTarget
+
+    @Flag(help: "On all nodes of the cluster. Exits with 1 if one does not answer.")
+    var allNodes = false
+}
+
+extension ControlError {
+    var exitCode: Int32 {
+        switch kind {
+        case .invalid: 2
+        case .unreachable: 3
+        case .notFound: 4
+        case .alreadyExists, .conflict, .readOnly: 5
+        case .rejected, .unauthenticated, .forbidden, .tooLarge, .busy, .unavailable, .failed: 1
+        }
+    }
+
+    /// Prints it on standard error, and if wanted as JSON on standard output.
+    func reported(json: Bool) -> ExitCode {
+        if json {
+            Console.write(
+                JSONValue.object(["error": .string(message), "code": .integer(Int(exitCode))]).encoded(pretty: true)
+                    + "\n".utf8)
+        }
+        Problems.print(line: message)
+        return ExitCode(exitCode)
+    }
+}
+
+/// Input of commands besides their arguments.
+enum Input {
+    /// `-` reads a line from standard input, so that no list of processes shows the password.
+    static func password(_ argument: String) throws(ControlError) -> String {
+        guard argument == "-" else { return argument }
+        let line = isatty(0) == 1 ? getpass("Password: ").map { String(cString: $0) } : readLine(strippingNewline: true)
+        guard let line, !line.isEmpty else { throw ControlError(.invalid, "there is no password on standard input") }
+        return line
+    }
+
+    static func file(_ path: String, failure: ControlError.Kind) throws(ControlError) -> [UInt8] {
+        do throws(FileReading.Failure) { return try FileReading.contents(ofFile: path) } catch {
+            throw ControlError(failure, "\(path) can't be read: \(error)")
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import Cluster
+import ConfigSchema
+import Control
+import Foundation
+import JSONTree
+import Logging
+
+/// `sluice ctl cluster recover`: works on the files of a node that does not run.
+struct Recovery {
+    private let configuration: BrokerConfiguration
+    private let json: Bool
+
+    init(_ configuration: BrokerConfiguration, json: Bool) {
+        self.configuration = configuration
+        self.json = json
+    }
+
+    /// - Parameters:
+    ///   - keep: this node's name; nil shows what the log knows.
+    ///   - mayBeAlive: whether a majority may be given up that answers.
+    func run(_ inspects: Bool, _ keep: String?, _ mayBeAlive: Bool) throws(ControlError) {
+        guard inspects != (keep != nil) else {
+            throw ControlError(.invalid, "usage: sluice ctl cluster recover --keep <Node> | --inspect")
+        }
+        let name = configuration.node.name
+        guard keep == nil || keep == name else {
+            throw ControlError(
+                .invalid,
+                "this is \(name): a recovery keeps one core, on which it is run; the others join it again. Next: "
+                    + "sluice ctl cluster recover --keep \(name)")
+        }
+        guard configuration.node.role == .core else {
+            throw ControlError(
+                .conflict, "\(name) is a replicant, and only cores have the cluster's log\nNext: run this on a core")
+        }
+        // Held until the end: the node must not run meanwhile.
+        let directory: DataDirectory
+        do { directory = try DataDirectory(configuration.node.dataDirectory) } catch {
+            throw ControlError(.conflict, "\(error)")
+        }
+        defer { withExtendedLifetime(directory) {} }
+        let storage = RaftStorage(
+            dataDirectory: configuration.node.dataDirectory, logger: Logger(label: "sluice"))
+        do throws(ClusterStorageError) {
+            if !inspects {
+                if !mayBeAlive { try refuseLiving(storage, name) }
+                let epoch = try storage.recover(name: name)
+                show(
+                    "\(name) is the cluster's only core now, in epoch \(epoch).\n"
+                        + "Next: start it; the others come back with sluice ctl cluster join.\n",
+                    .object(["kept": .array([.string(name)]), "epoch": .integer(Int(epoch))]))
+            } else {
+                let found = try storage.inspect(name: name)
+                let cores = found.members.map(\.name)
+                show(
+                    "\(name): term \(found.term), index \(found.index), epoch \(found.identity.epoch); cores "
+                        + "\(cores.joined(separator: ", "))\n"
+                        + "Next: of several survivors, recover the one with the highest term, then index.\n",
+                    .object([
+                        "node": .string(name), "term": .integer(Int(found.term)), "index": .integer(Int(found.index)),
+                        "epoch": .integer(Int(found.identity.epoch)), "cores": .array(cores.map { .string($0) }),
+                    ]))
+            }
+        } catch { throw ControlError(.rejected, "\(error)") }
+    }
+
+    /// Cores that are there can't go on after a recovery without them. Where they would be a majority, together with this one, nothing is
+    /// lost for good.
+    private func refuseLiving(_ storage: RaftStorage, _ name: String) throws(ClusterStorageError) {
+        let voters = try storage.inspect(name: name).members.filter { $0.role == .voter }.map(\.name)
+        let living = storage.lastMembers.filter {
+            $0.name != name && voters.contains($0.name) && ClusterAddress($0.address)?.answers ?? false
+        }
+        let own = voters.contains(name) ? 1 : 0
+        guard let first = living.first, (living.count + own) * 2 > voters.count else { return }
+        throw ClusterStorageError(
+            "\(living.map(\.name).joined(separator: ", ")) can be reached (\(first.address)) and would have to join again. A recovery is for "
+                + "a cluster whose majority is lost for good.\nNext: look into this node's log for why it is not linked to them, such as another "
+                + "node.cookie; or, to give them up all the same, add --live")
+    }
+
+    private func show(_ text: String, _ data: JSONValue) {
+        if json {
+            Console.write(data.encoded(pretty: true) + "\n".utf8)
+        } else {
+            print(text, terminator: "")
+        }
+    }
+}
+
+extension ClusterAddress {
+    /// Whether something listens there; asked for a second at most for each of its addresses.
+    fileprivate var answers: Bool {
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var found: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, "\(port)", &hints, &found) == 0 else { return false }
+        defer { freeaddrinfo(found) }
+        return sequence(first: found, next: { $0?.pointee.ai_next }).contains { info in
+            guard let info = info?.pointee else { return false }
+            let descriptor = socket(info.ai_family, info.ai_socktype | Int32(SOCK_NONBLOCK.rawValue), 0)
+            guard descriptor >= 0 else { return false }
+            defer { close(descriptor) }
+            if connect(descriptor, info.ai_addr, info.ai_addrlen) == 0 { return true }
+            guard errno == EINPROGRESS else { return false }
+            var ready = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+            guard poll(&ready, 1, 1000) == 1 else { return false }
+            var error: Int32 = 0
+            var size = socklen_t(MemoryLayout<Int32>.size)
+            return getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &error, &size) == 0 && error == 0
+        }
+    }
+}

@@ -1,0 +1,128 @@
+import ArgumentParser
+import Control
+import RuleFiles
+
+struct RuleCommands: ParsableCommand {
+    static let configuration = group(
+        "rules", "The running rules and their generations.",
+        [List.self, Show.self, Enable.self, Disable.self, Reload.self, History.self, Rollback.self])
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List rules.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(RuleOperations.list, Empty(), json: \.rules) { listing in
+                let rules = listing.rules.map {
+                    "Rule{id=\($0.id), name=\($0.name), enabled=\($0.enable), descr=\($0.description)}"
+                }
+                return (rules + listing.missing.sorted(by: <).map { "\($0.key) cannot run on this node: \($0.value)" })
+                    .lines(or: "No rules.") { $0 }
+            }
+        }
+    }
+
+    struct Show: NodeCommand {
+        static let configuration = command("show", "Show a rule and its counters.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: "The rule's id, or the name of a webhook or an archive.") var id: String
+
+        func run(on node: NodeSession) throws { try node.show(RuleOperations.show, Target(id: id), text: \.details) }
+    }
+
+    struct Enable: NodeCommand {
+        static let configuration = command("enable", "Enable a rule that was made through the API.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The rule's id, or the name of a webhook.") var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.change(RuleObjectOperations.enable, .init(key: ObjectKey(kind: .rule, name: id), enable: true))
+        }
+    }
+
+    struct Disable: NodeCommand {
+        static let configuration = command("disable", "Disable a rule that was made through the API.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The rule's id, or the name of a webhook.") var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.change(RuleObjectOperations.enable, .init(key: ObjectKey(kind: .rule, name: id), enable: false))
+        }
+    }
+
+    struct Reload: NodeCommand {
+        static let configuration = command("reload", "Read the node's rule files again.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws { try node.show(RuleOperations.reload, Empty()) { $0.summary + "\n" } }
+    }
+
+    struct History: NodeCommand {
+        static let configuration = command("history", "List the generations of the rules.")
+        @OptionGroup var target: NodeTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(RuleOperations.history, Empty()) { generations in
+                generations.lines(or: "No generations.") { entry in
+                    let mark = entry.generation == generations[0].generation ? "*" : " "
+                    let change = "+\(entry.added.count) ~\(entry.changed.count) -\(entry.removed.count)"
+                    return "\(mark) \(entry.generation)  \(Text.time(entry.time * 1000))  \(change)  by \(entry.by)"
+                        + (entry.note.isEmpty ? "" : " (\(entry.note))")
+                }
+            }
+        }
+    }
+
+    struct Rollback: NodeCommand {
+        static let configuration = command("rollback", "Go back to an earlier generation of the rules.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The generation's number; see rules history.") var generation: UInt64
+
+        func run(on node: NodeSession) throws {
+            try node.show(RuleOperations.rollBack, .init(generation: generation)) {
+                $0.lines.isEmpty
+                    ? "Nothing has changed: generation \($0.generation), which is active, is as \(generation) was.\n"
+                    : "Generation \($0.generation), which is as \(generation) was, is committed and active.\n"
+                        + $0.lines
+            }
+        }
+    }
+}
+
+extension RuleOperations.Change {
+    /// One per object.
+    var lines: String { added.lines { "+ \($0)" } + changed.lines { "~ \($0)" } + removed.lines { "- \($0)" } }
+}
+
+extension RuleRecord {
+    fileprivate var details: String {
+        func section(_ title: String, _ lines: [String]) -> String {
+            lines.isEmpty ? "" : "\(title):\n" + lines.lines { "  \($0)" }
+        }
+        let places = [
+            "condition": "the condition of an action: ", "template": "a template of an action: ",
+            "republish": "a republish: ",
+        ]
+        let sections: [(String, [String])] = [
+            ("Id", [id]), ("Name", [name]), ("Description", [description]), ("Enabled", ["\(enable)"]),
+            ("File", [origin]),
+            ("SQL", sql.split(separator: "\n").map(String.init)), ("Holds back by", options),
+            ("Metrics", Self.metricNames.compactMap { name in metrics[name].map { "\(name.padded(to: 24)): \($0)" } }),
+            ("Problems on this node", problems),
+            (
+                "Last error",
+                lastError.map { ["\(Text.time($0.at)) \(places[$0.part] ?? "")\($0.error): \($0.message)"] } ?? []
+            ),
+        ]
+        let memory = remembers.sorted { $0.key < $1.key }.map {
+            "\($0.key.padded(to: 24)): \($0.value.keys) keys, \($0.value.forgotten) forgotten"
+        }
+        return sections.map(section).joined() + "Actions:\n" + actions.lines(Self.lines)
+            + (deadLetters.map { "Dead letters:\n\(Self.lines($0))\n" } ?? "") + section("Remembers", memory)
+    }
+
+    private static func lines(_ action: Action) -> String {
+        "- Name: \(action.name)\n  success: \(action.success), failed: \(action.failed), dropped: \(action.dropped), queued: \(action.queued)"
+            + (action.skipped.map { ", skipped: \($0)" } ?? "")
+    }
+}

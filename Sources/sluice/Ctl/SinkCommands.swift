@@ -1,0 +1,131 @@
+import Access
+import ArgumentParser
+import Control
+import Foundation
+
+struct SinkCommands: ParsableCommand {
+    static let configuration = group(
+        "sinks", "Webhooks, files and archives that rules write to.",
+        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Test.self])
+
+    private static let idHelp: ArgumentHelp = "The sink's type:name, or the name of a webhook or an archive."
+
+    struct List: NodeCommand {
+        static let configuration = command("list", "List sinks.")
+        @OptionGroup var target: ClusterTarget
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.list, Empty()) { $0.lines(or: "No sinks.", \.line) }
+        }
+    }
+
+    struct Show: NodeCommand {
+        static let configuration = command("show", "Show a sink, its counters and its last refusal.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: idHelp) var id: String
+
+        func run(on node: NodeSession) throws { try node.show(SinkOperations.show, Target(id: id), text: \.details) }
+    }
+
+    struct Deliveries: NodeCommand {
+        static let configuration = command("deliveries", "List a webhook's latest requests.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: idHelp) var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.deliveries, Target(id: id)) { $0.lines(or: "No deliveries.", \.line) }
+        }
+    }
+
+    struct Pause: NodeCommand {
+        static let configuration = command("pause", "Stop delivering; rows are buffered.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: idHelp) var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.pause, .init(id: id, paused: true)) {
+                "\($0.id) is paused on this node. Its rows are buffered, within buffer.max_bytes and max_age.\n"
+            }
+        }
+    }
+
+    struct Resume: NodeCommand {
+        static let configuration = command("resume", "Continue delivering.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: idHelp) var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.pause, .init(id: id, paused: false)) { "\($0.id) is delivering.\n" }
+        }
+    }
+
+    struct Test: NodeCommand {
+        static let configuration = command("test", "Send one real request.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: idHelp) var id: String
+        @Option(help: "The row to send, a JSON object.") var row: String?
+
+        func run(on node: NodeSession) throws {
+            let result = try node.client.run(SinkOperations.test, .init(id: id, row: row))
+            let text = "Request:\n\(result.request?.details ?? "")Response:\n\(result.response.details)"
+            guard result.response.outcome == "delivered" else {
+                throw ControlError(.rejected, "the test request failed\n" + text.dropLast())
+            }
+            try node.print(result, text: text)
+        }
+    }
+}
+
+extension SinkRecord {
+    fileprivate var line: String {
+        let words = [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
+        let counters = ["queuing", "success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
+        return "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
+    }
+
+    fileprivate var details: String {
+        var text = "Id:\n  \(id)\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
+        if draining { text += ", removed: it delivers what it has" }
+        if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(id)" }
+        text += "\n" + problems.lines { "  \($0)" }
+        text += "Metrics:\n" + Text.fields(width: 24, Self.metricNames.map { ($0, metrics[$0]) })
+        if requests != nil { text += "Concurrency limit:\n  \(concurrencyLimit)\n" }
+        if let lastError { text += "Last error:\n  \(lastError)\n" }
+        if let lastRefusal { text += "Last refusal:\n" + lastRefusal.details }
+        return text
+    }
+}
+
+extension AttemptRecord {
+    fileprivate var line: String {
+        var parts = [
+            Text.time(at), outcome.padded(to: 9), "status=\(status.map { "\($0)" } ?? "none")", "attempt=\(attempt)",
+            "rows=\(rows)",
+            "ms=\(timingsMs["total"] ?? 0)", "id=\(id)",
+        ]
+        if let messageId { parts.append("message_id=\(messageId)") }
+        if let error, error != "HTTP status \(status ?? 0)" { parts.append("error=\"\(error)\"") }
+        if let location { parts.append("location=\(location)") }
+        if !response.isEmpty { parts.append("response=\(response.prefix(200))") }
+        return parts.joined(separator: " ").escaped
+    }
+
+    fileprivate var details: String {
+        Text.fields(
+            width: 12,
+            [
+                ("time", Text.time(at)), ("webhook-id", id), ("message id", messageId), ("attempt", attempt),
+                ("status", status), ("error", error),
+                ("duration", "\(timingsMs["total"] ?? 0) ms"), ("location", location), ("response", response),
+            ])
+    }
+}
+
+extension RequestRecord {
+    var details: String {
+        let bytes = body.flatMap { bodyEncoding == "base64" ? Data(base64Encoded: $0) : Data($0.utf8) }
+        let shown = bytes.map { String(decoding: $0.prefix(4096), as: UTF8.self) + ($0.count > 4096 ? "…" : "") }
+        return "  \(method) \(url.escaped)\n"
+            + Text.fields(width: 12, headers.sorted(by: <).map { ($0.key, $0.value) } + [("body", shown)])
+    }
+}
