@@ -147,6 +147,10 @@ bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failov
 	$(BUILD) -c release --product sluice
 	python3 scripts/cluster-bench.py $(BENCH_ARGS)
 
+.PHONY: bench-api
+bench-api: build ## measure the REST API with 15,000 clients connected, and bulk publishing
+	python3 scripts/api-bench.py $(BENCH_ARGS)
+
 .PHONY: bench-waits
 bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting
 	$(PYTHON) Benchmarks/waits.py $(BENCH_ARGS)
@@ -282,9 +286,11 @@ help: ## this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-16s %s\n' "$$t" "$$d"; done
 
 # The stamp is written last, so that an interrupted installation is done again.
-$(VENV)/ready: Tests/Integration/requirements.txt scripts/requirements.txt
+$(VENV)/ready: Tests/Integration/requirements.txt scripts/requirements.txt Tests/Integration/requirements-monitor.txt
 	@scripts/setup.sh test
 	rm -rf $(VENV)
 	python3 -m venv $(VENV)
-	timeout 600 $(VENV)/bin/pip install --quiet --disable-pip-version-check $(addprefix -r ,$^)
+	timeout 600 $(VENV)/bin/pip install --quiet --disable-pip-version-check $(addprefix -r ,$(filter %/requirements.txt,$^))
+	python3 -m venv $(VENV)/monitor
+	timeout 600 $(VENV)/monitor/bin/pip install --quiet --disable-pip-version-check -r $(filter %-monitor.txt,$^)
 	@touch $@
