@@ -73,7 +73,7 @@ def test_its_service_has_no_privileges_and_keeps_its_files_to_itself():
     settings = dict(line.split("=", 1) for line in SERVICE.read_text().splitlines() if "=" in line and not line.startswith("#"))
     essential = {"DynamicUser": "yes", "User": None, "CapabilityBoundingSet": "", "AmbientCapabilities": None, "NoNewPrivileges": "yes",
                  "ProtectSystem": "strict", "ProtectHome": "yes", "PrivateDevices": "yes", "RestrictAddressFamilies": "AF_INET AF_INET6 AF_UNIX",
-                 "StateDirectoryMode": "0700", "UMask": "0077", "LimitCORE": "0"}
+                 "StateDirectoryMode": "0700", "UMask": "0027", "LimitCORE": "0"}
     assert {name: settings.get(name) for name in essential} == essential
 
 
