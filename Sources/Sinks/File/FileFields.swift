@@ -35,6 +35,9 @@ package enum FileActionFields {
         doc: "Of a line; raw may hold line feeds.")
     package static let template = Field(
         "template", .string, hotReload: true, doc: "One line; default the whole row as JSON.")
+    package static let compress = Field(
+        "compress", FieldType<FileCompression>.choice, default: FileCompression.none, hotReload: true,
+        doc: "Compresses rotated files, and dated files whose period has passed.")
     package static let fsync = Field(
         "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are forced to the disk.")
     package static let maximumOpenFiles = Field(
@@ -56,8 +59,13 @@ package enum FileActionFields {
     package enum Retention {
         package static let maximumFiles = Field(
             "max_files", .int(0...1_000_000), default: 0, doc: "Done files kept of each path; 0 is all.")
-        static let all = FieldSet(
-            "retention", [maximumFiles, UnsupportedField("max_age"), UnsupportedField("max_bytes")])
+        package static let maximumAge = Field(
+            "max_age", .duration(.seconds(1) ... .seconds(100 * 365 * 86_400)),
+            doc: "Files whose last write is older are deleted.")
+        package static let maximumBytes = Field(
+            "max_bytes", .byteSize(.kilobytes(1)...ByteSize(bytes: 1 << 50)),
+            doc: "The oldest files are deleted while all files together are larger.")
+        static let all = FieldSet("retention", [maximumFiles, maximumAge, maximumBytes])
     }
     package static let retention = Field(
         group: "retention", Retention.all, hotReload: true, doc: "What becomes of done files.")
@@ -65,11 +73,11 @@ package enum FileActionFields {
     static let all = FieldSet(
         "actions.file",
         [
-            path, DeliveryFields.enable, format, template, retention, fsync, maximumOpenFiles, rotate,
+            path, DeliveryFields.enable, format, template, compress, retention, fsync, maximumOpenFiles, rotate,
             DeliveryFields.description,
             DeliveryFields.tags,
             DeliveryFields.memoryBuffer, DeliveryFields.batch, DeliveryFields.templates,
-            UnsupportedField("columns"), UnsupportedField("compress", accepts: "none"),
+            UnsupportedField("columns"),
             UnsupportedField("partial_suffix", accepts: ""), UnsupportedField("index", accepts: "false"),
             UnsupportedField("dead_letter"),
         ])

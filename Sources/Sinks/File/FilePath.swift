@@ -15,6 +15,9 @@ struct FilePath: Sendable {
     /// The only path below the directory.
     let constant: String?
     let placeholders: [Template.Placeholder]
+    /// Recognizes the paths below ``directory``.
+    let matcher: FilePattern
+    private let isCompressed: Bool
 
     private static let dateFields = Set("YmdHMSjLsz")
 
@@ -41,9 +44,11 @@ struct FilePath: Sendable {
         guard split >= 0 else { throw SinkFailure("the path must name a file") }
         directory = components[..<split].reduce("") { $0 + "/" + $1 }
         let below = components[split...].joined(separator: "/")
-        let template = Template.compile(
-            Self.withDatePlaceholders(below), extensions: true, missing: settings.missing)
+        let text = Self.withDatePlaceholders(below)
+        let template = Template.compile(text, extensions: true, missing: settings.missing)
         placeholders = template.placeholders
+        matcher = FilePattern(text, placeholders: placeholders)
+        isCompressed = settings.compression != .none
         if let bytes = template.constant {
             guard bytes.withUnsafeBytes({ Self.isInside($0) }) else {
                 throw SinkFailure("the path is no valid file name")
@@ -53,6 +58,18 @@ struct FilePath: Sendable {
         } else {
             constant = nil
             pattern = template
+        }
+        try checkMaintenance(settings)
+    }
+
+    private func checkMaintenance(_ settings: FileSettings) throws(SinkFailure) {
+        if isCompressed, FileCompression.plainName(of: settings.path) != nil {
+            throw SinkFailure("the path names the uncompressed file; remove .gz or .zst, which compress appends")
+        }
+        let base = Self.components(settings.baseDirectory).filter { !$0.isEmpty && $0 != "." }
+        if settings.deletesAcrossPaths, matcher.startsWithValue, Self.components(directory).dropFirst() == base[...] {
+            throw SinkFailure(
+                "retention could delete the node's own files; begin the path with a directory, such as \"archive/\"")
         }
     }
 
@@ -71,10 +88,17 @@ struct FilePath: Sendable {
         guard !FileRotation.looksComplete(Bytes(rebasing: output.bytes[name...])) else {
             throw .badArgument(function: "file", reason: "the rendered path has the name of a file that was rotated")
         }
+        // Its rotated files could be mistaken for the compressed files of another path.
+        if isCompressed,
+            FileCompression.suffixes.contains(where: { rendered.suffix($0.utf8.count).elementsEqual($0.utf8) })
+        {
+            throw .badArgument(function: "file", reason: "the rendered path has the name of a compressed file")
+        }
     }
 
     static func components(_ path: String) -> [String] {
-        path.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        // By bytes: as characters, a slash and a combining mark would be one.
+        path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Whether every component is an ordinary name.

@@ -8,7 +8,7 @@ enum FileRotation {
     static func rename(_ name: String, in directory: Int32, at time: Int64) throws(FileError) {
         let (stem, tail) = split(name)
         var (stamp, first) = (stamp(time), 1)
-        if let newest = try completeFiles(of: name, in: directory).last {
+        if let newest = try completeFiles(of: name, in: directory, suffixes: FileCompression.suffixes).last {
             let middle = newest.dropFirst(stem.count + 1).dropLast(tail.count)
             if middle.prefix(16) >= stamp {
                 (stamp, first) = (String(middle.prefix(16)), (Int(middle.suffix(6)) ?? 0) + 1)
@@ -17,6 +17,9 @@ enum FileRotation {
         guard first <= 999_999 else { throw FileError(text: "no free name to rename \(name) to", number: EEXIST) }
         for number in first...999_999 {
             let target = "\(stem).\(stamp).\(padded(number, 6))\(tail)"
+            // A listing can miss a file that is being compressed. The plain name disappears last, so it is checked first.
+            let names = [target] + FileCompression.suffixes.map { target + $0 }
+            if names.contains(where: { faccessat(directory, $0, F_OK, AT_SYMLINK_NOFOLLOW) == 0 }) { continue }
             if renameNew(name, to: target, in: directory) { return }
             guard errno == EEXIST else { throw FileError("cannot rename \(name)") }
         }
@@ -24,7 +27,7 @@ enum FileRotation {
     }
 
     /// - Returns: false with `errno`: EEXIST when there is a file of that name.
-    private static func renameNew(_ name: String, to target: String, in directory: Int32) -> Bool {
+    static func renameNew(_ name: String, to target: String, in directory: Int32) -> Bool {
         if sluice_rename_new(directory, name, target) == 0 { return true }
         // NFS and others know no such rename.
         guard errno == EINVAL || errno == ENOSYS else { return false }
@@ -39,28 +42,43 @@ enum FileRotation {
     }
 
     /// Deletes the oldest complete files of a name but for the newest `count`.
-    static func retain(_ count: Int, of name: String, in directory: Int32) throws(FileError) {
+    /// - Parameter includingCompressed: whether compressed files count and are deleted too.
+    static func retain(_ count: Int, of name: String, in directory: Int32, includingCompressed: Bool) throws(FileError)
+    {
         guard count > 0 else { return }
-        let complete = try completeFiles(of: name, in: directory)
-        for old in complete.dropLast(count) where unlinkat(directory, old, 0) != 0 && errno != ENOENT {
-            throw FileError("cannot delete \(old)")
+        let suffixes = includingCompressed ? FileCompression.suffixes : []
+        for old in try completeFiles(of: name, in: directory, suffixes: suffixes).dropLast(count) {
+            for file in [old] + suffixes.map({ old + $0 })
+            where unlinkat(directory, file, 0) != 0 && errno != ENOENT && errno != ENAMETOOLONG {
+                throw FileError("cannot delete \(file)")
+            }
         }
     }
 
-    /// The complete files of a name, oldest first.
-    static func completeFiles(of name: String, in directory: Int32) throws(FileError) -> [String] {
-        let copy = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard copy >= 0, let stream = fdopendir(copy) else { throw FileError("cannot list the directory of \(name)") }
-        defer { closedir(stream) }
+    /// The complete files of a name, oldest first. One that has one of the suffixes is listed without it.
+    private static func completeFiles(of name: String, in directory: Int32, suffixes: [String]) throws(FileError)
+        -> [String]
+    {
         let (stem, tail) = split(name)
-        var found: [String] = []
-        while let entry = readdir(stream) {
-            let other = withUnsafePointer(to: &entry.pointee.d_name) {
-                $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
+        var found: Set<String> = []
+        for other in try OpenDirectory.names(in: directory) where other.hasPrefix(stem) {
+            if isComplete(other, stem, tail) {
+                found.insert(other)
+            } else if let suffix = suffixes.first(where: other.hasSuffix) {
+                let plain = String(other.dropLast(suffix.count))
+                if isComplete(plain, stem, tail) { found.insert(plain) }
             }
-            if isComplete(other, stem, tail) { found.append(other) }
         }
         return found.sorted()
+    }
+
+    /// The name that a file had before rotation; nil if rotation cannot have produced this name.
+    static func originalName(of name: String) -> String? {
+        for (marked, tail) in [(name, ""), split(name)] where isMark(marked.utf8.suffix(markLength)) {
+            let original = String(decoding: marked.utf8.dropLast(markLength), as: UTF8.self) + tail
+            if split(original).tail == tail { return original }
+        }
+        return nil
     }
 
     private static func isComplete(_ name: String, _ stem: String, _ tail: String) -> Bool {

@@ -15,6 +15,27 @@ package enum FileFormat: String, Sendable, CaseIterable {
     case raw
 }
 
+/// How finished files are compressed.
+package enum FileCompression: String, Sendable, CaseIterable {
+    case none, gzip, zstd
+
+    /// What is appended to the name of a compressed file.
+    var suffix: String {
+        switch self {
+        case .none: ""
+        case .gzip: ".gz"
+        case .zstd: ".zst"
+        }
+    }
+
+    static let suffixes = [gzip.suffix, zstd.suffix]
+
+    /// The name without its compression suffix; nil if it has none.
+    static func plainName(of name: String) -> String? {
+        suffixes.first(where: name.hasSuffix).map { String(name.dropLast($0.count)) }
+    }
+}
+
 package struct FileSettings: Sendable {
     /// Path with `%Y %m %d %H %M` of the event's time and `${field}` parts. A relative one is below ``baseDirectory``.
     package var path: String
@@ -32,8 +53,16 @@ package struct FileSettings: Sendable {
     package var usesLocalTime = false
     /// How many renamed files of each path are kept; 0 for all.
     package var maxFiles = 0
+    /// Files whose last write is older are deleted; nil for no limit.
+    package var maxAge: Duration?
+    /// The oldest files are deleted while all files together are larger; nil for no limit.
+    package var maxBytes: Int?
+    package var compression = FileCompression.none
     package var sync = FileSync.interval(.seconds(1))
     package var maxOpenFiles = 64
+
+    var deletesAcrossPaths: Bool { maxAge != nil || maxBytes != nil }
+    var needsMaintenance: Bool { compression != .none || deletesAcrossPaths }
 
     package init(path: String, baseDirectory: String) {
         self.path = path

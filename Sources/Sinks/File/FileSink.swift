@@ -12,15 +12,17 @@ final class FileSink: Sink {
     private let settings: FileSettings
     private let path: FilePath
     private let note: @Sendable (FileEvent) -> Void
-    private var base: Int32 = -1
+    private var base: OpenDirectory?
+    private var schedule: RotationSchedule
+    private var maintenance: FileMaintenanceLoop?
+    private var nextTimer: Int64 = 0
     private var files: [String: OpenFile] = [:]
     /// Files that the batch under way has lines for.
     private var touched: [OpenFile] = []
     private var uses: UInt64 = 0
     private var last: (target: [UInt8], file: OpenFile)?
     private var nextSync: Int64?
-    /// Paths that could not be opened, and were reported.
-    private var obstacles: Set<String> = []
+    private var obstacles = FileObstacles()
     private static let writeSize = 64 * 1024
     /// Records of the batch under way that were appended, and of those the ones that are beyond taking back.
     private var appended = 0
@@ -32,43 +34,28 @@ final class FileSink: Sink {
     private var obstacle: FileError?
     private var attempt = 0
 
-    /// - Parameter note: is told what an operator should know; called on the sink's thread.
+    /// - Parameter note: is told what an operator should know; called on the sink's thread and on the maintenance thread.
     init(_ settings: FileSettings, _ path: FilePath, note: @escaping @Sendable (FileEvent) -> Void) {
         self.settings = settings
         self.path = path
         self.note = note
+        schedule = RotationSchedule(settings, path)
     }
 
     func open() throws(SinkFailure) {
+        // Started first, because retention may have to free the space for a new file.
+        if settings.needsMaintenance, maintenance == nil {
+            let loop = try FileMaintenanceLoop(settings, path, note: note)
+            try loop.start()
+            maintenance = loop
+        }
         do throws(FileError) {
-            try openBase()
+            base = try OpenDirectory(path: path.directory, create: true)
             // A path that never changes is opened at once: a wrong one shows at the start, and a torn line is repaired.
             if let constant = path.constant { _ = try file(constant, MonotonicClock.nanoseconds) }
         } catch {
-            closeBase()
+            base = nil
             throw SinkFailure(error.text)
-        }
-    }
-
-    private func openBase() throws(FileError) {
-        closeBase()
-        try makeDirectories()
-        base = Glibc.open(path.directory.isEmpty ? "/" : path.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard base >= 0 else { throw FileError("cannot open \(path.directory)") }
-    }
-
-    /// Whether the sink's directory is still what its path leads to.
-    private var isBaseInPlace: Bool {
-        var (there, own) = (stat(), stat())
-        return stat(path.directory.isEmpty ? "/" : path.directory, &there) == 0 && fstat(base, &own) == 0
-            && there.st_ino == own.st_ino && there.st_dev == own.st_dev
-    }
-
-    private func makeDirectories() throws(FileError) {
-        var current = ""
-        for component in path.directory.split(separator: "/") {
-            current += "/" + component
-            if mkdir(current, 0o750) != 0, errno != EEXIST { throw FileError("cannot make the directory \(current)") }
         }
     }
 
@@ -105,16 +92,18 @@ final class FileSink: Sink {
 
     private func add(_ record: SinkRecord, _ now: Int64) throws(FileError) {
         let current = try file(for: record, now)
-        guard now >= current.nextRotation, mustRotate(current, adding: record.body.count) else {
-            return try append(record, to: current)
+        guard now >= current.nextRotation, schedule.mustRotate(current, adding: record.body.count) else {
+            return try append(record, to: current, now)
         }
         // What stands in front of it is complete first, so that a failure later takes nothing of it back.
         try commit()
-        guard try rotate(current, now) else { return try append(record, to: current) }
-        try append(record, to: try file(for: record, now))
+        guard try rotate(current, now) else { return try append(record, to: current, now) }
+        try append(record, to: try file(for: record, now), now)
     }
 
-    private func append(_ record: SinkRecord, to file: OpenFile) throws(FileError) {
+    private func append(_ record: SinkRecord, to file: OpenFile, _ now: Int64) throws(FileError) {
+        if file.isEmpty { file.period = schedule.period(of: schedule.now) }
+        file.lastWrite = now
         if touched.last !== file, !touched.contains(where: { $0 === file }) { touched.append(file) }
         file.buffer.append(record.body)
         if file.buffer.count >= Self.writeSize { try file.flush() }
@@ -128,6 +117,9 @@ final class FileSink: Sink {
         case .always: for file in touched { try file.sync() }
         case .interval(let interval):
             if nextSync == nil { nextSync = MonotonicClock.nanoseconds.addingSaturating(interval.nanoseconds) }
+        }
+        if let deleted = touched.first(where: \.isDeleted) {
+            throw FileError(text: "\(deleted.path) was deleted; the batch is written to a new file", number: ENOENT)
         }
         for file in touched { file.commit() }
         committed = appended
@@ -147,6 +139,7 @@ final class FileSink: Sink {
             }
         }
         touched.removeAll(keepingCapacity: true)
+        for file in Array(files.values) where file.isDeleted { forget(file) }
         return reason
     }
 
@@ -157,7 +150,12 @@ final class FileSink: Sink {
                 do throws(FileError) { try file.sync() } catch { note(.syncFailed(error.text)) }
             }
         }
-        return nextSync
+        guard schedule.needsTimer else { return nextSync }
+        if nextTimer <= now {
+            runTimer(now)
+            nextTimer = schedule.hasDueFiles ? now : now.addingSaturating(1_000_000_000)
+        }
+        return min(nextSync ?? .max, nextTimer)
     }
 
     func close() {
@@ -169,23 +167,10 @@ final class FileSink: Sink {
         }
         files.removeAll()
         last = nil
-        closeBase()
+        base = nil
+        maintenance?.stop()
+        maintenance = nil
     }
-
-    private func closeBase() {
-        if base >= 0 { Glibc.close(base) }
-        base = -1
-    }
-}
-
-/// What an operator should know of a file.
-enum FileEvent: Sendable {
-    case repaired(path: String, bytes: Int)
-    case ended(path: String)
-    case obstructed(String)
-    case syncFailed(String)
-    case rotationFailed(String)
-    case retentionFailed(String)
 }
 
 // Open files.
@@ -205,34 +190,41 @@ extension FileSink {
             known.lastUse = uses
             if now - known.lastCheck < 1_000_000_000 { return known }
             known.lastCheck = now
-            if isBaseInPlace, known.findAgain(below: base) { return known }
+            if isInPlace(known) { return known }
             // Somebody moved or deleted it: what was meant for it is written, then a new one is begun.
             try commit()
-            if settings.sync != .never { try known.sync() }
-            forget(known)
+            try close(known)
         }
-        if files.isEmpty || !isBaseInPlace {
-            try commit()
-            for file in Array(files.values) {
-                if settings.sync != .never { try file.sync() }
-                forget(file)
-            }
-            try openBase()
-        }
+        let base = try currentBase()
         if files.count >= max(1, settings.maxOpenFiles) { try closeLeastUsed() }
         let file: OpenFile
-        do throws(FileError) { file = try openFile(name, now) } catch {
-            throw path.constant == nil ? asObstacle(error, name) : error
+        do throws(FileError) { file = try openFile(name, below: base, now) } catch {
+            throw path.constant == nil ? obstacles.classify(error, of: name, attempt: attempt, note: note) : error
         }
-        file.period = period(of: file.size > 0 ? file.period : wallSeconds())
+        file.period = schedule.period(of: file.size > 0 ? file.period : schedule.now)
         file.lastUse = uses
         files[name] = file
-        if !obstacles.isEmpty { obstacles.remove(name) }
+        obstacles.clear(name)
         return file
     }
 
-    private func openFile(_ name: String, _ now: Int64) throws(FileError) -> OpenFile {
-        let file = try OpenFile(name, base: base, now: now, isSynced: settings.sync != .never)
+    /// The sink's directory; opened again, with all files, if it was moved or deleted.
+    private func currentBase() throws(FileError) -> OpenDirectory {
+        if let base, base.isAt(path.directory) { return base }
+        try commit()
+        for file in Array(files.values) { try close(file) }
+        let opened = try OpenDirectory(path: path.directory, create: true)
+        base = opened
+        return opened
+    }
+
+    private func isInPlace(_ file: OpenFile) -> Bool {
+        guard let base else { return false }
+        return base.isAt(path.directory) && file.findAgain(below: base.descriptor)
+    }
+
+    private func openFile(_ name: String, below base: OpenDirectory, _ now: Int64) throws(FileError) -> OpenFile {
+        let file = try OpenFile(name, base: base.descriptor, now: now, isSynced: settings.sync != .never)
         do throws(FileError) {
             switch try file.repair() {
             case .none: break
@@ -246,26 +238,17 @@ extension FileSink {
         }
     }
 
-    /// What lies with this one path is told apart from a full disk, and reported once for each path, as far as these can be remembered;
-    /// not before the third attempt, since another sink may just be leaving the file.
-    private func asObstacle(_ error: FileError, _ name: String) -> FileError {
-        let numbers = [ELOOP, ENOTDIR, EISDIR, ENAMETOOLONG, EINVAL, ENXIO, EACCES, EPERM, EBUSY]
-        guard numbers.contains(error.number) else { return error }
-        var error = error
-        error.isObstacle = true
-        guard attempt >= 3, !obstacles.contains(name) else { return error }
-        if obstacles.count >= 1000 { obstacles.removeAll() }
-        obstacles.insert(name)
-        note(.obstructed(error.text))
-        return error
-    }
-
     private func closeLeastUsed() throws(FileError) {
         guard let oldest = files.values.min(by: { $0.lastUse < $1.lastUse }) else { return }
         // Its lines of the batch under way are beyond taking back once it is closed.
         if touched.contains(where: { $0 === oldest }) { try commit() }
-        if settings.sync != .never { try oldest.sync() }
-        forget(oldest)
+        try close(oldest)
+    }
+
+    private func close(_ file: OpenFile) throws(FileError) {
+        if settings.sync != .never { try file.sync() }
+        schedule.noteClosed(file)
+        forget(file)
     }
 
     private func forget(_ file: OpenFile) {
@@ -277,35 +260,54 @@ extension FileSink {
 
 // Rotation.
 extension FileSink {
-    private func mustRotate(_ file: OpenFile, adding count: Int) -> Bool {
-        let size = file.size + file.buffer.count
-        guard size > 0 else { return false }
-        if let limit = settings.rotateSize, size + count > limit { return true }
-        return settings.rotateEvery != nil && file.period != period(of: wallSeconds())
+    /// Rotates and closes the files that are due by time alone.
+    private func runTimer(_ now: Int64) {
+        for file in Array(files.values) where files[file.path] === file {
+            do throws(FileError) {
+                if try rotateIfDue(file, now) {
+                    if let constant = path.constant { _ = try self.file(constant, now) }
+                } else if schedule.isIdle(file, at: now) {
+                    try close(file)
+                    maintenance?.wake()
+                }
+            } catch { note(.rotationFailed(error.text)) }
+        }
+        // Closed files may be many, so they take turns with batches.
+        let deadline = MonotonicClock.nanoseconds + 50_000_000
+        while MonotonicClock.nanoseconds < deadline, let name = schedule.nextClosedFile() {
+            do throws(FileError) {
+                if try base?.status(of: name) != nil { _ = try rotateIfDue(try file(name, now), now) }
+            } catch { note(.rotationFailed(error.text)) }
+        }
+    }
+
+    private func rotateIfDue(_ file: OpenFile, _ now: Int64) throws(FileError) -> Bool {
+        guard now >= file.nextRotation, schedule.isDue(file) else { return false }
+        return try rotate(file, now)
     }
 
     /// - Returns: false when the file keeps its name: a name too long for more, or a file that may only grow. It is tried again in a minute.
     private func rotate(_ file: OpenFile, _ now: Int64) throws(FileError) -> Bool {
         if settings.sync != .never { try file.sync() }
-        do throws(FileError) { try FileRotation.rename(file.name, in: file.directory, at: wallSeconds()) } catch {
+        // If it was moved or deleted, its name may be another file's by now.
+        guard isInPlace(file) else {
+            forget(file)
+            return true
+        }
+        do throws(FileError) { try FileRotation.rename(file.name, in: file.directory, at: schedule.now) } catch {
             if file.nextRotation == 0 { note(.rotationFailed(error.text)) }
             file.nextRotation = now.addingSaturating(60_000_000_000)
             return false
         }
         do throws(FileError) {
-            try FileRotation.retain(settings.maxFiles, of: file.name, in: file.directory)
+            try FileRotation.retain(
+                settings.maxFiles, of: file.name, in: file.directory, includingCompressed: settings.compression != .none
+            )
         } catch {
             note(.retentionFailed(error.text))
         }
         forget(file)
+        maintenance?.wake()
         return true
     }
-
-    private func period(of seconds: Int64) -> Int64 {
-        guard let every = settings.rotateEvery else { return 0 }
-        let offset = settings.usesLocalTime ? Int64(FileRenderer.localOffset(seconds)) : 0
-        return (seconds + offset) / max(1, every.nanoseconds / 1_000_000_000)
-    }
-
-    private func wallSeconds() -> Int64 { Int64(time(nil)) }
 }

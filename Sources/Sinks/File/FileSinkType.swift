@@ -39,7 +39,11 @@ struct FileSinkType: SinkType {
         settings.rotateSize = rotate[Fields.Rotate.size].bytes
         settings.rotateEvery = rotate[Fields.Rotate.every]
         settings.usesLocalTime = rotate[Fields.Rotate.timeZone] == "local"
-        settings.maxFiles = values[Fields.retention][Fields.Retention.maximumFiles]
+        let retention = values[Fields.retention]
+        settings.maxFiles = retention[Fields.Retention.maximumFiles]
+        settings.maxAge = retention[Fields.Retention.maximumAge]
+        settings.maxBytes = retention[Fields.Retention.maximumBytes]?.bytes
+        settings.compression = values[Fields.compress]
         settings.sync = values[Fields.fsync]
         settings.maxOpenFiles = values[Fields.maximumOpenFiles]
         var worker = WorkerSettings.file

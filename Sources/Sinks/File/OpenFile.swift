@@ -25,6 +25,8 @@ final class OpenFile {
     var nextRotation: Int64 = 0
     var lastUse: UInt64 = 0
     var lastCheck: Int64 = 0
+    /// Monotonic nanoseconds of its last line, or of opening it.
+    var lastWrite: Int64
     private let device: dev_t
     private let inode: ino_t
 
@@ -56,6 +58,7 @@ final class OpenFile {
         device = status.st_dev
         inode = status.st_ino
         lastCheck = now
+        lastWrite = now
         guard status.st_mode & S_IFMT == S_IFREG else {
             closeAll()
             throw FileError(text: "\(path) is no regular file", number: EINVAL)
@@ -64,6 +67,19 @@ final class OpenFile {
             closeAll()
             throw FileError(text: "\(path) is in use by another sink or process", number: EBUSY)
         }
+        // Compression or retention may have taken the file between opening and locking it.
+        guard findAgain(below: base) else {
+            closeAll()
+            throw FileError(text: "\(path) was moved while it was opened", number: EBUSY)
+        }
+    }
+
+    var isEmpty: Bool { size == 0 && buffer.isEmpty }
+
+    /// Whether the file has no name left, so that nobody can read what is written to it.
+    var isDeleted: Bool {
+        var status = stat()
+        return fstat(descriptor, &status) == 0 ? status.st_nlink == 0 : errno == ESTALE || errno == ENOENT
     }
 
     private static func openDirectory(
