@@ -26,8 +26,7 @@ package struct ClientAdministration: Sendable {
     /// - Returns: false if it has no session here.
     package func kick(_ clientID: String) throws(ShardTimeout) -> Bool {
         try !withSessions(of: [clientID]) { shard, session in
-            session.connection?.close(reason: "kicked", code: .administrativeAction)
-            shard.terminate(session, reason: "kicked")
+            shard.kick(session, reason: .kicked)
         }.isEmpty
     }
 
@@ -54,7 +53,7 @@ package struct ClientAdministration: Sendable {
 
     /// Runs `body` for each session on the shard that owns it, following sessions that are moving between shards.
     /// - Parameter stores: whether to wait until the WAL has what `body` wrote.
-    private func withSessions<Value: Sendable>(
+    func withSessions<Value: Sendable>(
         of clientIDs: [String], stores: Bool = false, _ body: @escaping @Sendable (Shard, Session) -> Value
     ) throws(ShardTimeout) -> [Value] {
         let shards = node.shards

@@ -159,7 +159,7 @@ extension Connection {
                 session.connection = nil
                 session.will = nil
                 phase = .awaitingSession
-                shard.terminate(session, reason: "quota_exceeded")
+                shard.terminate(session, reason: .sessionEnded)
                 refuse(.quotaExceeded, connect)
                 return false
             }

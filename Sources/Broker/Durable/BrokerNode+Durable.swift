@@ -49,7 +49,7 @@ extension BrokerNode {
             session.durable?.stays = []
             if let ledger = shards[session.attachedShard].durable?.ledger { session.durable?.beginStay(in: ledger) }
         }
-        restoreNodeQueues(queues)
+        restoreNodeQueues(queues, store)
         try restoreRoutes(store)
         try restoreReleased(sessions, store)
         try restoreRetained(store)
@@ -166,10 +166,15 @@ extension BrokerNode {
     }
 
     /// What waited for other nodes. There may be fewer shards than there were.
-    private func restoreNodeQueues(_ queues: [StoredQueue]) {
+    private func restoreNodeQueues(_ queues: [StoredQueue], _ store: DurableStore) {
         for queue in queues.sorted(by: { $0.id < $1.id }) {
             guard let node = StoredTable.node(ofQueue: queue.name) else { continue }
-            shards[node.shard % shards.count].durable?.nodeQueues[node.name, default: []].append(queue)
+            let stage = shards[node.shard % shards.count].durable
+            if (try? store.metadata(of: queue))?.isEmpty == false {
+                stage?.removedNodeQueues.append(queue)
+            } else {
+                stage?.nodeQueues[node.name, default: []].append(queue)
+            }
         }
     }
 

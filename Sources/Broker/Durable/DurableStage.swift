@@ -65,6 +65,10 @@ final class DurableStage {
     var nodeQueues: [String: [StoredQueue]] = [:]
     /// To be passed on as soon as others can take it.
     var leftovers: [Leftovers] = []
+    /// Queues whose messages are still to be reported as dropped, oldest first.
+    var discarded: Deque<DiscardedQueue> = []
+    /// Queues of removed nodes that the previous run did not report to the end.
+    var removedNodeQueues: [StoredQueue] = []
     /// The log must have come this far for what was done since the last hold was made.
     var required: UInt64 = 0
     var current = TickHold(token: 0, sequence: 0, awaited: 0)

@@ -230,7 +230,7 @@ extension Shard {
     /// From here on it is kept like any other message.
     private func offer(_ retained: RetainedDelivery, _ session: Session, _ durable: DurableSession) {
         let queued = QueuedMessage(retained)
-        guard queued.message.traits.expiresAt > wall else { return }
+        guard queued.message.traits.expiresAt > wall else { return dropped(queued, session: session, reason: .expired) }
         var shared: Message? = queued.message
         withExtendedLifetime(queued.message) {
             var view = queued.message.view

@@ -158,7 +158,7 @@ extension Shard {
         guard let stage = durable else { return }
         stage.commit()
         // First the session, then what belongs to it: a node that is killed here has all of it or none.
-        let leftovers = bequeath(stored, stage)
+        let leftovers = detachQueue(of: session, stored, stage)
         for subscription in session.subscriptions.values { forget(subscription, of: session) }
         for identifier in session.inflight.releasedIdentifiers { completeStored(identifier, stored) }
         for identifier in Array(stored.told.keys) { release(identifier, stored) }

@@ -137,10 +137,7 @@ extension Shard {
         if let group, hasRecovered(view, group) { return }
         if let group, deliverToMember(view, &shared, group: group, client: message.clientID) { return }
         // The last one has left meanwhile.
-        guard message.passes < Self.mostPasses, let group else {
-            counters.messagesDroppedNoSubscribers.add(1)
-            return
-        }
+        guard message.passes < Self.mostPasses, let group else { return dropped(view, reason: .noSubscribers) }
         counters.messagesRedispatched.add(1)
         deliverToGroup(view, &shared, group: group, client: message.clientID, passes: message.passes + 1, isMail: true)
     }

@@ -222,11 +222,26 @@ extension ShardLinks {
             handoff.dropped.queue != queue.id || oldest.lowerBound >= handoff.dropped.below
         else { return }
         handoff.dropped = (queue.id, oldest.upperBound)
+        let reported = shard.rules.wantsDropped ? reportDropped(oldest, of: queue, stage) : 0
         stage.remove(oldest, from: queue)
-        shard.counters.droppedQueueFull.add(count)
+        shard.counters.countMessagesDropped(.nodeQueueFull, count - reported)
         shard.lines.log(
             .error, "Too much waits for a node that is away: the oldest messages for its sessions are dropped.",
             metadata: ["queue.bytes": "\(Self.mostWaiting)"])
+    }
+
+    /// Reads them in one go, since the queue stays in use.
+    /// - Returns: how many could be read.
+    private func reportDropped(_ positions: Range<UInt64>, of queue: StoredQueue, _ stage: DurableStage) -> Int {
+        var count = 0
+        _ = stage.reader.read(queue, from: positions.lowerBound, limit: .max) { stored in
+            guard positions.contains(stored.position) else { return false }
+            guard let message = StoredMessageCodec.decode(stored.body) else { return true }
+            shard.dropped(message, reason: .nodeQueueFull)
+            count += 1
+            return true
+        }
+        return count
     }
 
     /// The node can be reached. Until it has told its routes, the disk takes what is for its persistent sessions.
@@ -257,7 +272,8 @@ extension ShardLinks {
         guard let handoff = handoffs[slot], let stage = shard.durable else { return }
         let lost = handoff.lose()
         stage.waitAgain(lost.flatMap(\.tokens), hasUnclaimed: false)
-        for queue in handoff.queues { stage.drop(queue) }
+        for kept in lost.flatMap(\.messages) { shard.dropped(kept.message, reason: .nodeRemoved) }
+        for queue in handoff.queues { shard.discard(nodeQueue: queue) }
         handoffs[slot] = nil
         waiting &= ~(1 << UInt64(slot))
     }
@@ -372,9 +388,8 @@ extension ShardLinks {
     }
 
     private func send(_ stored: StoredMessage, to slot: Int) {
-        guard let message = StoredMessageCodec.decode(stored.body), message.traits.expiresAt > shard.wall else {
-            return
-        }
+        guard let message = StoredMessageCodec.decode(stored.body) else { return shard.counters.storageLost.add(1) }
+        guard message.traits.expiresAt > shard.wall else { return shard.dropped(message, reason: .expired) }
         var view = message.view
         handoffs[slot]?.noteSent(bytes: view.topic.count + view.properties.count + view.payload.count)
         let publisher = message.makePublisher()

@@ -39,7 +39,7 @@ extension BrokerNode {
 
     /// Ends the connections and sessions of users who are none any more. From any thread.
     /// - Parameter users: their names in UTF-8.
-    package func expel(users: Set<[UInt8]>) { forSessions(of: users) { $0.expel($1) } }
+    package func expel(users: Set<[UInt8]>) { forSessions(of: users) { $0.expel($1, reason: .kicked) } }
 
     /// Has users whom a password file has no more prove who they are once more, without their wills. Their sessions stay: another
     /// authenticator may let them in.

@@ -77,6 +77,7 @@ extension Shard {
         let others = route.remoteNodes & ~(keeping | route.absentNodes)
         uncountedLinks?._withUnsafeGuaranteedRef { $0.append(message, to: others, withPublisher: rules.needsPublisher) }
         if keeping != 0 { links?.append(message, &shared, keptBy: keeping, absent: route.absentNodes) }
+        if route.absentNodes != 0, message.traits.qos == 0 { dropped(message, reason: .nodeDown) }
     }
 
     /// A message that was published on another node: for the sessions here, as by a local publish of now.

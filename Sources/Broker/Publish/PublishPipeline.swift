@@ -100,7 +100,7 @@ extension Shard {
             // A rule that consumes has seen the message and stands for a subscriber.
             if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
             // What the node says of itself is not missed by anybody. [EMQX metrics: messages.dropped]
-            if !message.topic.starts(with: "$SYS/".utf8) { counters.messagesDroppedNoSubscribers.add(1) }
+            if !message.topic.starts(with: "$SYS/".utf8) { counters.countMessagesDropped(.noSubscribers) }
             if rules.wantsDropped { rules.messageDropped(message, reason: "no_subscribers") }
             return false
         }
@@ -231,7 +231,11 @@ extension Shard {
         identifiers: SubscriptionIdentifiers,
         session: Session
     ) {
-        guard !session.isTerminated else { return }
+        guard !session.isTerminated else {
+            guard let reason = session.endReason else { return }
+            let delivery = DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first)
+            return dropped(message, as: delivery, session: session, reason: reason)
+        }
         if let tail = session.tail { return tail.append(message, shared: shared) }
         if qos == 0, !settings.queuesQoS0 {
             let delivery = DeliveryTraits(qos: 0, isRetained: isRetained, identifier: identifiers.first)
@@ -283,6 +287,12 @@ extension Shard {
         arriving[key]?.messages.append(
             QueuedMessage(message: kept, qos: qos, isRetained: isRetained, identifiers: identifiers))
         // The session itself is in other hands.
-        while arriving[key]?.messages.popExcess(Arrival.limits(settings)) != nil { counters.countDropped(.queueFull) }
+        while let excess = arriving[key]?.messages.popExcess(Arrival.limits(settings)) {
+            if rules.wantsDeliveryDropped {
+                dropped(excess, session: Session(placeholderFor: session.clientID), reason: .queueFull)
+            } else {
+                counters.countDropped(.queueFull)
+            }
+        }
     }
 }

@@ -1,18 +1,4 @@
-/// Why a message did not reach a session. Names as EMQX's `delivery.dropped.*`.
-enum DropReason {
-    case noLocal, queueFull, expired, qos0, tooLarge
-
-    var text: StaticString {
-        switch self {
-        case .noLocal: "no_local"
-        case .queueFull: "queue_full"
-        case .expired: "expired"
-        case .qos0: "qos0_msg"
-        case .tooLarge: "too_large"
-        }
-    }
-}
-
+/// Counts dropped messages and raises their events.
 extension Shard {
     func dropped(_ queued: QueuedMessage, session: Session, reason: DropReason) {
         let delivery = DeliveryTraits(
@@ -29,5 +15,36 @@ extension Shard {
         if rules.wantsDeliveryDropped {
             rules.deliveryDropped(message, as: delivery, session: session, reason: reason)
         }
+    }
+
+    func dropped(_ stored: StoredMessageCodec.Decoded, _ note: StoredNote, session: Session, reason: DropReason) {
+        let delivery = DeliveryTraits(
+            qos: note.qos, isRetained: note.isRetained, identifier: stored.target?.identifiers.first ?? note.identifier)
+        withView(of: stored, needsPublisher: rules.wantsDeliveryDropped) {
+            dropped($0, as: delivery, session: session, reason: reason)
+        }
+    }
+
+    // MARK: Without a session
+
+    @inline(never)
+    func dropped(_ message: MessageView, reason: MessageDropReason) {
+        counters.countMessagesDropped(reason)
+        if rules.wantsDropped { rules.messageDropped(message, reason: reason.text) }
+    }
+
+    func dropped(_ message: Message, reason: MessageDropReason) {
+        withExtendedLifetime(message) { dropped(message.view, reason: reason) }
+    }
+
+    func dropped(_ stored: StoredMessageCodec.Decoded, reason: MessageDropReason) {
+        withView(of: stored, needsPublisher: rules.wantsDropped) { dropped($0, reason: reason) }
+    }
+
+    private func withView(of stored: StoredMessageCodec.Decoded, needsPublisher: Bool, _ body: (MessageView) -> Void) {
+        let publisher = needsPublisher ? stored.makePublisher() : nil
+        var view = stored.view
+        view.publisher = publisher
+        withExtendedLifetime(publisher) { body(view) }
     }
 }

@@ -85,6 +85,8 @@ extension Shard {
         case nil:
             if let keeper = group.keeper, message.traits.qos > 0 {
                 links?.store(message, group: group.group, for: keeper)
+            } else {
+                dropped(message, reason: group.keeper == nil ? .noSubscribers : .nodeDown)
             }
         }
     }
@@ -149,11 +151,7 @@ extension Shard {
     /// - Parameter isMail: no client of this shard waits for it.
     @inline(never)
     func redispatch(_ message: Message, group number: UInt32, isMail: Bool = true) {
-        guard let group = router.sharedGroup(number) else {
-            counters.messagesDroppedNoSubscribers.add(1)
-            if rules.wantsDropped { rules.messageDropped(message.view, reason: "no_subscribers") }
-            return
-        }
+        guard let group = router.sharedGroup(number) else { return dropped(message, reason: .noSubscribers) }
         counters.messagesRedispatched.add(1)
         var shared: Message? = message
         deliverToGroup(message.view, &shared, group: group, client: client(of: message.view), isMail: isMail)

@@ -240,6 +240,9 @@ struct InflightWindow {
         return nil
     }
 
+    /// Whether the message awaits its PUBACK or PUBREC.
+    func contains(_ id: MessageID) -> Bool { used.contains { $0.message?.header.id == id } }
+
     var hasResends: Bool { !resend.isEmpty }
 
     /// The number of the message that was added last, 0 before the first.

@@ -56,6 +56,8 @@ final class Session: @unchecked Sendable {
     var statistics = SessionStatistics()
     /// Set when the session has been ended; nothing is delivered any more.
     var isTerminated = false
+    /// Why its messages are dropped: set when it ends, or just before. Nil if they live on in another copy of it.
+    var endReason: DropReason?
     /// Milliseconds since 1970 at which the client left in an earlier life of the node; 0 while it is here or unknown.
     var leftAt: Int64 = 0
     /// The same for all copies of a session, on whatever nodes a crash or a partition has left them. 0: unknown.
@@ -93,6 +95,12 @@ final class Session: @unchecked Sendable {
         createdAt = now
         placement = Atomic(UInt64(shard) << 48)
         attached = Atomic(shard)
+    }
+
+    /// Names the receiver in an event when its session is gone, or belongs to another thread.
+    convenience init(placeholderFor clientID: String) {
+        let publisher = Publisher(clientID: clientID, username: nil, peerHost: "", peerName: "")
+        self.init(id: 0, clientID: clientID, publisher: publisher, shard: 0, now: 0)
     }
 
     /// The shard that look-ups send messages to, and the epoch of the move that made it so.
@@ -323,6 +331,12 @@ struct MessageQueue {
         while let first = unacknowledgedEntries.first, first.number < number {
             _ = taken(Self.pop(&unacknowledgedEntries))
         }
+    }
+
+    /// Takes time in proportion to the queue's length.
+    func contains(_ id: MessageID) -> Bool {
+        acknowledgedEntries.contains { $0.message.message.header.id == id }
+            || unacknowledgedEntries.contains { $0.message.message.header.id == id }
     }
 
     var firstUnacknowledged: QueuedMessage? { unacknowledgedEntries.first?.message }

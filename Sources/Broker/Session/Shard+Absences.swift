@@ -17,7 +17,7 @@ extension Shard {
         }
         if let stored = session.durable, session.expiryInterval > 0 { storeAbsence(of: session, stored) }
         if session.expiryInterval == 0 {
-            terminate(session, reason: "normal")
+            terminate(session, reason: .sessionEnded)
         } else {
             awaitReturn(of: session)
         }
@@ -86,7 +86,11 @@ extension Shard {
                 session.willAt = nil
                 publishWill(of: session)
             }
-            if session.expiresAt <= now { terminate(session, reason: "expired") } else { scheduleAbsence(session) }
+            if session.expiresAt <= now {
+                terminate(session, reason: .sessionExpired)
+            } else {
+                scheduleAbsence(session)
+            }
         }
     }
 
@@ -97,7 +101,7 @@ extension Shard {
             session.willAt = nil
             publishWill(of: session)
         }
-        if session.expiresAt <= now { terminate(session, reason: "expired") }
+        if session.expiresAt <= now { terminate(session, reason: .sessionExpired) }
     }
 
     /// Milliseconds after the start in which other nodes tell which clients they have, and in which the sessions of one client become one.
@@ -113,14 +117,17 @@ extension Shard {
 
     /// Ends a session: its subscriptions, what waited, its name. A delayed will is due now.
     /// [MQTT-4.1.0-2]
-    func terminate(_ session: Session, reason: String) {
+    /// - Parameter reason: why its messages are dropped, unless ``Session/endReason`` is set already; nil if another copy
+    ///   of the session has them.
+    func terminate(_ session: Session, reason: DropReason?) {
         guard !session.isTerminated else { return }
         session.isTerminated = true
+        session.endReason = session.endReason ?? reason
         counters.sessionsTerminated.add(1)
-        if reason == "discarded" { counters.sessionsDiscarded.add(1) }
+        if reason == .cleanStart { counters.sessionsDiscarded.add(1) }
         for subscription in session.subscriptions.values { router.remove(subscription) }
-        let stored = session.durable
-        if let stored { dropStored(session, stored) } else { passOnWhatIsLeft(of: session) }
+        if let stored = session.durable { dropStored(session, stored) }
+        passOnWhatIsLeft(of: session)
         session.removeAllSubscriptions()
         session.retainedBacklog = RetainedBacklog()
         session.retainedRequests = []
@@ -136,28 +143,33 @@ extension Shard {
 
     /// What a member of a shared group leaves behind goes to another member, in its order: QoS 1 that was not
     /// acknowledged, and what has not been sent. Not QoS 2 under way: the client may have it. [MQTT-4.8.2-5]
+    /// The rest of what the session has in memory alone is dropped.
     private func passOnWhatIsLeft(of session: Session) {
         let unacknowledged = session.inflight.unacknowledged
         session.inflight.removeAll()
         var waiting = session.queue
         session.queue = MessageQueue()
-        // When the node stops, all members go.
-        guard !isDraining else { return }
-        for entry in unacknowledged where entry.qos == 1 {
+        for entry in unacknowledged where entry.position == InflightEntry.noPosition {
             guard let message = entry.message else { continue }
             let queued = QueuedMessage(
                 message: message, qos: entry.qos, isRetained: entry.isRetained, identifiers: entry.identifiers)
-            passOn(queued, of: session)
+            // When the node stops, all members go.
+            if entry.qos == 1, !isDraining { passOn(queued, of: session) } else { discard(queued, of: session) }
         }
-        waiting.drain { passOn($0, of: session) }
+        waiting.drain { if isDraining { discard($0, of: session) } else { passOn($0, of: session) } }
     }
 
+    /// Gives a shared group's message to another member, and discards any other.
     func passOn(_ queued: QueuedMessage, of session: Session) {
-        guard queued.identifiers.sharedGroup != 0 else { return }
+        guard queued.identifiers.sharedGroup != 0 else { return discard(queued, of: session) }
         if queued.message.traits.expiresAt <= wall {
             dropped(queued, session: session, reason: .expired)
         } else {
             redispatch(queued.message, group: queued.identifiers.sharedGroup)
         }
+    }
+
+    private func discard(_ queued: QueuedMessage, of session: Session) {
+        if let reason = session.endReason { dropped(queued, session: session, reason: reason) }
     }
 }

@@ -51,7 +51,7 @@ extension Shard {
                 clientID: session.clientID, username: session.username, peerHost: session.access?.peerHost ?? "",
                 now: wall / 1000)
             if isBanned {
-                expel(session)
+                expel(session, reason: .banned)
             } else if control.authorizes, let access = session.access, !access.isSuperuser {
                 reviewSubscriptions(of: session, access, chain)
             }
@@ -117,10 +117,17 @@ extension Shard {
     }
 
     /// Ends a client's connection and session, without its will.
-    func expel(_ session: Session) {
+    func expel(_ session: Session, reason: DropReason) {
         session.will = nil
+        kick(session, reason: reason)
+    }
+
+    /// Ends a client's connection and session.
+    func kick(_ session: Session, reason: DropReason) {
+        // First: a session with expiry 0 ends with its connection.
+        session.endReason = reason
         session.connection?.close(reason: "kicked", code: .administrativeAction)
-        terminate(session, reason: "kicked")
+        terminate(session, reason: reason)
     }
 
     /// A client that comes and goes too often is banned for a while. [EMQX flapping_detect]

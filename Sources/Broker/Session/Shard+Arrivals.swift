@@ -33,7 +33,7 @@ extension Shard {
             let isCopy = other.lineage == offer.record.lineage
             guard !offer.record.isCleanStart, !isCopy || other.keptSince != .max else {
                 // The client has gone on with the one that comes, and left nothing here that it still wants.
-                drop(other)
+                drop(other, reason: offer.record.isCleanStart ? .cleanStart : nil)
                 hub.sessions.again(arrival, offer: bytes)
                 return
             }
@@ -115,7 +115,7 @@ extension Shard {
         guard !session.isTerminated else {
             session.attach(to: index)
             for message in takeParked(for: session) { passOn(message, of: session) }
-            if let older = arrival.older { drop(older) }
+            if let older = arrival.older { drop(older, reason: session.endReason) }
             hub.sessions.stored(arrival)
             return
         }
@@ -149,7 +149,7 @@ extension Shard {
             if let stored = session.durable { durable?.remove(0..<stored.queue.nextPosition, from: stored.queue) }
             for message in parked { passOn(message, of: session) }
             reinstateOlder(arrival)
-            drop(session)
+            drop(session, reason: nil)
             hub.sessions.failed(arrival)
             return
         }
@@ -188,13 +188,17 @@ extension Shard {
         session.attach(to: index)
         for message in takeParked(for: session) { passOn(message, of: session) }
         reinstateOlder(arrival)
-        drop(session)
+        drop(session, reason: nil)
     }
 
     /// Ends a session that is not in force, without its will.
-    func drop(_ session: Session) {
+    /// - Parameter reason: why its messages are dropped; nil if another copy of the session has them.
+    func drop(_ session: Session, reason: DropReason?) {
+        guard !session.isTerminated else { return }
         session.will = nil
-        terminate(session, reason: "discarded")
+        session.endReason = reason
+        counters.sessionsDiscarded.add(1)
+        terminate(session, reason: nil)
     }
 
     // MARK: What it brings

@@ -24,8 +24,9 @@ extension Shard {
         }
         // Of two users with one client identifier on two nodes one has to go, with what is its own.
         let isDiscarded = request.purpose == .cleanStart || !isOwner || session.claimedAt == 0
+        if isDiscarded { session.endReason = request.purpose == .cleanStart ? .cleanStart : .sessionReplaced }
         endOldConnection(of: session, isDiscarded: isDiscarded)
-        if isDiscarded, !session.isTerminated { terminate(session, reason: "discarded") }
+        if isDiscarded, !session.isTerminated { terminate(session, reason: .cleanStart) }
         guard !session.isTerminated else {
             nodes.released(request, .absent)
             return true
@@ -60,10 +61,11 @@ extension Shard {
             stage.closeOpen()
             stage.batch.remove(0..<departure.end, from: stored.queue)
             stored.next = max(stored.next, departure.end)
-        } else {
+        } else if departure.hasBegun {
             session.inflight.removeAll()
         }
-        terminate(session, reason: "takenover")
+        // The other node has asked for none of the messages if its own session supersedes this one.
+        terminate(session, reason: departure.hasBegun ? nil : .sessionReplaced)
     }
 
     // MARK: Sending

@@ -5,6 +5,10 @@ import Topics
 /// The queue of a session that has ended, for what its shared groups are still to get.
 struct Leftovers {
     let queue: StoredQueue
+    /// Has ended. Its own messages are dropped for its ``Session/endReason``.
+    let session: Session
+    /// Positions below this one have been reported if they were dropped, so that a retry does not report them again.
+    var reportedBelow: UInt64 = 0
     /// Some of it may have been passed on before the node was killed.
     var isAgain = false
     /// Messages that are passed on together. What is refused may be a part of them: then they go one by one at first.
@@ -15,29 +19,75 @@ struct Leftovers {
 ///
 /// The queue loses its record with the session, and its name's meaning: so a node that is killed meanwhile passes on the rest when it is back.
 extension Shard {
-    /// The session is gone, and with it what is its own. Behind a commit: the store knows of a message from then on.
-    func bequeath(_ stored: DurableSession, _ stage: DurableStage) -> Leftovers? {
-        var isOfUse = false
+    /// Separates an ended session's queue from it. After a commit: the store knows of a message from then on.
+    /// - Returns: nil if the queue could be deleted at once, since no shared group and no rule needs its messages.
+    func detachQueue(of session: Session, _ stored: DurableSession, _ stage: DurableStage) -> Leftovers? {
+        let queue = stored.queue
+        var (isOfUse, hasOwn) = (false, false)
         var underWay: [UInt64] = []
-        stage.store.forEachNote(in: stored.queue) { position, note in
+        stage.store.forEachNote(in: queue) { position, note in
             let note = StoredNote(rawValue: note)
-            guard note.isExtended else { return true }
-            // The client may have it.
-            if note.qos == 2, position < stored.next { underWay.append(position) } else { isOfUse = true }
+            if !note.isExtended {
+                hasOwn = true
+            } else if note.qos == 2, position < stored.next {
+                // The client may have it.
+                underWay.append(position)
+            } else {
+                isOfUse = true
+            }
             return true
         }
-        guard isOfUse else {
-            stage.batch.drop(stored.queue)
+        for position in underWay { dropUnderWay(position, of: session, queue, stage) }
+        let isReported = hasOwn && session.endReason != nil && rules.wantsDeliveryDropped
+        guard isOfUse || isReported else {
+            deleteQueue(queue, of: session, stage)
             return nil
         }
-        for position in underWay { stage.remove(position, from: stored.queue) }
         do throws(StorageError) {
-            try stage.batch.setMetadata(Bytes(start: nil, count: 0), of: stored.queue)
+            try stage.batch.setMetadata(Bytes(start: nil, count: 0), of: queue)
         } catch {
+            // The session must not come back with a restart.
+            guard isOfUse else {
+                deleteQueue(queue, of: session, stage)
+                return nil
+            }
             stage.refuse(error)
         }
+        if hasOwn, session.endReason == nil { removeOwn(from: queue, stage) }
         node.leftovers.wrappingAdd(1, ordering: .relaxed)
-        return Leftovers(queue: stored.queue)
+        return Leftovers(queue: queue, session: session)
+    }
+
+    private func deleteQueue(_ queue: StoredQueue, of session: Session, _ stage: DurableStage) {
+        if let reason = session.endReason {
+            delete(DiscardedQueue(queue: queue, owner: .session(session, reason)), stage)
+        } else {
+            stage.drop(queue)
+        }
+    }
+
+    private func dropUnderWay(_ position: UInt64, of session: Session, _ queue: StoredQueue, _ stage: DurableStage) {
+        defer { stage.remove(position, from: queue) }
+        guard let reason = session.endReason else { return }
+        var isReported = false
+        if rules.wantsDeliveryDropped {
+            _ = stage.reader.read(queue, from: position, limit: 1) { stored in
+                isReported = stored.position == position
+                if isReported { report(stored, of: .session(session, reason)) }
+                return false
+            }
+        }
+        if !isReported { counters.countDropped(reason) }
+    }
+
+    /// Another copy of the session has these messages, so a restart must not find them and report them as dropped.
+    private func removeOwn(from queue: StoredQueue, _ stage: DurableStage) {
+        var positions: [UInt64] = []
+        stage.store.forEachNote(in: queue) { position, note in
+            if !StoredNote(rawValue: note).isExtended { positions.append(position) }
+            return true
+        }
+        for position in positions { stage.remove(position, from: queue) }
     }
 
     /// Oldest first, some of them in a turn of the loop.
@@ -52,7 +102,8 @@ extension Shard {
         }
         guard !positions.isEmpty else {
             node.leftovers.wrappingSubtract(1, ordering: .relaxed)
-            return stage.drop(queue)
+            guard let reason = leftovers.session.endReason else { return stage.drop(queue) }
+            return discard(DiscardedQueue(queue: queue, owner: .session(leftovers.session, reason)))
         }
         // Others could not store it either, or their links take no more.
         guard !stage.refuses, links?.isOverfull() != true else { return stage.leftovers.append(leftovers) }
@@ -62,6 +113,7 @@ extension Shard {
         stage.whenRelayed { [unowned self] isStored in
             guard let stage = durable else { return }
             var leftovers = leftovers
+            leftovers.reportedBelow = max(leftovers.reportedBelow, positions[count - 1] + 1)
             leftovers.most = isStored ? min(1000, 2 * leftovers.most) : 1
             guard isStored else { return stage.leftovers.append(leftovers) }
             for position in passedOn { stage.remove(position, from: queue) }
@@ -75,7 +127,7 @@ extension Shard {
         for position in positions where bytes < Self.arrivalBytes {
             let outcome = stage.reader.read(leftovers.queue, from: position, limit: 1) { stored in
                 bytes += stored.body.count
-                if stored.position == position { passOn(stored, isAgain: leftovers.isAgain) }
+                if stored.position == position { passOn(stored, of: leftovers) }
                 return false
             }
             switch outcome {
@@ -88,18 +140,20 @@ extension Shard {
         return count
     }
 
-    private func passOn(_ stored: StoredMessage, isAgain: Bool) {
-        guard var decoded = StoredMessageCodec.decode(stored.body), let target = decoded.target,
-            let key = SharedFilter(String(decoding: target.sharedFilter, as: UTF8.self))
-        else { return }
+    private func passOn(_ stored: StoredMessage, of leftovers: Leftovers) {
+        guard var decoded = StoredMessageCodec.decode(stored.body) else { return counters.storageLost.add(1) }
+        let key = decoded.target.flatMap { SharedFilter(String(decoding: $0.sharedFilter, as: UTF8.self)) }
+        guard let key, decoded.traits.expiresAt > wall else {
+            // Without a group it is the session's own, with several subscription identifiers.
+            let reason = key == nil ? leftovers.session.endReason : .expired
+            guard let reason, stored.position >= leftovers.reportedBelow else { return }
+            return dropped(decoded, StoredNote(rawValue: stored.note), session: leftovers.session, reason: reason)
+        }
         // The exchange by which it came is over. A node that has it knows it by its own name.
         decoded.traits.exchange = 0
-        decoded.traits.wasKept = isAgain && decoded.traits.qos == 2
-        guard decoded.traits.expiresAt > wall else {
-            counters.countDropped(.expired)
-            return
-        }
-        let message = rules.needsPublisher ? decoded.makeMessage() : Message.make(copying: decoded.view)
+        decoded.traits.wasKept = leftovers.isAgain && decoded.traits.qos == 2
+        let needsPublisher = rules.needsPublisher || rules.wantsDropped
+        let message = needsPublisher ? decoded.makeMessage() : Message.make(copying: decoded.view)
         redispatch(message, group: router.sharedGroup(key)?.group.number ?? 0)
     }
 
@@ -108,7 +162,10 @@ extension Shard {
 
     /// What was refused, or had been left when the node ended: now and then, until others have it.
     func passOnLeftovers() {
-        guard let stage = durable, !stage.leftovers.isEmpty, node.letsClientsIn else { return }
+        guard let stage = durable, node.letsClientsIn else { return }
+        while let queue = stage.removedNodeQueues.popLast() {
+            discard(DiscardedQueue(queue: queue, owner: .removedNode))
+        }
         let waiting = stage.leftovers.prefix(Self.mostQueues)
         stage.leftovers.removeFirst(waiting.count)
         for leftovers in waiting { passOn(leftovers) }
@@ -126,8 +183,11 @@ extension BrokerNode {
         var left: [SharedMessageID: (queue: StoredQueue, position: UInt64)] = [:]
         let batch = store.makeBatch()
         for queue in queues {
+            // Why it ended is not stored.
+            let ended = Session(placeholderFor: String(decoding: queue.name.dropFirst(), as: UTF8.self))
+            ended.endReason = .sessionEnded
             shards[Int(queue.id % UInt64(shards.count))].durable?.leftovers.append(
-                Leftovers(queue: queue, isAgain: true))
+                Leftovers(queue: queue, session: ended, isAgain: true))
             forEachOnceOnly(in: queue, store) { id, position in
                 if left[id] == nil { left[id] = (queue, position) } else { batch.remove(position, from: queue) }
             }

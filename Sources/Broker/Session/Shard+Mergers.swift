@@ -126,7 +126,7 @@ extension Shard {
             let hub = links?.hub
         else { return }
         guard !session.isTerminated else {
-            drop(older)
+            drop(older, reason: session.endReason)
             hub.sessions.stored(arrival)
             return
         }
@@ -149,7 +149,7 @@ extension Shard {
             // It is still where it came from.
             if let stored = session.durable { durable?.remove(0..<arrival.broughtEnd, from: stored.queue) }
             reinstateOlder(arrival)
-            drop(session)
+            drop(session, reason: nil)
             hub.sessions.failed(arrival)
             return
         }
@@ -164,7 +164,12 @@ extension Shard {
 
     private func give(_ paged: DurableSession.Paged, to session: Session, unless known: Set<UInt64>) {
         let id = SharedMessageID(paged.message.view.id, paged.identifiers, of: session)
-        guard !known.contains(id.hash), paged.message.traits.expiresAt > wall else { return }
+        guard !known.contains(id.hash) else { return }
+        guard paged.message.traits.expiresAt > wall else {
+            let queued = QueuedMessage(
+                message: paged.message, qos: paged.qos, isRetained: paged.isRetained, identifiers: paged.identifiers)
+            return dropped(queued, session: session, reason: .expired)
+        }
         let end = session.durable?.queue.nextPosition
         var shared: Message? = paged.message
         withExtendedLifetime(paged.message) {

@@ -59,7 +59,7 @@ extension Shard {
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)
         if session.isTerminated || packet.cleanStart {
-            if !session.isTerminated { terminate(session, reason: "discarded") }
+            if !session.isTerminated { terminate(session, reason: .cleanStart) }
             send(to: target) { shard in
                 if connection.phase == .awaitingSession { shard.claimSession(for: connection, packet: packet) }
             }

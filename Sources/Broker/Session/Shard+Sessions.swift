@@ -52,7 +52,7 @@ extension Shard {
             if connection.phase == .awaitingSession {
                 connection.enter(session, isPresent: false)
             } else {
-                shard.terminate(session, reason: "normal")
+                shard.terminate(session, reason: .sessionEnded)
             }
         }
         if isTold { connection.enter(session, isPresent: false) }
@@ -90,7 +90,7 @@ extension Shard {
         }
         endOldConnection(of: session, isDiscarded: packet.cleanStart)
         if session.isTerminated || packet.cleanStart {
-            if !session.isTerminated { terminate(session, reason: "discarded") }
+            if !session.isTerminated { terminate(session, reason: .cleanStart) }
             claimHere(for: connection, packet: packet)
             return
         }
@@ -109,6 +109,8 @@ extension Shard {
 
     func endOldConnection(of session: Session, isDiscarded: Bool) {
         guard let old = session.connection else { return }
+        // First: a session with expiry 0 ends with its connection.
+        if isDiscarded, session.endReason == nil { session.endReason = .cleanStart }
         counters.sessionsTakenOver.add(1)
         old.close(reason: isDiscarded ? "discarded" : "takenover", code: .sessionTakenOver)
     }

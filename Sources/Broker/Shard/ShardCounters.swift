@@ -32,15 +32,13 @@ final class ShardCounters: Sendable {
     let sentQoS1 = Counter()
     let sentQoS2 = Counter()
     let messagesAcked = Counter()
-    let messagesDroppedNoSubscribers = Counter()
+    /// By ``MessageDropReason``.
+    private let messagesDropped = InlineArray<8, Counter> { _ in Counter() }
     let messagesRedispatched = Counter()
     let forwardedOut = Counter()
     let forwardedIn = Counter()
-    let droppedNoLocal = Counter()
-    let droppedQueueFull = Counter()
-    let droppedExpired = Counter()
-    let droppedQoS0 = Counter()
-    let droppedTooLarge = Counter()
+    /// By ``DropReason``.
+    private let deliveriesDropped = InlineArray<16, Counter> { _ in Counter() }
     let retained = Counter()
     let retainedTooLarge = Counter()
     let retainedFull = Counter()
@@ -118,23 +116,17 @@ final class ShardCounters: Sendable {
         }
     }
 
-    func countDropped(_ reason: DropReason) {
-        switch reason {
-        case .noLocal: droppedNoLocal.add(1)
-        case .queueFull: droppedQueueFull.add(1)
-        case .expired: droppedExpired.add(1)
-        case .qos0: droppedQoS0.add(1)
-        case .tooLarge: droppedTooLarge.add(1)
-        }
+    func countDropped(_ reason: DropReason, _ count: Int = 1) { deliveriesDropped[reason.rawValue].add(count) }
+
+    @inline(__always)
+    func countMessagesDropped(_ reason: MessageDropReason, _ count: Int = 1) {
+        messagesDropped[reason.rawValue].add(count)
     }
 
     /// All counts by metric name, in the order of the reference.
     var metrics: [(name: String, value: Int)] {
         let received = receivedQoS0.current + receivedQoS1.current + receivedQoS2.current
         let sent = sentQoS0.current + sentQoS1.current + sentQoS2.current
-        let dropped =
-            droppedNoLocal.current + droppedQueueFull.current + droppedExpired.current + droppedQoS0.current
-            + droppedTooLarge.current
         return [
             ("bytes.received", bytesReceived.current), ("bytes.sent", bytesSent.current),
             ("messages.received", received), ("messages.sent", sent),
@@ -144,9 +136,6 @@ final class ShardCounters: Sendable {
             ("messages.acked", messagesAcked.current),
             ("messages.publish", received + injected.current), ("messages.retained", retained.current),
             ("messages.delivered", sent),
-            ("messages.dropped", messagesDroppedNoSubscribers.current + droppedAwaitingRelease.current),
-            ("messages.dropped.no_subscribers", messagesDroppedNoSubscribers.current),
-            ("messages.dropped.await_pubrel_timeout", droppedAwaitingRelease.current),
             ("messages.redispatched", messagesRedispatched.current),
             ("messages.forward", forwardedOut.current), ("messages.forward.out", forwardedOut.current),
             ("messages.forward.in", forwardedIn.current),
@@ -161,10 +150,6 @@ final class ShardCounters: Sendable {
             ("messages.delayed", delayed.current), ("messages.delayed.refused", delayedFull.current),
             ("messages.dropped.topic_refused", topicsRefused.current),
             ("client.subscribe.quota_exceeded", subscriptionsOverQuota.current),
-            ("delivery.dropped", dropped), ("delivery.dropped.no_local", droppedNoLocal.current),
-            ("delivery.dropped.queue_full", droppedQueueFull.current),
-            ("delivery.dropped.expired", droppedExpired.current), ("delivery.dropped.qos0_msg", droppedQoS0.current),
-            ("delivery.dropped.too_large", droppedTooLarge.current),
             ("client.connect", connects.current), ("client.connack.error", connectsRefused.current),
             ("client.send_timeout", sendTimeouts.current),
             ("client.connected", connected.current), ("client.disconnected", disconnected.current),
@@ -172,7 +157,21 @@ final class ShardCounters: Sendable {
             ("session.created", sessionsCreated.current), ("session.resumed", sessionsResumed.current),
             ("session.takenover", sessionsTakenOver.current), ("session.terminated", sessionsTerminated.current),
             ("session.discarded", sessionsDiscarded.current),
-        ] + packetMetrics + accessMetrics
+        ] + dropMetrics + packetMetrics + accessMetrics
+    }
+
+    /// Each total, then its reasons.
+    private var dropMetrics: [(name: String, value: Int)] {
+        var messages = MessageDropReason.allCases.map {
+            (name: "messages.dropped.\($0.text)", value: messagesDropped[$0.rawValue].current)
+        }
+        messages.append(("messages.dropped.await_pubrel_timeout", droppedAwaitingRelease.current))
+        let deliveries = DropReason.allCases.map {
+            (name: "delivery.dropped.\($0.text)", value: deliveriesDropped[$0.rawValue].current)
+        }
+        messages.insert(("messages.dropped", messages.reduce(0) { $0 + $1.value }), at: 0)
+        messages.append(("delivery.dropped", deliveries.reduce(0) { $0 + $1.value }))
+        return messages + deliveries
     }
 
     /// By packet type, under EMQX's names; those that only one side sends have one figure.

@@ -42,14 +42,22 @@ extension BrokerNode {
     /// Blocks; not for a shard's thread.
     /// - Returns: how many messages were deleted.
     package func deleteDelayed(_ text: String) throws(ShardTimeout) -> Int {
-        var deleted: [MessageID] = []
-        if let id = MessageID(hex: text), delayed.remove(id) {
-            deleted = [id]
-        } else {
-            deleted = delayed.remove(topic: text)
-        }
-        try forgetDelayed(deleted)
+        let deleted = MessageID(hex: text).flatMap(delayed.remove).map { [$0] } ?? delayed.remove(topic: text)
+        try forgetDelayed(deleted.map(\.message.header.id))
+        try reportDeleted(deleted)
         return deleted.count
+    }
+
+    /// In batches, to keep each tick short.
+    private func reportDeleted(_ deleted: [DelayedMessage]) throws(ShardTimeout) {
+        guard let shard = shards.first else { return }
+        for start in stride(from: 0, to: deleted.count, by: 256) {
+            nonisolated(unsafe) let batch = deleted[start...].prefix(256)  // messages are immutable
+            let report: @Sendable (Shard) -> Void = { shard in
+                for delayed in batch { shard.dropped(delayed.message, reason: .deleted) }
+            }
+            try ShardCall(on: shard, returning: report).wait()
+        }
     }
 }
 

@@ -94,21 +94,21 @@ final class DelayedStore: Sendable {
         }
     }
 
-    /// - Returns: false when there is no such message any more.
-    func remove(_ id: MessageID) -> Bool {
+    /// - Returns: nil when there is no such message any more.
+    func remove(_ id: MessageID) -> DelayedMessage? {
         state.withLock { state in
-            guard state.take(id) != nil else { return false }
+            guard let removed = state.take(id) else { return nil }
             // What was deleted leaves its place in the order behind; these are not to become many.
             if state.order.count > 2 * state.messages.count + 1024 {
                 state.order = Heap(state.order.unordered.filter { state.messages[$0.id] != nil })
             }
-            return true
+            return removed
         }
     }
 
     /// - Returns: the messages of that topic, which are deleted.
-    func remove(topic: String) -> [MessageID] {
+    func remove(topic: String) -> [DelayedMessage] {
         let ids = all.filter { $0.message.view.topic.elementsEqual(topic.utf8) }.map(\.message.header.id)
-        return ids.filter { remove($0) }
+        return ids.compactMap { remove($0) }
     }
 }

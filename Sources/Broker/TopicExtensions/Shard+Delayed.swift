@@ -51,11 +51,11 @@ extension Shard {
         for delayed in due {
             // [MQTT-3.3.2-5]
             guard delayed.message.traits.expiresAt > wall else {
-                if rules.wantsDropped { rules.messageDropped(delayed.message.view, reason: "expired") }
+                dropped(delayed.message, reason: .expired)
                 continue
             }
             guard !isOfBanned(delayed.message) else {
-                if rules.wantsDropped { rules.messageDropped(delayed.message.view, reason: "banned") }
+                dropped(delayed.message, reason: .banned)
                 continue
             }
             // Rewritten before it waited: a rule whose result is delayed again would never let it go.

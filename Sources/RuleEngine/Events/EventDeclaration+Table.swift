@@ -51,14 +51,30 @@ extension EventDeclaration {
             delivered + [EventColumn("puback_props", .object, "The acknowledgement's properties.")]),
         EventDeclaration(
             .messageDropped, ["$events/message_dropped", "$events/message/dropped"],
-            "A message that was published went to nobody.",
-            words: [("reason", ["no_subscribers", "receive_maximum_exceeded"])],
+            "A message went to nobody, or its copy for another node was dropped.",
+            words: [
+                (
+                    "reason",
+                    [
+                        "no_subscribers", "receive_maximum_exceeded", "topic_refused", "delayed_full", "expired",
+                        "banned", "deleted", "node_down", "node_queue_full", "node_removed",
+                    ]
+                )
+            ],
             published + [EventColumn("reason", .word, "Why.")]),
         EventDeclaration(
             .deliveryDropped,
             ["$events/delivery_dropped", "$events/message/delivery_dropped", "$events/delivery/dropped"],
             "A message did not reach one of its subscribers.",
-            words: [("reason", ["queue_full", "no_local", "expired", "qos0_msg", "too_large"])],
+            words: [
+                (
+                    "reason",
+                    [
+                        "queue_full", "no_local", "expired", "qos0_msg", "too_large", "session_expired",
+                        "session_ended", "session_replaced", "clean_start", "kicked", "banned",
+                    ]
+                )
+            ],
             delivered + [EventColumn("reason", .word, "Why.")]),
     ]
 

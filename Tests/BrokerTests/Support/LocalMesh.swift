@@ -168,6 +168,13 @@ final class LocalMesh: MeshLinks {
         }
     }
 
+    /// Tells this node that another one is no member any more, as `force-leave` does.
+    func remove(_ other: LocalMesh) {
+        queue.async { [self] in
+            for owner in state.withLock({ Array($0.owners.values) }) { owner.removed(other.slot) }
+        }
+    }
+
     // MARK: MeshLinks
 
     func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane, association: UInt64?) -> UInt64 {

@@ -1,0 +1,41 @@
+/// Why a message did not reach a session: the `reason` of `delivery.dropped`, and the last part of its counter's name.
+/// The first five are EMQX's.
+enum DropReason: Int, CaseIterable {
+    case noLocal, queueFull, expired, qos0, tooLarge
+    // The session ended with the message queued or in flight.
+    case sessionExpired, sessionEnded, sessionReplaced, cleanStart, kicked, banned
+
+    var text: StaticString {
+        switch self {
+        case .noLocal: "no_local"
+        case .queueFull: "queue_full"
+        case .expired: "expired"
+        case .qos0: "qos0_msg"
+        case .tooLarge: "too_large"
+        case .sessionExpired: "session_expired"
+        case .sessionEnded: "session_ended"
+        case .sessionReplaced: "session_replaced"
+        case .cleanStart: "clean_start"
+        case .kicked: "kicked"
+        case .banned: "banned"
+        }
+    }
+}
+
+/// Why a message was dropped before this node knew a session for it: the `reason` of `message.dropped`, and the last
+/// part of its counter's name.
+enum MessageDropReason: Int, CaseIterable {
+    case noSubscribers, expired, banned, deleted, nodeDown, nodeQueueFull, nodeRemoved
+
+    var text: StaticString {
+        switch self {
+        case .noSubscribers: "no_subscribers"
+        case .expired: "expired"
+        case .banned: "banned"
+        case .deleted: "deleted"
+        case .nodeDown: "node_down"
+        case .nodeQueueFull: "node_queue_full"
+        case .nodeRemoved: "node_removed"
+        }
+    }
+}
