@@ -8,7 +8,6 @@ import pytest
 from support.broker import ROOT, Sluice, run_sluice
 from support.http_receiver import FlaskReceiver
 from support.mqtt import unique
-from support.rule_texts import sink_lines
 from support.waiting import holds_for, wait_for
 
 
@@ -21,15 +20,20 @@ def demo(sluice, flask_receiver):
     return broker.start()
 
 
+def archived(broker: Sluice) -> list[dict]:
+    output = run_sluice("archive", "query", "--event", "message.publish", "--config", str(broker.config)).stdout
+    return [json.loads(line) for line in output.splitlines()]
+
+
 def test_everything_below_demo_is_archived(demo, client):
     publisher = client(demo, "archivist")
     for number in range(200):
         publisher.publish(f"demo/a/{number % 5}", f"hello {number}", qos=number % 3)
     publisher.publish("other/a", b"not me", qos=1)
-    lines = wait_for(lambda: len(found := sink_lines(demo.folder, "20")) >= 200 and found, 5, "200 lines")
+    lines = wait_for(lambda: len(found := archived(demo)) >= 200 and found, 5, "200 lines")
     assert [line["payload"] for line in lines] == [f"hello {n}" for n in range(200)]
     assert {line["clientid"] for line in lines} == {"archivist"}
-    assert {line["username"] for line in lines} == {None}
+    assert {line["username"] for line in lines} == {""}
     assert [line["qos"] for line in lines] == [n % 3 for n in range(200)]
 
 
@@ -63,24 +67,24 @@ def test_a_frame_is_split_and_republished(demo, client):
     assert (first.topic, first.qos, json.loads(first.payload)) == ("demo/sensor/g1/t", 1, {"value": 21.5, "ts": 1700000000})
     assert (second.topic, json.loads(second.payload)) == ("demo/sensor/g1/p", {"value": 1013, "ts": 1700000000})
     # The archive rule sees what the split rule published, too.
-    wait_for(lambda: {line["topic"] for line in sink_lines(demo.folder, "20")} >=
+    wait_for(lambda: {line["topic"] for line in archived(demo)} >=
              {"demo/gateway/g1/frame", "demo/sensor/g1/t", "demo/sensor/g1/p"}, 5, "three archived messages")
 
 
 def test_the_start_says_what_listens_what_was_loaded_and_what_to_do_next(demo):
     output = demo.output
     assert f"127.0.0.1:{demo.port}" in output
-    for rule, file in [("demo-archive", "archive.yaml"), ("hot-temperature", "hot-temperature.yaml"), ("split-frame", "split-frame.yaml")]:
+    for rule, file in [("demo_AR_D", "archive.yaml"), ("hot-temperature", "hot-temperature.yaml"), ("split-frame", "split-frame.yaml")]:
         assert rule in output and file in output, f"{rule} from {file} is not in\n{output}"
 
 
 def test_the_demo_rules_pass_check_and_their_own_tests():
     run_sluice("rules", "check", "rules/", cwd=ROOT)
     result = run_sluice("rules", "test", "rules/", cwd=ROOT)
-    assert "41.5 degrees are posted" in result.stdout + result.stderr or "7" in result.stdout + result.stderr
+    assert "41.5 degrees are posted" in result.stdout and "5 passed, 0 failed" in result.stdout
 
 
-@pytest.mark.parametrize("rule", ["demo-archive", "hot-temperature", "split-frame"])
+@pytest.mark.parametrize("rule", ["demo_AR_D", "hot-temperature", "split-frame"])
 def test_explain_tells_what_a_demo_rule_does(rule):
     text = run_sluice("rules", "explain", rule, cwd=ROOT).stdout
     assert rule in text and "demo/" in text

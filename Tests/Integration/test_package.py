@@ -48,7 +48,9 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
         port = int(settings["SLUICE_LISTENERS__TCP__DEFAULT__BIND"].split(":")[1])
         with Client(port, "packaged") as client:
             client.publish("demo/hello", b"from the package", qos=1)
-        wait_for(lambda: any("from the package" in file.read_text() for file in tmp_path.glob("archive/*")), 10, "the archive of the demo rule")
+        archive = tmp_path / "archive/demo"
+        wait_for(lambda: any("from the package" in file.read_text() for file in archive.glob("*/*/.*.open")),
+                 10, "the archive of the demo rule")
     finally:
         broker.terminate()
         rest = broker.communicate(timeout=20)[0]
