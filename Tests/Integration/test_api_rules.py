@@ -277,3 +277,45 @@ def test_live_tails_are_limited_and_do_not_keep_a_node_from_stopping(sluice):
         stack.enter_context(wait_for(reopened, what="a free slot"))
         # A stream that held the node up would do so for ever: its client keeps it open.
         node.terminate()
+
+
+@pytest.mark.parametrize(
+    ("collection", "body", "refusal"),
+    [
+        ("webhooks", {"name": "w", "url": "https://127.0.0.1:9", "ssl": {"cacertfile": "/etc/ca.pem"}}, "certs/"),
+        ("webhooks", {"name": "w", "url": "https://127.0.0.1:9", "ssl": {"cacertfile": "certs/../ca.pem"}}, "certs/"),
+        ("rules", {"sql": "SELECT getenv('T') AS t FROM \"in\""}, "getenv"),
+        ("rules", {"sql": SQL, "actions": [{"console": {}, "when": "getenv('T') = 'a'"}]}, "getenv"),
+        ("rules", {"sql": SQL, "actions": [{"file": {"path": "files/../\u0301d/x.log"}}]}, ".."),
+        ("connectors", {"type": "", "name": "http", "a": {"url": "http://127.0.0.1:9"}}, "type"),
+    ],
+)
+def test_other_ways_to_the_host_are_refused(api, collection, body, refusal):
+    assert refusal in api.post(collection, body, 400)["message"]
+
+
+@pytest.mark.parametrize(
+    "members",
+    [
+        {"proxy": "ann:canary@127.0.0.1:9"},
+        {"body": '{"api_key": "canary", "n": ${payload}}'},
+        {"body": {"token": {"value": "canary"}}},
+        {"headers": {"x-callback": "http://ann:canary@127.0.0.1/"}},
+    ],
+)
+def test_secrets_inside_other_values_are_masked(api, members):
+    created = api.post("webhooks", {"name": "hidden", "trigger": "t", "url": "http://127.0.0.1:9", **members}, 201)
+    assert "canary" not in json.dumps([created, api.put("webhooks/hidden", created)])
+    api.delete("webhooks/hidden")
+
+
+def test_rules_of_a_lone_node_run_as_soon_as_it_founds_a_cluster_and_guard_a_join(sluice, cluster):
+    lone = serve(sluice)
+    lone.api.post("rules", {"id": "mine", "sql": SQL}, 201)
+    lone.terminate()
+    founder = cluster("n2", config={"node": {"data_dir": str(lone.data)}})
+    founder.data = lone.data
+    assert rule_ids(founder) == ["mine"]
+    refused = founder.ctl("cluster", "join", cluster("n1").mesh, check=False)
+    assert refused.returncode == 5 and "--discard" in refused.stderr
+    founder.terminate()

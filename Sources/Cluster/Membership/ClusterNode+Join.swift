@@ -86,7 +86,7 @@ extension ClusterNode {
     private var copiedCluster: UInt64? {
         let state = store.state
         func owned(_ generation: RuleGeneration) -> [String: UInt64] {
-            generation.objects.filter { $0.value.owner.isEmpty }.mapValues(\.object.hash)
+            generation.objects.filter { !RuleOwner.isNode($0.value.owner) }.mapValues(\.object.hash)
         }
         func cluster(_ note: String) -> UInt64? {
             note.hasPrefix(Self.keptNote) ? UInt64(note.dropFirst(Self.keptNote.count), radix: 16) : nil
@@ -135,7 +135,7 @@ extension ClusterNode {
         guard !discards else { return }
         var held: [String] = []
         // What is from the files of other nodes is there still.
-        if ownsRules, state.rules.objects.values.contains(where: { $0.owner.isEmpty }) {
+        if ownsRules, state.rules.objects.values.contains(where: { !RuleOwner.isNode($0.owner) }) {
             held.append("rules that were applied by a command")
         }
         if ownsRules, state.settings?.isEmpty == false { held.append("settings") }

@@ -20,6 +20,7 @@ package struct SinkRecord: ControlMessage {
     package var rates: Rates
     package var bufferedBytes: Int
     package var oldestAgeMs: Int?
+    /// It may quote a row, so a viewer does not get it.
     @Nullable package var lastError: String?
     @Nullable package var lastRefusal: AttemptRecord?
     package var rules: [Use]
@@ -66,7 +67,8 @@ extension SinkRecord {
             flags: flags,
             metrics: Dictionary(uniqueKeysWithValues: sink.counters.named), rates: rates,
             bufferedBytes: sink.bufferedBytes,
-            oldestAgeMs: sink.oldestAge.map { Int($0 / .milliseconds(1)) }, lastError: sink.lastError,
+            oldestAgeMs: sink.oldestAge.map { Int($0 / .milliseconds(1)) },
+            lastError: caller.seesPayloads ? sink.lastError : nil,
             lastRefusal: sink.deliveries?.lastRefusal.map { AttemptRecord($0, caller) },
             rules: sink.rules.map { Use(id: $0.ruleID, metrics: Dictionary(uniqueKeysWithValues: $0.counters.named)) },
             requests: requests)

@@ -2,6 +2,7 @@ import Cluster
 import ConfigSchema
 import JSONTree
 import RuleFiles
+import Sinks
 
 /// The objects that were made through the API. They are stored as rule files of their own owner, so the variables and
 /// defaults of other files never reach them. [ADR-0025]
@@ -38,6 +39,14 @@ struct APIRuleSet {
             throw ControlError(
                 .rejected,
                 "a name has up to 255 letters, digits, - and _, and begins with a letter or digit but not with x-")
+        }
+        guard
+            [.action, .connector].contains(document.kind)
+                ? SinkRegistry.names.contains(document.type) : document.type.isEmpty
+        else {
+            throw ControlError(
+                .rejected,
+                "actions and connectors, and nothing else, have a type: \(SinkRegistry.names.joined(separator: ", "))")
         }
         let previous = try editable(document.id)
         var document = document

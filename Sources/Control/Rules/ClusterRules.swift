@@ -51,6 +51,7 @@ final class ClusterRules: RuleSource {
     func follow() { follower.follow(.rules) { [weak self] in self?.take($0) } }
 
     func load(again: Bool) -> RuleLoadReport {
+        awaitImport()
         let before = installer.active.installCount
         var report = submitFiles(again: again)
         // The same rules are compiled again, because the files that they refer to may have changed.
@@ -190,6 +191,16 @@ final class ClusterRules: RuleSource {
             defer { state.isRetryScheduled = value }
             return state.isRetryScheduled != value
         }
+    }
+
+    /// So that no client is let in, and no other cluster is joined, before the rules that were applied without a cluster run.
+    private func awaitImport() {
+        guard current.withLock({ $0.standalone != nil }) else { return }
+        do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.managementAPI) } catch {
+            logger.warning(
+                "The rules that were applied without a cluster are not active yet.", metadata: ["error": "\(error)"])
+        }
+        importStandaloneRules(into: meta.state)
     }
 
     /// A standalone node that gets a `cluster` section brings its applied and API-made rules into the cluster that it founds.

@@ -16,29 +16,42 @@ enum RuleSecrets {
         try restored(value, previous, previous.map(masked), path: "")
     }
 
+    /// - Parameter isFree: whether the user has chosen the key.
     private static func masked(_ value: JSONValue, key: String, isFree: Bool) -> JSONValue {
+        let isSecret = isFree ? CredentialName.isOne(key) : secretKeys.contains(key)
         switch value {
+        case .null, .boolean: return value
+        case _ where isSecret: return isReference(value.string ?? "", inTemplate: isFree) ? value : .string(mask)
         case .object(let members):
             let isFree = isFree || freeMappings.contains(key)
             return .object(Dictionary(uniqueKeysWithValues: members.map { ($0, masked($1, key: $0, isFree: isFree)) }))
         case .array(let items): return .array(items.map { masked($0, key: key, isFree: isFree) })
-        case .null, .boolean: return value
-        case .string, .integer, .number:
-            if isFree ? CredentialName.isOne(key) : secretKeys.contains(key) {
-                return isReference(value.string ?? "") ? value : .string(mask)
-            }
-            guard !isFree, urlKeys.contains(key), let text = value.string else { return value }
-            // A path gets a scheme so that its query is recognised.
-            let prefix = key == "path" ? "http://" : ""
+        case .integer, .number: return value
+        case .string(let text) where key == "body": return .string(masked(body: text))
+        case .string(let text):
+            guard isFree || urlKeys.contains(key) else { return value }
+            // With a scheme, a password and a query are recognised.
+            let prefix = isFree || text.contains("://") && key != "path" ? "" : "http://"
             return URLText.withoutPassword(prefix + text).map { .string(String($0.dropFirst(prefix.count))) } ?? value
         }
     }
 
-    /// `${env:TOKEN}` or `Bearer ${token}`: the text holds no secret itself.
-    private static func isReference(_ text: String) -> Bool {
+    /// A template in JSON or form encoding.
+    private static func masked(body: String) -> String {
+        [#/(")([\w-]+)("\s*:\s*")((?:[^"\\]|\\.)+)/#, #/(^|[&?])([\w-]+)(=)([^&"\s]+)/#].reduce(body) { text, pattern in
+            text.replacing(pattern) { match in
+                let isSecret = CredentialName.isOne(String(match.2)) && !isReference(String(match.4), inTemplate: true)
+                return isSecret ? match.1 + match.2 + match.3 + mask : match.0
+            }
+        }
+    }
+
+    /// `${env:TOKEN}`, or in a template `Bearer ${token}`: the text holds no secret itself.
+    private static func isReference(_ text: String, inTemplate: Bool) -> Bool {
         let rest =
             text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
-        return rest.hasPrefix("${") && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
+        return (inTemplate ? ["${"] : ["${env:", "${file:", "${var:"]).contains(where: rest.hasPrefix)
+            && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
     }
 
     private static func restored(
@@ -61,7 +74,10 @@ enum RuleSecrets {
             if shown == value, let previous { return previous }
             let key = path.split(separator: ".").last.map(String.init) ?? ""
             // Elsewhere, such as in SQL, asterisks are ordinary text.
-            guard urlKeys.contains(key) || secretKeys.contains(key) || CredentialName.isOne(key) else { return value }
+            let isMasked = key == "body" && shown?.string?.contains(mask) == true
+            guard isMasked || urlKeys.contains(key) || secretKeys.contains(key) || CredentialName.isOne(key) else {
+                return value
+            }
             throw ControlError(
                 .rejected,
                 "\(path) has \(mask) in place of a secret that is not stored there\nNext: send the secret itself")

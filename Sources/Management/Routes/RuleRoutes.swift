@@ -110,6 +110,11 @@ enum RuleRoutes {
 }
 
 extension RuleRecord {
-    /// With EMQX's name for dropped actions, too.
-    var emqxMetrics: [String: Int] { metrics.merging(["actions.discarded": metrics["actions.dropped"] ?? 0]) { $1 } }
+    /// With EMQX's further names. No row fails because its sink is out of service: it waits.
+    var emqxMetrics: [String: Int] {
+        metrics.merging([
+            "actions.discarded": metrics["actions.dropped"] ?? 0,
+            "actions.failed.unknown": metrics["actions.failed"] ?? 0, "actions.failed.out_of_service": 0,
+        ]) { $1 }
+    }
 }

@@ -74,6 +74,11 @@ package struct RuleFileLoader {
         let (declared, declaredConnectors) = (DeclaredNames(actions), DeclaredNames(connectors))
         actions.forEach { readAction($0, declaredConnectors, declared) }
         prepared.forEach { readRule($0, declared) }
+        for rule in prepared where options.isRestricted {
+            problems +=
+                HostAccess.problems(in: rule.node)
+                + rule.items.compactMap(\.when).flatMap { HostAccess.problems(in: $0, key: "when") }
+        }
         documents.refused.forEach { lookAt($0, declared) }
         warnAboutUnused(connectors, actions, prepared)
         warnAboutSharedFiles()
@@ -151,6 +156,7 @@ package struct RuleFileLoader {
         var missing: [ConfigProblem] = []
         let node = interpolated(object, &missing)
         (object.problems + missing).forEach { context.report($0) }
+        if options.isRestricted { HostAccess.problems(in: node).forEach { context.report($0) } }
         let values = fields.read(node, &context)
         judgeSecrets(&context)
         problems += context.problems
@@ -172,6 +178,7 @@ package struct RuleFileLoader {
         var missing: [ConfigProblem] = []
         var node = interpolated(object, &missing)
         (object.problems + missing).forEach { context.report($0) }
+        if options.isRestricted { HostAccess.problems(in: node).forEach { context.report($0) } }
         for (key, columns) in type.conditions {
             node = node.changing(key) { condition in
                 FoldedComments.ended(in: condition, &context) {
