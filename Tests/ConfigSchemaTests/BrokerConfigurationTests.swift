@@ -106,7 +106,7 @@ struct BrokerConfigurationTests {
                   tcp: {a: {bnd: 1883}, b: {bind: 99999}}
                   ssl: {s: {bind: 8883}}
                 mqtt: {max_inflight: 0, mqueue_default_priority: high, max_qos_alowed: 1}
-                dashboard: {listeners: {}}
+                dashboard: {default_password: x}
                 log: {level: loud}
                 """) == [
                     "sluice.yaml:1:1: error KEY002: unknown key \"nod\" in the configuration; did you mean \"node\"?",
@@ -119,7 +119,7 @@ struct BrokerConfigurationTests {
                     "sluice.yaml:6:22: error KEY004: mqtt.max_inflight takes an integer from 1 to 65535, not 0",
                     "sluice.yaml:6:50: error KEY006: mqtt.mqueue_default_priority is not supported yet; leave it out, or write lowest",
                     "sluice.yaml:6:56: error KEY002: unknown key \"max_qos_alowed\" in mqtt; did you mean \"max_qos_allowed\"?",
-                    "sluice.yaml:7:12: error KEY006: dashboard is not supported yet; leave it out",
+                    "sluice.yaml:7:31: error KEY006: dashboard.default_password is not supported yet; leave it out, and create a user: sluice ctl admins add",
                     "sluice.yaml:8:14: error KEY003: log.level takes one of debug, info, notice, warning, error, not \"loud\"",
                 ])
     }

@@ -118,7 +118,7 @@ def test_retained_messages_are_listed_and_deleted(sluice, client, topic):
     assert broker.ctl_json("retainer", "clean", f"{topic}/b/#") == {"deleted": 2}
     broker.kill()
     broker.start()
-    assert broker.ctl_json("retainer", "topics") == [f"{topic}/a"]
+    assert broker.ctl_json("retainer", "topics", "#") == [f"{topic}/a"]
 
 
 def takes_clients(port: int) -> bool | None:

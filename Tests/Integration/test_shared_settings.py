@@ -126,7 +126,7 @@ def test_a_node_whose_file_does_not_go_with_a_setting_says_so_and_goes_on(cluste
     odd = cluster("n3", config={"mqtt": {"keepalive_backoff": 1}})
     join(odd, nodes[0])
     nodes[0].ctl("conf", "set", "mqtt.keepalive_multiplier", "3")
-    odd.wait_for_output("are not in force here", 10)
+    odd.wait_for_output("are not applied here", 10)
     assert shown(odd, "mqtt.keepalive_multiplier") == 2
     odd.terminate()
     odd.start()
