@@ -48,6 +48,7 @@ let package = Package(
         .systemLibrary(name: "CCurl", pkgConfig: "libcurl", providers: [.apt(["libcurl4-openssl-dev"])]),
         .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
@@ -101,10 +102,13 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "Archive", dependencies: ["RuleEngine", "Topics", "Buffers", "CZstd", "CZlib"],
+            swiftSettings: settings),
+        .target(
             name: "Sinks",
             dependencies: [
                 "RuleEngine", "ConfigSchema", "Storage", "Buffers", "HTTPClient", "Cryptography", "CLinux", "CZlib",
-                deque, heap, log,
+                "Archive", "CZstd", deque, heap, log,
             ],
             swiftSettings: settings),
         .target(
@@ -116,7 +120,9 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "RuleFiles",
-            dependencies: ["ConfigSchema", "RuleEngine", "Sinks", "Topics", "Buffers", "JSONTree", "CZlib"],
+            dependencies: [
+                "ConfigSchema", "RuleEngine", "Sinks", "Archive", "Topics", "Buffers", "JSONTree", "CZlib",
+            ],
             swiftSettings: settings),
         .target(
             name: "Broker",
@@ -136,7 +142,8 @@ let package = Package(
         .target(
             name: "Control",
             dependencies: [
-                "Broker", "Cluster", "RuleFiles", "Sinks", "RuleEngine", "Access", "MQTTCodec", "ConfigSchema",
+                "Archive", "Broker", "Cluster", "RuleFiles", "Sinks", "RuleEngine", "Access", "MQTTCodec",
+                "ConfigSchema",
                 "Topics",
                 "JSONTree", "Buffers", "CLinux", deque, log,
             ],
@@ -144,7 +151,7 @@ let package = Package(
         .target(
             name: "Management",
             dependencies: [
-                "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
+                "Archive", "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "HummingbirdTLS", package: "hummingbird"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),
@@ -156,7 +163,8 @@ let package = Package(
         .executableTarget(
             name: "sluice",
             dependencies: [
-                "Broker", "Cluster", "Control", "Management", "RuleFiles", "RuleEngine", "ConfigSchema", "Access",
+                "Archive", "Broker", "Cluster", "Control", "Management", "RuleFiles", "RuleEngine", "ConfigSchema",
+                "Access",
                 "Buffers",
                 "CHangUp", "JSONTree",
                 log,
@@ -199,6 +207,8 @@ let package = Package(
         .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: testSettings),
         .testTarget(
             name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "CZlib"], swiftSettings: testSettings),
+        .testTarget(
+            name: "ArchiveTests", dependencies: ["Archive", "RuleEngine", "Buffers"], swiftSettings: testSettings),
         .testTarget(name: "SinksTests", dependencies: ["Sinks", "HTTPClient", "Storage"], swiftSettings: testSettings),
         .testTarget(
             name: "AccessTests",

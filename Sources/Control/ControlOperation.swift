@@ -61,7 +61,7 @@ package enum ControlOperations {
         NodeOperations.all, AlarmOperations.all, ClientOperations.all, MessageOperations.all, RuleOperations.all,
         RuleObjectOperations.all, SinkOperations.all, DeadLetterOperations.all, AccessOperations.all,
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
-        MetricOperations.all,
+        MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

@@ -1,6 +1,7 @@
 package import Broker
 package import Cluster
 package import ConfigSchema
+import Foundation
 package import Logging
 import Synchronization
 
@@ -17,6 +18,8 @@ package final class ControlPlane: Sendable {
     let discovery: ClusterDiscovery?
     let monitor: MetricSampler
     let audit: AuditLog
+    let archive: LocalArchive
+    let jobs = JobTable()
     let logger: Logger
     private let peers: PeerOperations?
     private let reloaders = Mutex<[@Sendable () -> [String]]>([])
@@ -38,6 +41,8 @@ package final class ControlPlane: Sendable {
         audit = AuditLog(dataDirectory: configuration.node.dataDirectory, node: node.name, logger: logger)
         authenticator = try APIAuthenticator(configuration.api, accounts: access.access.accounts, audit: audit)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access)
+        archive = LocalArchive(
+            dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path, rules: rules.active)
         peers = cluster.map(PeerOperations.init)
     }
 
@@ -50,7 +55,9 @@ package final class ControlPlane: Sendable {
     /// Waits for the operations that other nodes have asked for.
     package func stop() {
         monitor.stop()
+        jobs.stop()
         peers?.stop()
+        archive.stop()
     }
 
     package var nodeName: String { node.name }

@@ -29,7 +29,7 @@ package struct ControlClient {
 
     /// In seconds. A cluster is slow to agree when nodes are down, and `dlq` reads up to its whole queue from disk.
     private static func timeout(_ name: String) -> Int {
-        if name.hasPrefix("dlq.") || name == "sinks.test" { return 600 }
+        if ["dlq.", "archive.", "trace."].contains(where: name.hasPrefix) || name == "sinks.test" { return 600 }
         return ["cluster.", "rules.", "objects."].contains(where: name.hasPrefix) ? 90 : 15
     }
 

@@ -66,8 +66,11 @@ package struct ActionDefinition: Sendable {
     /// The action's sink, ready to be started.
     /// - Parameter stores: whether the node has a WAL for buffered rows.
     package func sinkDefinition(dataDirectory: String, stores: Bool = true) throws(SinkFailure) -> SinkDefinition {
-        var definition = try sinkType.definition(
-            configuration, SinkEnvironment(dataDirectory: dataDirectory, hasStore: stores))
+        try sinkDefinition(in: SinkEnvironment(dataDirectory: dataDirectory, hasStore: stores))
+    }
+
+    package func sinkDefinition(in environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
+        var definition = try sinkType.definition(configuration, environment)
         definition.deadLetterTargets = deadLetterTargets
         return definition
     }

@@ -4,6 +4,7 @@ package enum SinkRegistry {
         WebhookSinkType(),
         FileSinkType(),
         DiskLogSinkType(),
+        ArchiveSinkType(),
     ]
 
     package static let names = all.map(\.name)

@@ -24,12 +24,13 @@ import Testing
 
     private func run(_ sql: String, _ path: String, limit: Int = 1 << 20) throws -> Result {
         let rule = try #require(TriedRule.compile(sql).rule)
-        var run = ArchiveRun(rule, try LineReader(path, limit: limit, bufferSize: 64), nowNanoseconds: 0)
+        let reader = try LineReader(path, limit: limit, bufferSize: 64)
+        var run = ArchiveRun(rule, nowNanoseconds: 0)
         var result = Result()
         var output: [UInt8] = []
         do {
             try run.run(
-                write: { output += $0 }, bad: { result.bad.append("\($0): \($1)") }, progress: { _, _ in })
+                reader, write: { output += $0 }, bad: { result.bad.append("\($0): \($1)") }, progress: { _, _ in })
         } catch {
             result.error = "\(error)"
         }

@@ -12,6 +12,7 @@ package struct MessageInjector: Sendable {
         package var qos: UInt8 = 0
         package var isRetained = false
         package var properties = Properties()
+        package var bypassesRules = false
 
         package init(topic: String, payload: [UInt8]) {
             self.topic = topic
@@ -137,15 +138,18 @@ package struct MessageInjector: Sendable {
             let hash = topicHash(topic)
             return shard.cachedRoute(topic, hash: hash)?.takeUnretainedValue() ?? shard.readRoute(topic, hash: hash)
         }
-        guard route.rules == nil || !shard.rules.isCongested else { return nil }
+        guard route.rules == nil || draft.bypassesRules || !shard.rules.isCongested else { return nil }
         if draft.qos > 0, shard.durable?.refuses == true, route.isStored || draft.isRetained && !draft.payload.isEmpty {
             shard.counters.storageRefused.add(1)
             return notStored
         }
-        let message = makeMessage(prepared, publisher, on: shard)
+        let message = makeMessage(
+            draft, prepared.properties, publisher, id: shard.nextMessageID(), receivedAt: shard.wall, on: shard)
         let (invalid, full) = (shard.counters.topicsRefused.current, shard.counters.delayedFull.current)
         shard.forgetStorageTouch()
         shard.counters.injected.add(1)
+        // Bypassing the rules bypasses the retainer, too.
+        if draft.bypassesRules, draft.isRetained { withExtendedLifetime(message) { shard.retain(message.view) } }
         let hadSubscribers = shard.publish(message)
         if shard.counters.topicsRefused.current != invalid { return .invalid("the special topic is invalid") }
         if shard.counters.delayedFull.current != full { return .failed("the store of delayed messages is full") }
@@ -153,22 +157,34 @@ package struct MessageInjector: Sendable {
         return .accepted(id: message.header.id.hex, hadSubscribers: hadSubscribers)
     }
 
-    private static func makeMessage(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Message {
-        let draft = prepared.draft
-        var traits = MessageTraits(receivedAt: shard.wall, publisherID: 0, qos: draft.qos, isRetained: draft.isRetained)
+    /// - Parameter id: nil for a new one.
+    static func makeMessage(_ draft: Draft, by publisher: Publisher, id: MessageID?, receivedAt: Int64, on shard: Shard)
+        -> Message
+    {
+        makeMessage(
+            draft, encoded(draft.properties), publisher, id: id ?? shard.nextMessageID(), receivedAt: receivedAt,
+            on: shard)
+    }
+
+    private static func makeMessage(
+        _ draft: Draft, _ encodedProperties: [UInt8], _ publisher: Publisher, id: MessageID, receivedAt: Int64,
+        on shard: Shard
+    ) -> Message {
+        var traits = MessageTraits(receivedAt: receivedAt, publisherID: 0, qos: draft.qos, isRetained: draft.isRetained)
+        traits.bypassesHooks = draft.bypassesRules
         let lifetime = draft.properties.messageExpiryInterval.map { Int64($0) * 1000 }
         if let lifetime = lifetime
             ?? (shard.settings.messageExpiryInterval == .max ? nil : shard.settings.messageExpiryInterval)
         {
-            traits.expiresAt = shard.wall + lifetime
+            traits.expiresAt = receivedAt + lifetime
         }
         return withBytes(draft.topic) { topic in
-            prepared.properties.withUnsafeBytes { properties in
+            encodedProperties.withUnsafeBytes { properties in
                 draft.payload.withUnsafeBytes { payload in
                     Message.make(
                         copying: MessageView(
                             topic: topic, properties: properties, payload: payload, traits: traits,
-                            id: shard.nextMessageID(), publisher: publisher))
+                            id: id, publisher: publisher))
                 }
             }
         }

@@ -59,7 +59,12 @@ package final class ActiveRules: Sendable {
         runtime = SinkRuntime(
             records: node.records, deadLetters: DeadLetterOutlets.makeQueue(for: node, options.deadLetters),
             publish: DeadLetterOutlets.makePublisher(for: node), logger: logger)
-        starter = SinkStarter(runtime: runtime, alarms: SinkAlarms(node.alarms), options: options)
+        var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
+        environment.nodeName = node.name
+        environment.setAlarm = { [alarms = node.alarms] name, message in
+            if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }
+        }
+        starter = SinkStarter(runtime: runtime, alarms: SinkAlarms(node.alarms), environment: environment)
     }
 
     /// How many rule sets have been installed.

@@ -1,8 +1,10 @@
+import Buffers
 import MQTTCodec
 import RuleEngine
 import RuleFiles
 import Sinks
 import Synchronization
+import Topics
 
 /// A rule in force: compiled, with its actions resolved. Immutable but for the list of its counters.
 final class InstalledRule: Sendable {
@@ -71,6 +73,10 @@ final class InstalledRule: Sendable {
     }
 
     func listens(to event: EventName) -> Bool { compiled.topics.contains(.event(event)) }
+
+    func takes(topic: Bytes) -> Bool {
+        filters.contains { withBytes($0) { TopicSyntax.matches(filter: $0, topic: topic) } }
+    }
 
     func makeCounters() -> RuleCounters {
         let made = RuleCounters(self)

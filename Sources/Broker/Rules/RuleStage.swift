@@ -142,6 +142,33 @@ final class RuleStage {
         return RuleSetRunner(group: RuleGroup(rules.map(\.compiled)), runners: members, mayWait: mayWait)
     }
 
+    // MARK: Replay
+
+    func replay(_ message: MessageView, through rules: [InstalledRule]) {
+        guard let set = runner(for: rules, topic: message.topic) else { return }
+        evaluateBacklog()
+        (event.kind, event.message, event.receiver) = (.messagePublish, message, nil)
+        run(message, set)
+    }
+
+    /// The sink counts a row that it cannot render.
+    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to worker: SinkWorker) {
+        evaluateBacklog()
+        (event.kind, event.message, event.receiver) = (.messagePublish, message, nil)
+        context.arena.reset()
+        rows.removeAll()
+        guard case .passed(1...) = rule.evaluate(event, in: context, rows: rows) else { return }
+        var record = RecordContext(
+            timestamp: context.nowNanoseconds / 1_000_000,
+            clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
+        record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
+        let appender = appender(of: worker)
+        if appender.append(row: rows[0], use: worker.replayUse, event: record, context: context) {
+            dirtyAppenders.append(appender)
+        }
+        context.actionFailure = nil
+    }
+
     // MARK: Evaluation
 
     func run(

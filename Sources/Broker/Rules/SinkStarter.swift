@@ -12,7 +12,7 @@ struct RunningSink {
 struct SinkStarter: Sendable {
     let runtime: SinkRuntime
     let alarms: SinkAlarms
-    let options: ActiveRules.Options
+    let environment: SinkEnvironment
 
     /// - Returns: by id, the unchanged running sinks and the newly started ones.
     /// - Throws: if a sink cannot start that may not fail. The ones started by this call are stopped.
@@ -47,7 +47,7 @@ struct SinkStarter: Sendable {
 
     private func sink(for action: ActionDefinition, _ running: RunningSink?) throws(SinkFailure) -> RunningSink {
         if let running, running.content == action.content.hash { return running }
-        let definition = try action.sinkDefinition(dataDirectory: options.dataDirectory, stores: options.storesRows)
+        let definition = try action.sinkDefinition(in: environment)
         return try start(definition, content: action.content.hash)
     }
 

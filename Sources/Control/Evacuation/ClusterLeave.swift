@@ -47,7 +47,16 @@ struct ClusterLeave {
                 "\(rows.inMemory + rows.onDisk) records wait in its sinks: stop the node when sluice ctl sinks list shows none"
             )
         }
-        return notes
+        return notes + archiveNotes
+    }
+
+    private var archiveNotes: [String] {
+        do {
+            let bytes = try ArchiveOperations.files(in: plane.archive.directory, .init()).reduce(0) { $0 + $1.bytes }
+            return bytes == 0
+                ? []
+                : ["its archive of \(bytes) bytes stays behind: sluice archive query --dir \(plane.archive.directory)"]
+        } catch { return ["its archive stays behind, and cannot be read: \(error)"] }
     }
 
     private func prepare(wasDiscovering: Bool) -> [String] {

@@ -1,6 +1,4 @@
 import Broker
-import Buffers
-import ConfigSchema
 import Sinks
 
 /// All conditions must hold. A time is a duration before the present, such as `2h`, or RFC 3339.
@@ -173,19 +171,10 @@ package enum DeadLetterOperations {
         let running = Set(plane.rules.active.sinkStatuses.flatMap { [$0.id, $0.name] })
         filter.sink = query.sink.map { SinkOperations.names(for: $0).first(where: running.contains) ?? $0 }
         filter.cause = query.cause
-        filter.since = try query.since.map { text throws(ControlError) in try milliseconds(text, of: "since") } ?? .min
-        filter.until = try query.until.map { text throws(ControlError) in try milliseconds(text, of: "until") } ?? .max
+        filter.since =
+            try query.since.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "since") } ?? .min
+        filter.until =
+            try query.until.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "until") } ?? .max
         return filter
-    }
-
-    private static func milliseconds(_ text: String, of name: String) throws(ControlError) -> Int64 {
-        if let duration = Units.duration(text), let past = Int64(exactly: (duration / .milliseconds(1)).rounded()) {
-            return WallClock.microseconds / 1000 - past
-        }
-        guard let nanoseconds = Timestamp.nanoseconds(text) else {
-            throw ControlError(
-                .invalid, "\(name) is a duration such as 2h, or a time such as 2026-01-02T03:04:05Z, not \"\(text)\"")
-        }
-        return nanoseconds / 1_000_000
     }
 }

@@ -81,7 +81,7 @@ package enum SinkOperations {
         SinkRecord(sink, rates: sink.isDraining ? .zero : plane.monitor.rates("sink:\(sink.id)"), caller)
     }
 
-    private static func status(_ id: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
+    static func status(_ id: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
         let sinks = plane.rules.active.sinkStatuses
         for name in names(for: id) {
             if let sink = sinks.first(where: { $0.id == name || $0.name == name }) { return sink }

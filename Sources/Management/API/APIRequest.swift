@@ -39,6 +39,14 @@ final class APIRequest {
         try ControlJSON.decode(type, from: body)
     }
 
+    /// So that a misspelt filter does not select everything.
+    /// - Parameter object: a member of the body; nil for the body itself.
+    func rejectMembers(of object: String? = nil, except known: [String]) throws(ControlError) {
+        let value = JSONValue(body).flatMap { body in object.map { body[$0] } ?? body }
+        guard let unknown = value?.members?.keys.first(where: { !known.contains($0) }) else { return }
+        throw ControlError(.rejected, "there is no member \"\(unknown)\"; there are \(known.joined(separator: ", "))")
+    }
+
     func string(_ name: String) -> String? { strings(name)?.last }
 
     /// The values of a parameter that may be repeated.

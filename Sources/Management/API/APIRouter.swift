@@ -61,7 +61,9 @@ struct APIRouter: Sendable {
         guard permission != .anyone else { return Credential(caller: .anonymous(from: head.peer)) }
         let credential = try Credential(head, plane.authenticator)
         if permission == .accounts, credential.caller.kind == .apiKey {
-            throw APIError(401, "API_KEY_NOT_ALLOW", "an API key may not manage accounts\nNext: log in as a user, or use sluice ctl on the node")
+            throw APIError(
+                401, "API_KEY_NOT_ALLOW",
+                "an API key may not manage accounts\nNext: log in as a user, or use sluice ctl on the node")
         }
         try permission.check(credential.caller)
         return credential

@@ -1,5 +1,4 @@
 import Control
-import Foundation
 
 /// EMQX's shape of a list.
 struct Listing<Item: ControlMessage>: ControlMessage {
@@ -43,21 +42,13 @@ extension APIRequest {
     }
 
     func listing<Item>(_ items: [Item], next position: (some Encodable)?) throws(ControlError) -> Listing<Item> {
-        let cursor = try position.map { position throws(ControlError) in
-            Data(try ControlJSON.encode(position)).base64EncodedString()
-        }
+        let cursor = try position.map { position throws(ControlError) in try CursorText.encode(position) }
         return Listing(
             data: items,
-            meta: .init(
-                count: items.count, hasnext: cursor != nil,
-                cursor: cursor?.replacing("+", with: "-").replacing("/", with: "_"), missingNodes: missingNodes))
+            meta: .init(count: items.count, hasnext: cursor != nil, cursor: cursor, missingNodes: missingNodes))
     }
 
     func cursor<Position: Decodable>(_ type: Position.Type) throws(ControlError) -> Position? {
-        try value("cursor", "the meta.cursor of a response") { text in
-            Data(base64Encoded: text.replacing("-", with: "+").replacing("_", with: "/")).flatMap {
-                try? ControlJSON.decode(type, from: Array($0))
-            }
-        }
+        try value("cursor", "the meta.cursor of a response") { CursorText.decode(type, from: $0) }
     }
 }

@@ -103,6 +103,6 @@ enum RouteTable {
         ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all), ("Authentication", AuthenticationRoutes.all),
         ("Authorization", AuthorizationRoutes.all), ("Bans", BanRoutes.all), ("Rules", RuleRoutes.all),
         ("Connectors, actions and webhooks", ObjectRoutes.all), ("Deliveries", DeliveryRoutes.all),
-        ("Operations", OperationRoutes.all),
+        ("Archive", ArchiveRoutes.all), ("Operations", OperationRoutes.all),
     ]
 }

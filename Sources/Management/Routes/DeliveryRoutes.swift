@@ -105,12 +105,7 @@ enum DeliveryRoutes {
     private static func change<Response>(
         _ operation: ControlOperation<DeadLetterQuery, Response>, _ change: DeadLetterChange, _ request: APIRequest
     ) throws -> Listing<JSONValue> {
-        // A misspelt filter must not select everything.
-        let known = ["node", "id", "sink", "cause", "since", "until", "dry_run"]
-        if let unknown = JSONValue(request.body)?.members?.keys.first(where: { !known.contains($0) }) {
-            throw ControlError(
-                .rejected, "there is no filter \"\(unknown)\"; there are \(known.joined(separator: ", "))")
-        }
+        try request.rejectMembers(except: ["node", "id", "sink", "cause", "since", "until", "dry_run"])
         guard change.node != nil || change.id.flatMap({ UInt64($0) }) == nil || request.plane.members.count == 1 else {
             throw ControlError(.rejected, "each node numbers its own dead letters\nNext: add \"node\"")
         }

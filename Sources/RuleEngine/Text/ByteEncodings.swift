@@ -3,7 +3,7 @@ package import Buffers
 /// Bytes written with other characters: what templates put values through.
 package enum ByteEncodings {
     /// Base 64 with padding. [RFC 4648 §4]
-    static func appendBase64(_ bytes: Bytes, to output: OutputBuffer) {
+    package static func appendBase64(_ bytes: Bytes, to output: OutputBuffer) {
         output.reserve((bytes.count + 2) / 3 * 4)
         var position = 0
         while position < bytes.count {

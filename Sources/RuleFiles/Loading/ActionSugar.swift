@@ -20,7 +20,7 @@ enum ActionItem {
 
 /// Reads the forms that an entry of `actions` can have, and splits short objects into connector and action.
 enum ActionSugar {
-    private static let forms = ["use", "function", "webhook", "http", "file", "republish", "console"]
+    private static let forms = ["use", "function", "webhook", "http", "file", "archive", "republish", "console"]
 
     /// Nil after a report.
     static func item(_ node: YAMLNode, _ context: inout ReadContext) -> ActionItem? {
@@ -68,6 +68,7 @@ enum ActionSugar {
         case "console": return .console(form.value, node: node)
         case "file":
             return .inline(type: "file", action: withTemplates(form.value, templates), connector: nil, node: node)
+        case "archive": return .inline(type: "archive", action: form.value, connector: nil, node: node)
         default: return webhook(form.value, templates, node, &context)
         }
     }

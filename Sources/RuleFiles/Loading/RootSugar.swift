@@ -7,7 +7,15 @@ enum RootSugar {
         doc: "Topic filters and `$events/…`; `all` is every message.")
     private static let enable = Field("enable", .bool, default: true, doc: "Whether it works.")
     private static let description = Field("description", .string, default: "", doc: "Shown in the UI.")
-    private static let own = ["trigger", "topics", "enable", "description"]
+    private static let events = Field(
+        "events", .bool, default: true, doc: "Whether connections, subscriptions, denials and drops are recorded.")
+    private static let deliveries = Field(
+        "deliveries", .list(.nonEmptyString), default: [],
+        doc: "Filters whose deliveries and acknowledgements are recorded.")
+    /// What an archive passes on to its rule.
+    private static let ruleOptions = [
+        "undefined_as", "payload_encoding", "consume", "sample", "on_change", "suppress", "throttle", "on_error",
+    ]
 
     /// - Returns: the rule; its id is that of EMQX's dashboard for webhooks. Nil after a report.
     static func rule(_ object: RawObject, _ context: inout ReadContext) -> RawObject? {
@@ -15,18 +23,33 @@ enum RootSugar {
             context.reportWrongType(object.node, "a mapping")
             return nil
         }
+        let form = object.kind == .webhook ? "webhook" : object.node["path"] == nil ? "archive" : "file"
+        let own = ["trigger", "topics", "enable", "description"] + (form == "archive" ? ["events", "deliveries"] : [])
+        let options = object.kind == .webhook ? [] : ruleOptions
         let head = object.node.made(.mapping(entries.filter { own.contains($0.name) }), style: .block)
-        let fields = FieldSet(object.kind == .webhook ? "webhooks" : "archive", [trigger, enable, description])
+        let fields = FieldSet(
+            object.kind == .webhook ? "webhooks" : "archive", [trigger, enable, description, events, deliveries])
         guard let values = fields.read(head, &context) else { return nil }
         var rest = object.node
-        rest.content = .mapping(entries.filter { !own.contains($0.name) })
-        let action = object.node.made(.mapping([])).adding(object.kind == .webhook ? "webhook" : "file", rest)
+        rest.content = .mapping(entries.filter { !own.contains($0.name) && !options.contains($0.name) })
+        if form == "archive", rest["folder"] == nil {
+            rest = rest.adding("folder", object.key.made(.scalar(object.name), style: .folded))
+        }
+        let topics = values[trigger].map(filter)
+        let sql =
+            form == "archive"
+            ? ArchiveStatement.sql(
+                triggers: topics, recordsEvents: values[events], deliveries: values[deliveries].map(filter))
+            : "SELECT * FROM " + topics.map { "\"\($0)\"" }.joined(separator: ", ")
         var rule = object.node.made(.mapping([]), style: .block)
         let place = values.node(trigger) ?? object.key
-        rule = rule.adding("sql", place.made(.scalar(sql(values[trigger])), style: .folded))
-        rule = rule.adding("actions", place.made(.sequence([action])))
-        for field in ["enable", "description"] {
+        rule = rule.adding("sql", place.made(.scalar(sql), style: .folded))
+        rule = rule.adding("actions", place.made(.sequence([object.node.made(.mapping([])).adding(form, rest)])))
+        for field in ["enable", "description"] + options {
             if let value = object.node[field] { rule = rule.adding(field, value) }
+        }
+        if form == "file", rule["payload_encoding"] == nil {
+            rule = rule.adding("payload_encoding", place.made(.scalar("auto")))
         }
         return RawObject(
             kind: .rule, type: "", name: object.name + suffix(object.kind), key: object.key,
@@ -36,8 +59,7 @@ enum RootSugar {
     /// What the rule's name has behind that of the short form.
     static func suffix(_ kind: RawObject.Kind) -> String { kind == .webhook ? "_WH_D" : "_AR_D" }
 
-    private static func sql(_ topics: [String]) -> String {
-        let from = topics.map { "\"\($0 == "all" ? "#" : $0.replacing("\"", with: ""))\"" }
-        return "SELECT * FROM \(from.joined(separator: ", "))"
+    private static func filter(_ trigger: String) -> String {
+        trigger == "all" ? "#" : trigger.replacing("\"", with: "")
     }
 }

@@ -4,6 +4,7 @@ import RuleEngine
 /// Runs a statement over archived messages, one after the other, in memory that does not depend on how many there are.
 package struct ArchiveRun {
     package struct Failure: Sendable {
+        package let file: String
         package let line: Int
         package let text: String
     }
@@ -30,26 +31,25 @@ package struct ArchiveRun {
     }
 
     private let tried: TriedRule
-    private let reader: LineReader
     private let context: EvaluationContext
     private let now: Int64
     private let event = ArchivedEvent()
     private let rows = RowList()
     private let output = OutputBuffer(capacity: 128 * 1024)
+    private var file = ""
     private var line = 0
     package private(set) var summary = Summary()
 
     private static let flushSize = 64 * 1024
 
     /// - Parameter nowNanoseconds: the clock for lines without a timestamp; others are evaluated as of theirs.
-    package init(_ tried: TriedRule, _ reader: LineReader, nowNanoseconds: Int64) {
+    package init(_ tried: TriedRule, nowNanoseconds: Int64) {
         self.tried = tried
-        self.reader = reader
         context = tried.makeContext(nowNanoseconds)
         now = nowNanoseconds
     }
 
-    /// Reads to the end.
+    /// Reads a file to its end, and adds to the summary.
     ///
     /// - Parameters:
     ///   - write: takes the rows, whole lines of JSON.
@@ -57,9 +57,10 @@ package struct ArchiveRun {
     ///   - progress: is told now and then how far it came, from 0 to 1 if that is known.
     /// - Throws: when the file can't be read further; the rows in front of that are written.
     package mutating func run(
-        write: (Bytes) -> Void, bad: (Int, String) -> Void, progress: (Summary, Double?) -> Void
+        _ reader: LineReader, write: (Bytes) -> Void, bad: (Int, String) -> Void, progress: (Summary, Double?) -> Void
     ) throws(LineReader.Failure) {
-        let start = ContinuousClock.now
+        let start = ContinuousClock.now - summary.duration
+        (file, line) = (reader.name, 0)
         defer {
             summary.duration = ContinuousClock.now - start
             write(output.bytes)
@@ -123,7 +124,7 @@ package struct ArchiveRun {
     private mutating func fail(_ error: EvaluationError) {
         summary.failed += 1
         if summary.firstFailure == nil {
-            summary.firstFailure = Failure(line: line, text: "\(error.name): \(error.explanation)")
+            summary.firstFailure = Failure(file: file, line: line, text: "\(error.name): \(error.explanation)")
         }
     }
 }

@@ -16,6 +16,11 @@ final class ArchivedEvent: EventColumns {
     private let scratch = OutputBuffer()
 
     private static let encoding = Column("payload_encoding")
+    private static let (detail, retain, reason) = (Column("detail"), Column("retain"), Column("reason"))
+    private static let reasonColumns: [EventName: Column] = [
+        .clientConnack: Column("reason_code"), .clientCheckAuthnComplete: Column("reason_code"),
+        .clientCheckAuthzComplete: Column("result"),
+    ]
 
     /// More names than these are left out: a column's name is kept for good.
     private static let maximumNames = 1000
@@ -59,6 +64,7 @@ final class ArchivedEvent: EventColumns {
             values.append(value)
         }
         try decodePayload(arena)
+        try expandManagedRow(arena)
         if !hasEvent {
             present.append(.event)
             values.append(.atom("message.publish"))
@@ -111,6 +117,45 @@ final class ArchivedEvent: EventColumns {
         }
         present.remove(at: mark)
         values.remove(at: mark)
+    }
+
+    /// Gives a row of the managed archive the columns of the event that it records.
+    private func expandManagedRow(_ arena: Arena) throws(BadLine) {
+        guard let detail = remove(Self.detail, if: present.contains(Self.retain) && present.contains(Self.reason))
+        else { return }
+        let (retain, reason) = (remove(Self.retain) ?? .undefined, remove(Self.reason) ?? .undefined)
+        _ = remove(Self.encoding)
+        for index in present.indices
+        where present[index] != .payload && values[index].kind == .string && values[index].bytes.isEmpty {
+            values[index] = .undefined
+        }
+        func add(_ column: Column?, _ value: Value) {
+            guard let column, !present.contains(column) else { return }
+            present.append(column)
+            values.append(value)
+        }
+        if !reason.bytes.isEmpty { add(Self.reasonColumns[kind] ?? Self.reason, .atom(reason.bytes)) }
+        do throws(EvaluationError) {
+            let details = detail.bytes.isEmpty ? .emptyObject : try JSON.decode(detail.bytes, in: arena)
+            for member in details.kind == .object ? Array(details.members) : [] {
+                add(known[Array(member.key)] ?? intern(Array(member.key)), member.value)
+            }
+            guard kind == .messagePublish else { return }
+            add(
+                .flags,
+                try arena.object([
+                    Member(key: Value.string("dup").bytes, value: .boolean(false)),
+                    Member(key: Value.string("retain").bytes, value: retain),
+                ]))
+            add(.pubProps, try arena.object([Member(key: Value.string("User-Property").bytes, value: .emptyObject)]))
+            if let timestamp { add(.publishReceivedAt, .integer(timestamp)) }
+        } catch { throw BadLine(reason: "its detail is not JSON") }
+    }
+
+    private func remove(_ column: Column, if isWanted: Bool = true) -> Value? {
+        guard isWanted, let index = present.firstIndex(of: column) else { return nil }
+        present.remove(at: index)
+        return values.remove(at: index)
     }
 
     /// Text as it is, anything else as its JSON text.

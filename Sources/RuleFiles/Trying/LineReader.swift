@@ -1,8 +1,9 @@
+import Archive
 package import Buffers
 import CZlib
 import Glibc
 
-/// Reads a file line by line, expanding it when it is gzip's, in memory that does not grow with the file.
+/// Reads a file line by line, expanding it when it is gzip's or zstd's, in memory that does not grow with the file.
 package final class LineReader {
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
@@ -27,6 +28,9 @@ package final class LineReader {
     private var isAtEnd = false
     private var isSkipping = false
     private var failure: Failure?
+    private var isAtStart = true
+    /// Set for a zstd file, with the bytes that have been read and not expanded.
+    private var zstd: (decompressor: ZstdDecompressor, input: OutputBuffer)?
 
     /// - Parameters:
     ///   - path: `-` is standard input.
@@ -126,11 +130,35 @@ package final class LineReader {
 
     private func fill() {
         guard let base = buffer.baseAddress else { return }
-        let count = Int(gzread(file, base + end, UInt32(buffer.count - end)))
-        if count > 0 {
-            end += count
-            return
+        do throws(ArchiveError) {
+            if let zstd { return try expand(zstd.decompressor, zstd.input) }
+            end += read(into: base + end, count: buffer.count - end)
+            guard exchange(&isAtStart, with: false), buffer[..<end].starts(with: ZstdDecompressor.magic) else { return }
+            zstd = (try ZstdDecompressor(), OutputBuffer(capacity: 128 * 1024))
+            zstd?.input.append(Bytes(rebasing: buffer[..<end]))
+            end = 0
+        } catch {
+            isAtEnd = true
+            failure = Failure(description: "\(name) cannot be read further: \(error)")
         }
+    }
+
+    private func expand(_ decompressor: ZstdDecompressor, _ input: OutputBuffer) throws(ArchiveError) {
+        let (used, written) = try decompressor.stream(
+            input.bytes, into: UnsafeMutableRawBufferPointer(rebasing: buffer[end...]))
+        input.consume(used)
+        end += written
+        guard written == 0, input.isEmpty else { return }
+        input.advance(read(into: input.writePointer, count: input.room))
+        if isAtEnd, !decompressor.isAtFrameEnd {
+            failure = Failure(description: "\(name) cannot be read further: the compressed file ends too early")
+        }
+    }
+
+    /// - Returns: 0 at the end.
+    private func read(into target: UnsafeMutableRawPointer, count wanted: Int) -> Int {
+        let count = Int(gzread(file, target, UInt32(wanted)))
+        if count > 0 { return count }
         isAtEnd = true
         var code: Int32 = 0
         let text = gzerror(file, &code).map { String(cString: $0) } ?? ""
@@ -139,5 +167,6 @@ package final class LineReader {
             let reason = code == Z_BUF_ERROR ? "the compressed file ends too early" : text
             failure = Failure(description: "\(name) cannot be read further: \(reason)")
         }
+        return 0
     }
 }

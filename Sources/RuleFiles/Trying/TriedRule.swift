@@ -70,6 +70,24 @@ package struct TriedRule {
         }
     }
 
+    /// Evaluates the statement for a line of an archive. The rows themselves are left out.
+    /// - Returns: nil if the line is not an event.
+    package func run(archived line: [UInt8]) -> Outcome? {
+        let (event, context, rows) = (ArchivedEvent(), makeContext(0), RowList())
+        return line.withUnsafeBytes { line in
+            guard (try? event.read(line, in: context.arena)) != nil else { return nil }
+            guard rule.listens(to: event.kind, topic: event.topic) else {
+                return .noRow(.from, "FROM does not take it")
+            }
+            context.nowNanoseconds = Int64(event.timestamp ?? 0) * 1_000_000
+            return switch rule.evaluate(event, in: context, rows: rows) {
+            case .passed: .rows([])
+            case .noResult: .noRow(.condition, "WHERE is false, or FOREACH finds no element")
+            case .failed(let error): .failed(name: error.name, explanation: error.explanation, picture: nil)
+            }
+        }
+    }
+
     private func encoded(_ rows: RowList, _ count: Int, _ input: TryRequest.Resolved) -> Outcome {
         let output = OutputBuffer()
         var texts: [String] = []

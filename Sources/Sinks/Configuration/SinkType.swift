@@ -29,10 +29,15 @@ package struct SinkConfiguration: Sendable {
 
 /// What the node offers its sinks.
 package struct SinkEnvironment: Sendable {
+    /// Activates an alarm, or with nil ends it.
+    package typealias AlarmSetter = @Sendable (_ name: String, _ message: String?) -> Void
+
     /// Absolute. Relative paths are below it.
     package let dataDirectory: String
     /// Whether the node has a WAL for buffered rows and dead letters.
     package let hasStore: Bool
+    package var nodeName = ""
+    package var setAlarm: AlarmSetter = { _, _ in }
 
     package init(dataDirectory: String, hasStore: Bool = true) {
         self.dataDirectory = dataDirectory

@@ -24,8 +24,12 @@ final class RecordInjector: @unchecked Sendable {
     }
 
     func use(ruleID: String, _ origin: RecordOrigin) -> RuleUse {
+        use(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+    }
+
+    func use(ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding) -> RuleUse {
         RuleUse(
-            ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding,
+            ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding,
             index: inbox.use(UseKey(ruleID: ruleID, place: Self.place, generation: 0)))
     }
 

@@ -137,6 +137,14 @@ package final class SinkWorker: @unchecked Sendable {
     /// Whether the queue is full and `on_full: block` asks publishers to slow down; any thread.
     package var isCongested: Bool { inbox.isCongested }
 
+    /// A replay leaves half of the buffer to live traffic.
+    package var hasRoomForReplay: Bool { status().bufferedBytes < settings.maxBytes / 2 }
+
+    /// For rows that a replay gives to the sink without a rule.
+    package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
+
+    package var archive: ArchiveSink? { sink as? ArchiveSink }
+
     /// Delivers what is there until the deadline and stops; returns at once. Any thread.
     /// What is handed over later counts as dropped.
     /// - Parameter keepsStored: what is in the log and can't be delivered stays there for the node's next start.

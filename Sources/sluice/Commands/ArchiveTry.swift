@@ -1,3 +1,4 @@
+import Archive
 import ArgumentParser
 import Foundation
 import JSONTree
@@ -6,7 +7,8 @@ import RuleFiles
 /// `sluice rules try … --from`: rows on standard output, everything else on standard error.
 struct ArchiveTry {
     let rule: TriedRule
-    let path: String
+    /// Files and folders.
+    let paths: [String]
     /// The summary as JSON.
     let json: Bool
     /// For lines without a timestamp, since 1970.
@@ -16,36 +18,66 @@ struct ArchiveTry {
     private static let shownLines = 100
 
     func run() throws {
-        let reader: LineReader
-        do throws(LineReader.Failure) { reader = try LineReader(path) } catch { throw unreadable(error.description) }
-        var run = ArchiveRun(rule, reader, nowNanoseconds: now)
+        var run = ArchiveRun(rule, nowNanoseconds: now)
         let progress = ProgressLine()
         var shown = 0
-        var failure: String?
-        do throws(LineReader.Failure) {
-            try run.run(
-                write: { bytes in
-                    guard !bytes.isEmpty else { return }
-                    progress.clear()
-                    writeAll(bytes)
-                },
-                bad: { line, reason in
-                    shown += 1
-                    guard shown <= Self.shownLines else { return }
-                    progress.clear()
-                    Problems.print(line: "\(reader.name):\(line): error: \(reason)")
-                    if shown == Self.shownLines { Problems.print(line: "further lines of this kind are only counted") }
-                },
-                progress: { summary, share in progress.show(summary, share) })
-        } catch {
-            failure = error.description
+        var failures: [String] = []
+        let files = try paths.flatMap(files)
+        for path in files {
+            let reader: LineReader
+            do throws(LineReader.Failure) { reader = try LineReader(path) } catch {
+                guard files.count > 1 else { throw unreadable(error.description) }
+                failures.append(error.description)
+                continue
+            }
+            do throws(LineReader.Failure) {
+                try run.run(
+                    reader,
+                    write: { bytes in
+                        guard !bytes.isEmpty else { return }
+                        progress.clear()
+                        writeAll(bytes)
+                    },
+                    bad: { line, reason in
+                        shown += 1
+                        guard shown <= Self.shownLines else { return }
+                        progress.clear()
+                        Problems.print(line: "\(reader.name):\(line): error: \(reason)")
+                        if shown == Self.shownLines {
+                            Problems.print(line: "further lines of this kind are only counted")
+                        }
+                    },
+                    progress: { summary, share in
+                        let percent = share.map { "\(Int($0 * 100)) %, " } ?? ""
+                        progress.show(
+                            "\(percent)\(summary.messages) messages, \(summary.rows) rows, \(summary.perSecond) messages/s"
+                        )
+                    })
+            } catch { failures.append(error.description) }
         }
         progress.clear()
+        let failure = failures.isEmpty ? nil : failures.joined(separator: "\n")
         Problems.print(line: json ? jsonSummary(run.summary, failure) : summary(run.summary))
         if let failure { throw unreadable(failure) }
         if run.summary.badLines > 0 { throw ExitCode(5) }
         if run.summary.failed > 0 { throw ExitCode(4) }
         if run.summary.rows == 0 { throw ExitCode(3) }
+    }
+
+    /// A folder stands for the JSON Lines files below it, in the order of their names.
+    private func files(_ path: String) throws -> [String] {
+        var isFolder = ObjCBool(false)
+        guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder.boolValue else {
+            return [path]
+        }
+        let managed = try ArchiveFile.all(in: path).map(\.path)
+        let others = try FileManager.default.subpathsOfDirectory(atPath: path).filter { name in
+            !name.contains("date=") && name.split(separator: "/").last?.hasPrefix(".") == false
+                && name.contains(#/\.(jsonl|ndjson)(\.gz|\.zst)?$/#)
+        }
+        let found = others.sorted().map { "\(path)/\($0)" } + managed
+        guard !found.isEmpty else { throw unreadable("\(path) has no archive and no .jsonl files") }
+        return found
     }
 
     private func unreadable(_ text: String) -> ExitCode {
@@ -57,13 +89,13 @@ struct ArchiveTry {
         var text = "\(summary.messages) messages, \(summary.matched) matched FROM, \(summary.passed) passed, "
         text += "\(summary.rows) rows, \(summary.failed) failed, \(summary.badLines) bad lines; "
         text += "\(summary.perSecond) messages/s"
-        if let first = summary.firstFailure { text += "\nfirst failure: \(path):\(first.line): \(first.text)" }
+        if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
         return text
     }
 
     private func jsonSummary(_ summary: ArchiveRun.Summary, _ failure: String?) -> String {
         let first = summary.firstFailure.map {
-            JSONValue.object(["line": .integer($0.line), "text": .string($0.text)])
+            JSONValue.object(["file": .string($0.file), "line": .integer($0.line), "text": .string($0.text)])
         }
         return JSONValue.object([
             "messages": .integer(summary.messages), "matched": .integer(summary.matched),
@@ -86,28 +118,5 @@ struct ArchiveTry {
             }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
-    }
-}
-
-/// One line on the terminal that is rewritten; nothing where no terminal is. Used by one thread.
-private final class ProgressLine {
-    private let isTerminal = isatty(2) == 1
-    private var last = ContinuousClock.now
-    private var isShown = false
-
-    /// At most five times a second.
-    func show(_ summary: ArchiveRun.Summary, _ share: Double?) {
-        guard isTerminal, ContinuousClock.now - last > .milliseconds(200) else { return }
-        last = ContinuousClock.now
-        isShown = true
-        let percent = share.map { "\(Int($0 * 100)) %, " } ?? ""
-        let text = "\(percent)\(summary.messages) messages, \(summary.rows) rows, \(summary.perSecond) messages/s"
-        Console.write("\r\u{1B}[K\(text)", to: STDERR_FILENO)
-    }
-
-    func clear() {
-        guard isShown else { return }
-        isShown = false
-        Console.write("\r\u{1B}[K", to: STDERR_FILENO)
     }
 }

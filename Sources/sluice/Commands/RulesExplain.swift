@@ -52,7 +52,9 @@ extension Rules {
             let (sources, problems) = RuleFileFinder.sources(from)
             Problems.print(problems)
             let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
-            if let rule = loaded.definition.rule(id) { return (rule, loaded) }
+            if let rule = RuleObjectDocument.ruleIDs(forName: id).lazy.compactMap(loaded.definition.rule).first {
+                return (rule, loaded)
+            }
             if let broken = loaded.broken["rule:\(id)"] {
                 Problems.print(broken)
                 throw ExitCode(1)

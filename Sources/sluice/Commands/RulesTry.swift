@@ -13,7 +13,7 @@ extension Rules {
                 Rows are printed as JSON, one a line. What is not given of the event has the value that tests of rules \
                 have; without --topic it is one that FROM takes.
 
-                --from reads a file of JSON lines as a file sink writes them, plain or gzip: the columns of a message, \
+                --from reads a file of JSON lines as a file sink writes them, plain, gzip or zstd: the columns of a message, \
                 its payload as text or as JSON. Each is evaluated as of its timestamp. The summary is on standard error.
 
                 Exit codes: 0 rows, 1 a problem in the SQL, 2 wrong usage, 3 no row, 4 an evaluation failed, 5 input \
@@ -34,7 +34,10 @@ extension Rules {
         @Option(help: "The time of the evaluation; default: now.") var now: String?
         @Flag(help: "Indent the JSON.") var pretty = false
         @Flag(help: "Print one object with rows, reason and ns; with --from: the summary as JSON.") var json = false
-        @Option(help: "A file of archived messages; - is standard input.") var from: String?
+        @Option(
+            help:
+                "A file or a folder of archived messages, such as data/archive/flow; may be repeated. - is standard input."
+        ) var from: [String] = []
 
         func validate() throws {
             if !sql.isEmpty, sql.allSatisfy({ $0.isLetter || $0.isNumber || "-_".contains($0) }) {
@@ -49,7 +52,7 @@ extension Rules {
             let describesEvent =
                 [event, topic, payload, payloadFile, clientID, username].contains { $0 != nil } || qos != nil
                 || retain || !settings.isEmpty
-            if from != nil, describesEvent || pretty {
+            if !from.isEmpty, describesEvent || pretty {
                 throw ValidationError(
                     "--from brings the events: options that describe one, and --pretty, do not go with it")
             }
@@ -58,13 +61,13 @@ extension Rules {
         func run() throws {
             let environment = NodeOptions.ruleEnvironment(ProcessInfo.processInfo.environment)
             let (rule, findings) = TriedRule.compile(sql, environment: environment)
-            let isReported = json && from == nil
+            let isReported = json && from.isEmpty
             if !isReported { findings.forEach { Problems.print(line: $0.picture) } }
             guard let rule else {
                 if isReported { print(TryReport(findings: findings).json(pretty: pretty)) }
                 throw ExitCode(1)
             }
-            if let from { return try ArchiveTry(rule: rule, path: from, json: json, now: nanoseconds).run() }
+            if !from.isEmpty { return try ArchiveTry(rule: rule, paths: from, json: json, now: nanoseconds).run() }
             let request = try request()
             let outcome: TriedRule.Outcome
             var time: Int?

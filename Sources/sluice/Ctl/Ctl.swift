@@ -17,7 +17,8 @@ struct Ctl: ParsableCommand {
             ClientCommands.self, SubscriptionCommands.self, TopicCommands.self, PublishCommand.self,
             RetainerCommands.self,
             DelayedCommands.self, ExclusiveCommands.self, RuleCommands.self, SinkCommands.self, DeadLetterCommands.self,
-            SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self, AccessCommands.self,
+            ArchiveControlCommands.self, SettingsCommands.self, EvacuationCommands.self, ClusterCommands.self,
+            AccessCommands.self,
             UserCommands.self,
             ACLCommands.self, BanCommands.self, AdminCommands.self, APIKeyCommands.self,
         ])

@@ -114,10 +114,10 @@ struct EvictionPace: ParsableArguments {
     /// Shows the progress on a terminal.
     /// - Parameter remaining: what is still to be done; nil when it is done.
     func waitIfWanted(_ remaining: () throws -> String?) rethrows {
-        let showsProgress = wait && isatty(2) == 1
-        defer { if showsProgress { Console.write("\r\u{1B}[K", to: STDERR_FILENO) } }
+        let progress = ProgressLine()
+        defer { progress.clear() }
         while wait, let text = try remaining() {
-            if showsProgress { Console.write("\r\u{1B}[K\(text)", to: STDERR_FILENO) }
+            progress.show(text)
             Thread.sleep(forTimeInterval: 0.3)
         }
     }

@@ -1,0 +1,122 @@
+import Buffers
+import CZlib
+import Glibc
+
+package struct ArchiveError: Error, CustomStringConvertible {
+    package let description: String
+    /// The system's error number, or 0.
+    let code: Int32
+
+    init(_ description: String) { (self.description, code) = (description, 0) }
+
+    /// From `errno`.
+    init(failedTo action: String) {
+        code = errno
+        description = "cannot \(action): \(String(cString: strerror(code)))"
+    }
+}
+
+/// An open file or folder, closed when it is released.
+final class FileHandle: Sendable {
+    let path: String
+    let descriptor: Int32
+
+    init(_ path: String, _ flags: Int32 = O_RDONLY) throws(ArchiveError) {
+        let descriptor = open(path, flags | O_CLOEXEC | O_NONBLOCK, 0o640)
+        guard descriptor >= 0 else { throw ArchiveError(failedTo: "open \(path)") }
+        (self.path, self.descriptor) = (path, descriptor)
+    }
+
+    deinit { close(descriptor) }
+
+    func status() throws(ArchiveError) -> stat {
+        var status = stat()
+        guard fstat(descriptor, &status) == 0 else { throw ArchiveError(failedTo: "examine \(path)") }
+        return status
+    }
+
+    /// Replaces the output with that part of the file; with less at the file's end.
+    func read(_ count: Int, at offset: Int, into output: OutputBuffer) throws(ArchiveError) {
+        output.removeAll()
+        output.reserve(count)
+        while output.count < count {
+            let got = pread(descriptor, output.writePointer, count - output.count, offset + output.count)
+            if got == 0 { return }
+            guard got > 0 || errno == EINTR else { throw ArchiveError(failedTo: "read \(path)") }
+            output.advance(max(0, got))
+        }
+    }
+
+    func write(_ bytes: Bytes, at offset: Int) throws(ArchiveError) {
+        var written = 0
+        while written < bytes.count, let start = bytes.baseAddress {
+            let count = pwrite(descriptor, start + written, bytes.count - written, offset + written)
+            guard count >= 0 || errno == EINTR else { throw ArchiveError(failedTo: "write \(path)") }
+            written += max(0, count)
+        }
+    }
+
+    func truncate(to size: Int) throws(ArchiveError) {
+        guard ftruncate(descriptor, size) == 0 else { throw ArchiveError(failedTo: "truncate \(path)") }
+    }
+
+    func sync() throws(ArchiveError) {
+        guard fsync(descriptor) == 0 else { throw ArchiveError(failedTo: "sync \(path)") }
+    }
+}
+
+enum Folder {
+    /// Sorted; empty if the folder is missing or is a file.
+    static func names(in path: String) throws(ArchiveError) -> [String] {
+        guard let folder = opendir(path) else {
+            guard errno == ENOENT || errno == ENOTDIR else { throw ArchiveError(failedTo: "list \(path)") }
+            return []
+        }
+        defer { closedir(folder) }
+        var names: [String] = []
+        while let entry = readdir(folder) {
+            names.append(
+                String(
+                    cString: (UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0))
+                        .assumingMemoryBound(to: CChar.self)))
+        }
+        return names.filter { $0 != "." && $0 != ".." }.sorted()
+    }
+
+    /// With its parents, durably.
+    static func make(_ path: String) throws(ArchiveError) {
+        guard access(path, F_OK) != 0 else { return }
+        try make(parent(of: path))
+        guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw ArchiveError(failedTo: "make \(path)") }
+        try FileHandle(parent(of: path)).sync()
+    }
+
+    static func parent(of path: String) -> String {
+        path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+    }
+
+    /// A file that is missing counts as removed.
+    static func remove(file path: String) throws(ArchiveError) {
+        guard unlink(path) == 0 || errno == ENOENT else { throw ArchiveError(failedTo: "delete \(path)") }
+    }
+}
+
+func checksum(_ bytes: Bytes) -> UInt32 {
+    UInt32(truncatingIfNeeded: crc32_z(0, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count))
+}
+
+/// Reads big-endian integers; zeros beyond the end.
+struct FieldReader {
+    private let bytes: Bytes
+    private var offset = 0
+
+    init(_ bytes: Bytes) { self.bytes = bytes }
+
+    mutating func next<Number: FixedWidthInteger & BitwiseCopyable>(_ type: Number.Type) -> Number {
+        defer { offset += MemoryLayout<Number>.size }
+        return offset + MemoryLayout<Number>.size <= bytes.count
+            ? Number(bigEndian: bytes.loadUnaligned(fromByteOffset: offset, as: type)) : 0
+    }
+
+    mutating func size() -> Int { Int(next(UInt32.self)) }
+}

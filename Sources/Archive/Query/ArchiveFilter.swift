@@ -1,0 +1,79 @@
+import Buffers
+import Topics
+
+/// Which rows are wanted. All conditions must hold.
+package struct ArchiveFilter: Sendable, Codable {
+    package var archive: String?
+    /// Milliseconds since 1970; `since` is included and `until` is not.
+    package var since: Int64?
+    package var until: Int64?
+    package var client: String?
+    /// A topic filter.
+    package var topic: String?
+    /// Any of these.
+    package var events: [String]?
+    package var id: String?
+    /// Rule SQL: what follows WHERE, and what follows SELECT.
+    package var condition: String?
+    package var selection: String?
+
+    package init() {}
+}
+
+/// A filter's conditions other than SQL, for frames and for rows.
+struct RowMatcher {
+    var earliest: Int64
+    let latest: Int64
+    private let client: [UInt8]?
+    private let topic: [UInt8]?
+    private let events: [[UInt8]]?
+    private let id: (text: [UInt8], time: Int64?, key: UInt64)?
+    /// A frame with a matching row has all of them.
+    private let keys: [UInt64]
+
+    init(_ filter: ArchiveFilter) throws(ArchiveError) {
+        (earliest, latest) = (filter.since ?? .min, filter.until.map { max($0, .min + 1) - 1 } ?? .max)
+        (client, topic) = (filter.client.map(ArchiveRow.escaped), filter.topic.map(ArchiveRow.escaped))
+        events = filter.events?.map(ArchiveRow.escaped)
+        id = filter.id.map { ArchiveRow.escaped($0.uppercased()) }.map { text in
+            text.withUnsafeBytes { (text, ArchiveRow.time(ofID: $0), BloomFilter.key(id: $0)) }
+        }
+        guard topic?.withUnsafeBytes(TopicSyntax.isFilter) ?? true else {
+            throw ArchiveError("\"\(filter.topic ?? "")\" is not a topic filter")
+        }
+        guard filter.id.map({ $0.utf8.count == 32 && $0.allSatisfy(\.isHexDigit) }) ?? true else {
+            throw ArchiveError("a message id has 32 hexadecimal digits, unlike \"\(filter.id ?? "")\"")
+        }
+        let levels = (topic?.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) ?? []).enumerated()
+            .filter { !$0.element.elementsEqual("+".utf8) && !$0.element.elementsEqual("#".utf8) }
+        keys =
+            levels.map { position, level in level.withUnsafeBytes { BloomFilter.key(level: $0, at: position) } }
+            + (client.map { [$0.withUnsafeBytes(BloomFilter.key(client:))] } ?? [])
+    }
+
+    var usesFilters: Bool { !keys.isEmpty || id != nil }
+
+    var dates: ClosedRange<String> { ArchiveFile.date(min(earliest, latest))...ArchiveFile.date(latest) }
+
+    /// Events about a message are not earlier than it, except by the difference between the nodes' clocks.
+    func overlaps(_ first: Int64, _ last: Int64) -> Bool {
+        last >= earliest && first <= latest && last >= (id?.time ?? 0) - 3_600_000
+    }
+
+    func mayMatch(_ frame: Frame, of index: FileIndex) -> Bool {
+        guard overlaps(frame.earliest, frame.latest), keys.allSatisfy({ index.mayContain($0, in: frame) }) else {
+            return false
+        }
+        guard let id else { return true }
+        return id.time.map { frame.earliest <= $0 && $0 <= frame.latest } == true || index.mayContain(id.key, in: frame)
+    }
+
+    func matches(_ row: ArchiveRow) -> Bool {
+        guard row.timestamp >= earliest, row.timestamp <= latest else { return false }
+        if let client, !row.clientID.equals(client) { return false }
+        if let id, !row.id.equals(id.text) { return false }
+        if let events, !events.contains(where: row.event.equals) { return false }
+        return topic?.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
+            ?? true
+    }
+}

@@ -1,0 +1,82 @@
+/// A place in the order of all rows. It stays valid when a file is finished.
+package struct ArchivePosition: Sendable, Codable, Comparable {
+    package var time: Int64
+    package var node = ""
+    package var archive = ""
+    package var file = -1
+    package var row = -1
+
+    package static func < (a: Self, b: Self) -> Bool {
+        (a.time, a.node, a.archive, a.file, a.row) < (b.time, b.node, b.archive, b.file, b.row)
+    }
+}
+
+/// A part of a query's result.
+package struct ArchivePage: Sendable, Codable {
+    package struct Match: Sendable, Codable {
+        package var position: ArchivePosition
+        /// One JSON object.
+        package var json: String
+    }
+
+    package struct Statistics: Sendable, Codable {
+        package var scannedFrames = 0
+        /// Excluded by the index.
+        package var skippedFrames = 0
+        package var scannedRows = 0
+        /// Rows for which the SQL raised an error, such as a path into a payload that is not JSON.
+        package var failedRows = 0
+
+        package init() {}
+
+        package static func += (sum: inout Self, more: Self) {
+            sum.scannedFrames += more.scannedFrames
+            sum.skippedFrames += more.skippedFrames
+            sum.scannedRows += more.scannedRows
+            sum.failedRows += more.failedRows
+        }
+    }
+
+    /// Bounds a page, unless its first row is larger.
+    static let maxBytes = 4 << 20
+
+    package var matches: [Match] = []
+    /// All matches up to here have been listed; nil at the end.
+    package var next: ArchivePosition?
+    /// When following: by node and archive, the last row that has been read.
+    package var ends: [ArchivePosition] = []
+    package var statistics = Statistics()
+    /// One sentence for each damaged or unreadable file.
+    package var damage: [String] = []
+    package var warnings: [String] = []
+
+    package init() {}
+
+    /// Merges the pages that several nodes have for the same position.
+    package init(merging pages: [ArchivePage], limit: Int) {
+        for page in pages {
+            matches += page.matches
+            ends += page.ends
+            statistics += page.statistics
+            damage += page.damage
+            warnings += page.warnings.filter { !warnings.contains($0) }
+        }
+        next = pages.compactMap(\.next).min()
+        trim(to: limit)
+    }
+
+    /// Sorts the matches, and keeps the first ones up to ``next``, the limit and the page's size.
+    mutating func trim(to limit: Int) {
+        matches.sort { $0.position < $1.position }
+        if let next { matches.removeAll { $0.position > next } }
+        guard limit < .max else { return }
+        var bytes = 0
+        let kept = matches.prefix(limit).prefix { match in
+            defer { bytes += match.json.utf8.count }
+            return bytes < Self.maxBytes
+        }
+        guard kept.count < matches.count else { return }
+        next = kept.last?.position
+        matches = Array(kept)
+    }
+}

@@ -1,0 +1,100 @@
+import Buffers
+import RuleEngine
+
+/// A query's `--where` and `--select`, evaluated by the rule engine. The columns are the archive's and `node`; `payload` has the
+/// original bytes. Confined to one thread.
+final class RowStatement {
+    private final class Columns: EventColumns {
+        private static let names = ArchiveRow.columns.filter { $0 != "payload_encoding" } + ["node"]
+        private static let all = names.map { Column($0) }
+        private static let (reason, detail, retain, encoding) = (
+            Column("reason"), Column("detail"), Column("retain"), Column("payload_encoding")
+        )
+
+        var row: ArchiveRow?
+        var node = ""
+        var present: [Column] { Self.all }
+
+        func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
+            guard let row else { return .undefined }
+            func text(_ escaped: Bytes) throws(EvaluationError) -> Value {
+                guard let start = escaped.baseAddress, escaped.contains(UInt8(ascii: "\\")) else {
+                    return .string(escaped)
+                }
+                return try JSON.decode(Bytes(start: start - 1, count: escaped.count + 2), in: context.arena)
+            }
+            switch column {
+            case .payload:
+                guard row.payloadEncoding.equals("base64") else { return try text(row.payload) }
+                guard let bytes = ByteEncodings.decodeBase64(row.payload) else {
+                    throw .badArgument(function: "payload", reason: "it is not base64")
+                }
+                return try StoredValue.string(bytes).value(in: context.arena)
+            case .timestamp: return .integer(Int(row.timestamp))
+            case .id: return try text(row.id)
+            case .event: return try text(row.event)
+            case .clientid: return try text(row.clientID)
+            case .username: return try text(row.username)
+            case .peerhost: return try text(row.peerHost)
+            case .topic: return try text(row.topic)
+            case .qos: return .integer(row.qos)
+            case .node: return try context.arena.string(node)
+            case Self.retain: return .boolean(row.isRetained)
+            case Self.encoding: return try text(row.payloadEncoding)
+            case Self.reason: return try text(row.reason)
+            case Self.detail: return try text(row.detail)
+            default: return .undefined
+            }
+        }
+    }
+
+    let hasSelection: Bool
+    /// What is legal but probably not meant, such as an unknown column.
+    let warnings: [String]
+    private let rule: CompiledRule
+    private let columns = Columns()
+    private let context = EvaluationContext(node: "")
+    private let templates: TemplateContext
+    private let rows = RowList()
+
+    /// Nil for a filter without SQL.
+    init?(_ filter: ArchiveFilter) throws(ArchiveError) {
+        guard filter.condition != nil || filter.selection != nil else { return nil }
+        let sql = "SELECT \(filter.selection ?? "qos")\nFROM \"#\"\n" + (filter.condition.map { "WHERE \($0)" } ?? "")
+        guard sql.utf8.count <= 64 * 1024 else { throw ArchiveError("the SQL has more than 64 KiB") }
+        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "query")
+        guard let compiled else {
+            throw ArchiveError(
+                diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
+        }
+        // The engine knows the columns of a message, not those of the archive.
+        warnings = diagnostics.filter { finding in
+            let text = String(
+                decoding: sql.utf8.dropFirst(finding.span.lowerBound).prefix(finding.span.count), as: UTF8.self)
+            return finding.code == .unknownColumn
+                && !ArchiveRow.columns.contains(String(text.prefix { $0 != "." && $0 != "[" }))
+        }.map(\.message)
+        rule = compiled
+        hasSelection = filter.selection != nil
+        templates = TemplateContext(arena: context.arena)
+        templates.undefinedAs = .null
+        templates.payloadEncoding = .auto
+    }
+
+    func setNode(_ node: String) { columns.node = node }
+
+    /// - Returns: whether the row passes. With a selection, its result is appended as JSON.
+    func evaluate(_ row: ArchiveRow, into output: OutputBuffer) throws(EvaluationError) -> Bool {
+        context.arena.reset()
+        rows.removeAll()
+        context.nowNanoseconds = row.timestamp.multipliedReportingOverflow(by: 1_000_000).partialValue
+        columns.row = row
+        switch rule.evaluate(columns, in: context, rows: rows) {
+        case .noResult: return false
+        case .failed(let error): throw error
+        case .passed(let count):
+            if hasSelection, count > 0 { try templates.appendRow(rows[0], to: output) }
+            return count > 0
+        }
+    }
+}

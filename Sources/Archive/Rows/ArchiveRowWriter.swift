@@ -1,0 +1,131 @@
+package import Buffers
+package import RuleEngine
+
+/// Writes an event's columns as a line of the archive. Every line has the same keys with the same types and no null,
+/// because DuckDB and Polars guess the schema from the first rows. It runs on a shard, and allocates only in the arena.
+package struct ArchiveRowWriter {
+    private var (id, event, clientID, username) = (Value.undefined, Value.undefined, Value.undefined, Value.undefined)
+    private var (peerHost, peerName, topic, qos) = (Value.undefined, Value.undefined, Value.undefined, Value.undefined)
+    private var (flags, payload, reason, properties) = (
+        Value.undefined, Value.undefined, Value.undefined, Value.undefined
+    )
+
+    /// - Parameter row: what `SELECT *` gives.
+    package static func append(_ row: Value, at milliseconds: Int64, to output: OutputBuffer, arena: Arena)
+        throws(EvaluationError)
+    {
+        guard row.kind == .object else { throw .badArgument(function: "archive", reason: "the row is not an object") }
+        var writer = ArchiveRowWriter()
+        // The members without a column are collected at the output's end, and then become one text.
+        let mark = output.count
+        for member in row.members where !writer.take(member) {
+            try appendDetail(member.key, member.value, to: output, mark)
+        }
+        try writer.appendDetails(to: output, mark, arena)
+        if output.count > mark { output.append(UInt8(ascii: "}")) }
+        let detail =
+            output.count > mark ? try arena.string(copying: Bytes(rebasing: output.bytes[mark...])) : .undefined
+        output.truncate(to: mark)
+        writer.appendLine(at: milliseconds, detail: detail, to: output)
+    }
+
+    /// - Returns: false for a member that belongs in `detail`.
+    private mutating func take(_ member: Member) -> Bool {
+        let (key, value) = (member.key, member.value)
+        switch key.first ?? 0 {
+        case UInt8(ascii: "i") where key.equals("id"): id = value
+        case UInt8(ascii: "e") where key.equals("event"): event = value
+        case UInt8(ascii: "c") where key.equals("clientid"): clientID = value
+        case UInt8(ascii: "u") where key.equals("username"): username = value
+        case UInt8(ascii: "p") where key.equals("payload"): payload = value
+        case UInt8(ascii: "p") where key.equals("peerhost"): peerHost = value
+        case UInt8(ascii: "p") where key.equals("peername"): peerName = value
+        case UInt8(ascii: "p") where key.equals("pub_props"): properties = value
+        case UInt8(ascii: "t") where key.equals("topic"): topic = value
+        case UInt8(ascii: "q") where key.equals("qos"): qos = value
+        case UInt8(ascii: "f") where key.equals("flags"): flags = value
+        case UInt8(ascii: "r") where key.equals("reason") || key.equals("reason_code") || key.equals("result"):
+            reason = value
+        default:
+            return key.equals("timestamp") || key.equals("node") || key.equals("metadata")
+                || key.equals("publish_received_at")
+        }
+        return true
+    }
+
+    /// Events about a message that has a row of its own do not repeat its content.
+    private var hasContent: Bool {
+        let name = event.bytes
+        return name.equals("message.publish")
+            || !(name.equals("message.delivered") || name.equals("message.acked") || name.equals("delivery.dropped")
+                || reason.bytes.equals("no_subscribers"))
+    }
+
+    private func appendDetails(to output: OutputBuffer, _ mark: Int, _ arena: Arena) throws(EvaluationError) {
+        if id.bytes.isEmpty { try Self.appendDetail(Value.string("peername").bytes, peerName, to: output, mark) }
+        guard hasContent, properties.kind == .object else { return }
+        try Self.appendDetail(Value.string("pub_props").bytes, properties, to: output, mark)
+        let correlation = properties.member(Value.string("Correlation-Data").bytes).bytes
+        guard !PayloadEncoding.isUTF8(correlation) else { return }
+        output.append(#","correlation_data_base64":""# as StaticString)
+        ByteEncodings.appendBase64(correlation, to: output)
+        output.append(UInt8(ascii: "\""))
+    }
+
+    private static func appendDetail(_ key: Bytes, _ value: Value, to output: OutputBuffer, _ mark: Int)
+        throws(EvaluationError)
+    {
+        guard !isEmpty(value) else { return }
+        output.append(UInt8(ascii: output.count == mark ? "{" : ","))
+        JSON.appendString(key, to: output)
+        output.append(UInt8(ascii: ":"))
+        try JSON.append(value, to: output, undefinedAs: .null)
+    }
+
+    /// Such as `{"User-Property": {}}`.
+    private static func isEmpty(_ value: Value) -> Bool {
+        value.kind == .undefined
+            || value.kind == .object
+                && value.members.allSatisfy { $0.value.kind == .object && $0.value.members.isEmpty }
+    }
+
+    private var host: Bytes {
+        guard peerHost.bytes.isEmpty, let colon = peerName.bytes.lastIndex(of: UInt8(ascii: ":")) else {
+            return peerHost.bytes
+        }
+        let host = peerName.bytes[..<colon]
+        return Bytes(rebasing: host.first == UInt8(ascii: "[") ? host.dropFirst().dropLast() : host)
+    }
+
+    private func appendLine(at milliseconds: Int64, detail: Value, to output: OutputBuffer) {
+        func append(_ key: StaticString, _ text: Bytes) {
+            output.append(key)
+            JSON.appendString(text, to: output)
+        }
+        output.append(#"{"timestamp":"# as StaticString)
+        output.append(decimal: Int(milliseconds))
+        append(#","id":"#, id.bytes)
+        append(#","event":"#, event.bytes)
+        append(#","clientid":"#, clientID.bytes)
+        append(#","username":"#, username.bytes)
+        append(#","peerhost":"#, host)
+        append(#","topic":"#, topic.bytes)
+        output.append(#","qos":"# as StaticString)
+        output.append(decimal: qos.kind == .integer && (0...2).contains(qos.integer) ? qos.integer : -1)
+        let retain = flags.kind == .object ? flags.member(Value.string("retain").bytes) : .undefined
+        output.append(
+            (retain.kind == .boolean && retain.boolean ? #","retain":true"# : #","retain":false"#) as StaticString)
+        let content = hasContent ? payload.bytes : Bytes(start: nil, count: 0)
+        if PayloadEncoding.isUTF8(content) {
+            append(#","payload":"#, content)
+            output.append(#","payload_encoding":"utf8""# as StaticString)
+        } else {
+            output.append(#","payload":""# as StaticString)
+            ByteEncodings.appendBase64(content, to: output)
+            output.append(#"","payload_encoding":"base64""# as StaticString)
+        }
+        append(#","reason":"#, reason.bytes)
+        append(#","detail":"#, detail.bytes)
+        output.append("}\n" as StaticString)
+    }
+}

@@ -1,0 +1,58 @@
+import Broker
+import Foundation
+import JSONTree
+import MQTTCodec
+
+/// A row of the archive, decoded.
+struct ArchivedMessage: Decodable {
+    let timestamp: Int64
+    let id: String
+    let event: String
+    let clientid: String
+    let username: String
+    let peerhost: String
+    let topic: String
+    let qos: Int
+    let retain: Bool
+    let payload: String
+    let payloadEncoding: String
+    let reason: String
+    let detail: String
+    let node: String
+
+    /// The message as it was published; nil if its payload is damaged.
+    var original: MessageReplayer.Original? {
+        guard
+            let bytes = payloadEncoding == "base64" ? Data(base64Encoded: payload).map(Array.init) : Array(payload.utf8)
+        else { return nil }
+        var original = MessageReplayer.Original(MessageInjector.Draft(topic: topic, payload: bytes))
+        (original.draft.qos, original.draft.isRetained, original.draft.properties) = (
+            UInt8(clamping: min(qos, 2)), retain, properties
+        )
+        (original.id, original.receivedAt, original.clientID, original.peerHost) = (id, timestamp, clientid, peerhost)
+        original.username = username.isEmpty ? nil : username
+        return original
+    }
+
+    private var properties: Properties {
+        var properties = Properties()
+        guard !detail.isEmpty, let details = JSONValue(Array(detail.utf8)), let given = details["pub_props"] else {
+            return properties
+        }
+        properties.payloadFormatIndicator = given["Payload-Format-Indicator"]?.integer.map(UInt8.init(clamping:))
+        properties.messageExpiryInterval = given["Message-Expiry-Interval"]?.integer.map(UInt32.init(clamping:))
+        properties.contentType = given["Content-Type"]?.string
+        properties.responseTopic = given["Response-Topic"]?.string
+        properties.correlationData =
+            details["correlation_data_base64"]?.string.flatMap { Data(base64Encoded: $0) }.map(Array.init)
+            ?? given["Correlation-Data"]?.string.map { Array($0.utf8) }
+        properties.userProperties = (given["User-Property-Pairs"]?.items ?? []).map {
+            .init(name: $0["key"]?.string ?? "", value: $0["value"]?.string ?? "")
+        }
+        return properties
+    }
+}
+
+extension ArchivedMessage {
+    init(json: String) throws(ControlError) { self = try ControlJSON.decode(Self.self, from: Array(json.utf8)) }
+}

@@ -1,0 +1,141 @@
+import Archive
+import Buffers
+import Glibc
+import Synchronization
+
+/// Reads a query's messages from all nodes in the order of their times, and gives them to a ``ReplayTarget`` at the wanted pace.
+final class ReplayJob: Sendable {
+    private struct Cancelled: Error {}
+
+    private static let batchSize = 100
+
+    private let request: ReplayRequest
+    private let target: ReplayTarget
+    private let filter: ArchiveFilter
+    private let start: ArchivePosition?
+    private let search: @Sendable (ArchiveOperations.Search) throws -> (pages: [ArchivePage], missing: [String])
+    private let state: Mutex<JobRecord>
+    private let isCancelled = Atomic(false)
+
+    init(_ request: ReplayRequest, _ plane: ControlPlane, _ caller: Caller) throws(ControlError) {
+        guard request.query.select == nil, request.query.follow != true,
+            request.query.events.map({ $0 == ["message.publish"] }) ?? true
+        else {
+            throw ControlError(.invalid, "a replay takes whole published messages, so no select, follow or events")
+        }
+        guard [request.speed, request.rate].allSatisfy({ (0.001...1e9).contains($0 ?? 1) }), request.limit ?? 1 > 0
+        else {
+            throw ControlError(.invalid, "speed, rate and limit are greater than 0")
+        }
+        var filter = try request.query.filter()
+        let cursor = try request.query.cursor.map { text throws(ControlError) in try ArchiveQuery.Cursor(text) }
+        filter.events = ["message.publish"]
+        // With an end, so that it does not chase the messages that arrive meanwhile.
+        (filter.since, filter.until) =
+            cursor.map { ($0.since, $0.until) } ?? (filter.since, filter.until ?? WallClock.microseconds / 1000 + 1)
+        (self.request, self.filter, start, target) = (request, filter, cursor?.after, try ReplayTarget(request, plane))
+        search = { try ArchiveOperations.search($0, plane, caller) }
+        state = Mutex(
+            JobRecord(
+                id: String(UInt64.random(in: 1 << 60 ... .max), radix: 16), node: plane.nodeName,
+                dryRun: request.dryRun == true, cursor: request.query.cursor))
+    }
+
+    var record: JobRecord { state.withLock { $0 } }
+
+    func cancel() { isCancelled.store(true, ordering: .relaxed) }
+
+    func run() {
+        do {
+            try replay()
+            state.withLock { $0.state = .done }
+        } catch is Cancelled {
+            state.withLock { $0.state = .cancelled }
+        } catch { state.withLock { ($0.state, $0.error) = (.failed, "\(error)") } }
+    }
+
+    private func replay() throws {
+        var (after, count) = (start, 0)
+        var pace = Pace(speed: request.speed, rate: request.rate)
+        repeat {
+            try wait { true }
+            let page = try read(after: after, limit: min(1000, (request.limit ?? .max) - count))
+            var rest = page.matches[...]
+            while let first = rest.first {
+                if request.dryRun != true {
+                    try wait { pace.isDue(first.position.time, number: count) && target.hasRoom }
+                }
+                let batch = rest.prefix(Self.batchSize).enumerated().prefix {
+                    $0 == 0 || request.dryRun == true || pace.isDue($1.position.time, number: count + $0)
+                }.map(\.element)
+                let outcome = try target.send(batch.map(\.json), isDryRun: request.dryRun == true)
+                if outcome.handled == 0 {
+                    try wait(atLeast: 100_000) { true }
+                } else {
+                    try note(outcome, last: batch[outcome.handled - 1].position)
+                }
+                (rest, count) = (rest.dropFirst(outcome.handled), count + outcome.handled)
+            }
+            after = page.next
+        } while after != nil && count < request.limit ?? .max
+    }
+
+    private func read(after: ArchivePosition?, limit: Int) throws -> ArchivePage {
+        let (pages, missing) = try search(.init(filter: filter, limit: limit, after: after))
+        let page = ArchivePage(merging: pages, limit: limit)
+        let gaps = missing.map { "\($0) did not answer" } + page.damage
+        guard gaps.isEmpty || request.allowPartial == true else {
+            throw ControlError(
+                .unavailable,
+                gaps.joined(separator: "\n") + "\nNext: continue from the cursor later, or allow a partial replay")
+        }
+        add(notes: gaps + page.warnings)
+        return page
+    }
+
+    private func note(_ outcome: ReplayTarget.Outcome, last: ArchivePosition) throws {
+        let cursor = try ArchiveQuery.Cursor(since: filter.since, until: filter.until, after: last).text()
+        state.withLock {
+            $0.replayed += outcome.handled - outcome.refusals.count
+            $0.skipped += outcome.refusals.count
+            $0.cursor = cursor
+        }
+        add(notes: outcome.refusals)
+    }
+
+    private func add(notes: [String]) {
+        state.withLock { record in
+            for note in notes where record.notes.count < 20 && !record.notes.contains(note) {
+                record.notes.append(note)
+            }
+        }
+    }
+
+    private func wait(atLeast microseconds: UInt32 = 0, until condition: () -> Bool) throws(Cancelled) {
+        if microseconds > 0 { usleep(microseconds) }
+        while !isCancelled.load(ordering: .relaxed) {
+            if condition() { return }
+            usleep(2000)
+        }
+        throw Cancelled()
+    }
+}
+
+/// When each message is due. Time that is lost to a full target is not made up beyond a tenth of a second.
+private struct Pace {
+    let speed: Double?
+    let rate: Double?
+    private var origin: (instant: ContinuousClock.Instant, time: Int64)?
+
+    init(speed: Double?, rate: Double?) { (self.speed, self.rate) = (speed, rate) }
+
+    mutating func isDue(_ time: Int64, number: Int) -> Bool {
+        guard speed != nil || rate != nil else { return true }
+        let start = origin ?? (.now, time)
+        let due = max(
+            speed.map { (Double(time) - Double(start.time)) / 1000 / $0 } ?? 0, rate.map { Double(number) / $0 } ?? 0)
+        let lateness = (.now - start.instant) / .seconds(1) - due
+        origin = (start.instant + .seconds(max(0, lateness - 0.1)), start.time)
+        return lateness >= 0
+    }
+}

@@ -1,0 +1,126 @@
+import Broker
+import Buffers
+import ConfigSchema
+import MQTTCodec
+import RuleEngine
+import RuleFiles
+import Sinks
+
+/// Where a replay's messages go.
+struct ReplayTarget: Sendable {
+    struct Outcome {
+        /// How many leading messages are done with; the others are to be sent again.
+        var handled: Int
+        /// One reason for each of them that was skipped.
+        var refusals: [String]
+    }
+
+    private enum Kind {
+        case topic(Template)
+        case rule(id: String)
+        case action(id: String)
+    }
+
+    private let kind: Kind
+    private let keepsRetain: Bool
+    private let passesRules: Bool
+    private let node: BrokerNode
+    private let runtime: SinkRuntime
+
+    init(_ request: ReplayRequest, _ plane: ControlPlane) throws(ControlError) {
+        switch (request.toTopic, request.toAction, request.toRule) {
+        case (let text?, nil, nil): kind = .topic(Template.compile(text, extensions: true, missing: .strict))
+        case (nil, let name?, nil): kind = .action(id: try SinkOperations.status(name, plane).id)
+        case (nil, nil, let name?):
+            let ids = plane.rules.ruleStatuses.map(\.id)
+            guard let id = RuleObjectDocument.ruleIDs(forName: name).first(where: ids.contains) else {
+                throw ControlError(.notFound, "there is no rule \"\(name)\"")
+            }
+            kind = .rule(id: id)
+        default: throw ControlError(.invalid, "a replay needs exactly one target: a topic, an action or a rule")
+        }
+        (keepsRetain, passesRules, node, runtime) = (
+            request.keepRetain == true, request.throughRules == true, plane.node, plane.rules.active.runtime
+        )
+        guard request.toTopic != nil || !keepsRetain && !passesRules else {
+            throw ControlError(.invalid, "keep_retain and through_rules are for a topic")
+        }
+        _ = try destination()
+    }
+
+    var hasRoom: Bool {
+        // Without a destination, `send` reports why.
+        guard let destination = try? destination() else { return true }
+        return MessageReplayer(node).hasRoom(destination)
+    }
+
+    /// Looked up each time, because rules may be reloaded during a replay.
+    private func destination() throws(ControlError) -> MessageReplayer.Target? {
+        let target: MessageReplayer.Target?
+        switch kind {
+        case .topic: return passesRules ? .allRules : nil
+        case .rule(let id): target = .rule(id: id)
+        case .action(let id): target = runtime.worker(id).map { .sink($0) }
+        }
+        guard let target, MessageReplayer(node).isValid(target) else {
+            throw ControlError(.rejected, "the target is disabled, was removed, or is an archive")
+        }
+        return target
+    }
+
+    func send(_ rows: [String], isDryRun: Bool) throws -> Outcome {
+        let (injector, arena) = (MessageInjector(node), Arena())
+        let prepared = rows.map { row in Result { () throws(ControlError) in try prepare(row, injector, arena) } }
+        var (messages, refusals) = ([MessageReplayer.Original](), [String]())
+        // A refused row ends the batch, so that the outcome is a prefix of the rows.
+        for entry in prepared {
+            switch entry {
+            case .success(let message) where refusals.isEmpty: messages.append(message)
+            case .failure(let error) where messages.isEmpty: refusals.append(error.message)
+            default: return try deliver(messages, refusals, isDryRun: isDryRun)
+            }
+        }
+        return try deliver(messages, refusals, isDryRun: isDryRun)
+    }
+
+    private func deliver(_ messages: [MessageReplayer.Original], _ refusals: [String], isDryRun: Bool) throws -> Outcome
+    {
+        guard !isDryRun, !messages.isEmpty else {
+            return Outcome(handled: messages.count + refusals.count, refusals: refusals)
+        }
+        var (outcome, accepted) = (Outcome(handled: messages.count, refusals: []), messages)
+        if case .topic = kind {
+            (outcome.handled, accepted) = (0, [])
+            for (message, result) in zip(messages, MessageInjector(node).publish(messages.map(\.draft), as: "replay")) {
+                if case .failed = result { break }
+                if case .invalid(let reason) = result {
+                    outcome.refusals.append(reason)
+                } else {
+                    accepted.append(message)
+                }
+                outcome.handled += 1
+            }
+        }
+        if let destination = try destination() { try MessageReplayer(node).replay(accepted, to: destination) }
+        return outcome
+    }
+
+    private func prepare(_ json: String, _ injector: MessageInjector, _ arena: Arena) throws(ControlError)
+        -> MessageReplayer.Original
+    {
+        let row = try ArchivedMessage(json: json)
+        guard var message = row.original else { throw ControlError(.rejected, "a payload is damaged") }
+        message.draft.properties.userProperties.append(
+            .init(name: "sluice-replay-of", value: "\(row.id) \(Timestamp.rfc3339(milliseconds: row.timestamp))"))
+        guard case .topic(let template) = kind else { return message }
+        do throws(EvaluationError) {
+            arena.reset()
+            let topic = try template.bytes(
+                row: JSON.decode(arena.string(json).bytes, in: arena), context: TemplateContext(arena: arena))
+            message.draft.topic = String(decoding: topic, as: UTF8.self)
+        } catch { throw ControlError(.rejected, "the topic cannot be rendered: \(error.explanation)") }
+        (message.draft.isRetained, message.draft.bypassesRules) = (row.retain && keepsRetain, true)
+        if let problem = injector.problem(with: message.draft) { throw ControlError(.rejected, problem) }
+        return message
+    }
+}

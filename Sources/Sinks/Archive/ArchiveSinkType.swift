@@ -1,0 +1,88 @@
+import Archive
+import Buffers
+import ConfigSchema
+import RuleEngine
+
+/// `actions.archive`, which the short form `archive.<name>` becomes.
+struct ArchiveSinkType: SinkType {
+    private enum Fields {
+        static let folder = Field(
+            "folder", .nonEmptyString, hotReload: true, doc: "Its name below `archive/`; default the action's name.")
+        static let maxAge = Field("max_age", .duration, doc: "Files whose last row is older are deleted.")
+        static let maxBytes = Field(
+            "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Of all its files on a node.")
+        static let minFree = Field(
+            "min_free", .byteSize(.kilobytes(0)...(.gigabytes(1 << 20))),
+            doc: "With less free space, files are deleted early; default 5 % of the disk, at most 1GB.")
+        static let retention = Field(
+            group: "retention", FieldSet("retention", [maxAge, maxBytes, minFree]), hotReload: true,
+            doc: "When the oldest files are deleted.")
+        static let size = Field(
+            "size", .byteSize(.kilobytes(1)...(.gigabytes(1))), default: .megabytes(256),
+            doc: "Of the uncompressed rows.")
+        static let rotate = Field(
+            group: "rotate", FieldSet("rotate", [size]), hotReload: true,
+            doc: "When a file is finished before the full hour.")
+        static let all = FieldSet(
+            "actions.archive",
+            [
+                folder, DeliveryFields.enable, retention, rotate, DeliveryFields.description, DeliveryFields.tags,
+                DeliveryFields.memoryBuffer, DeliveryFields.batch,
+            ])
+    }
+
+    let name = ArchiveSink.typeName
+    var actionFields: FieldSet { Fields.all }
+
+    func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }
+    func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
+
+    func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
+        ("archive/\(folder(action))", [])
+    }
+
+    func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
+        let (values, limits) = (action.values, action.values[Fields.retention])
+        guard folder(action).utf8.count <= 255 else { throw SinkFailure("the archive's name is too long for a folder") }
+        var retention = ArchiveRetention()
+        (retention.maxAge, retention.maxBytes, retention.minFreeBytes) = (
+            limits[Fields.maxAge], limits[Fields.maxBytes]?.bytes, limits[Fields.minFree]?.bytes
+        )
+        let settings = ArchiveSink.Settings(
+            name: values[Fields.folder] ?? action.name,
+            directory: "\(ArchiveFile.root(in: environment.dataDirectory))/\(folder(action))",
+            node: environment.nodeName, maxFileBytes: values[Fields.rotate][Fields.size].bytes, retention: retention,
+            setAlarm: environment.setAlarm)
+        var worker = WorkerSettings.file
+        worker.isStored =
+            environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"
+        if worker.isStored { worker.maxBytes = 1 << 30 }
+        // Each batch costs two syncs.
+        worker.batch.maxMessages = 10_000
+        worker.readBufferAndBatch(values, environment)
+        return SinkDefinition(
+            name: action.name, type: name, worker: worker, renderer: ArchiveRenderer(directory: settings.directory),
+            kind: .blocking { ArchiveSink(settings, logger: $0) })
+    }
+
+    private func folder(_ action: SinkConfiguration) -> String {
+        ArchiveFile.encoded(action.values[Fields.folder] ?? action.name)
+    }
+}
+
+private final class ArchiveRenderer: RecordRenderer {
+    private let directory: String
+
+    init(directory: String) { self.directory = directory }
+
+    func render(row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError)
+        -> RenderedParts
+    {
+        try ArchiveRowWriter.append(row, at: context.eventMilliseconds, to: output, arena: context.arena)
+        return RenderedParts()
+    }
+
+    func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? {
+        .line(path: directory, text: Array(body.dropLast()))
+    }
+}

@@ -1,0 +1,97 @@
+import Access
+import ArgumentParser
+import Control
+import JSONTree
+
+struct TraceCommands: ParsableCommand {
+    static let configuration = group(
+        "trace", "Tell what happened to a message or a client.", [Message.self, Client.self])
+
+    struct Message: NodeCommand {
+        static let configuration = command(
+            "message", "Tell a message's way through rules, sinks and subscribers on all nodes.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The message's id; sluice archive query finds it.") var id: String
+
+        func run(on node: NodeSession) throws {
+            let trace = try node.client.run(TraceOperations.message, Target(id: id))
+            let rows = trace.steps.map {
+                [
+                    $0.time.map(Text.time) ?? "", $0.node, $0.stage.rawValue, $0.subject,
+                    $0.outcome + ($0.detail.isEmpty ? "" : ": \($0.detail)"),
+                ]
+            }
+            let notes = trace.notes + trace.missingNodes.map { "\($0) did not answer." }
+            let title = "Message \(trace.id)" + (trace.topic.map { " on \($0.escaped)" } ?? "") + "\n"
+            try node.print(
+                trace,
+                text: title + Text.table([["Time", "Node", "Stage", "Who", "What"]] + rows)
+                    + notes.lines { "Note: \($0.escaped)" })
+            guard trace.missingNodes.isEmpty else { throw ExitCode(1) }
+        }
+    }
+
+    struct Client: ParsableCommand {
+        static let configuration = command(
+            "client", "Show a client's timeline from the archive, also after it has gone.")
+
+        @Argument(help: "The client's id.") var clientID: String
+        @Option(help: "From this time on: a duration, a UTC date, or an RFC 3339 time.") var since = "24h"
+        @Option(help: "Up to this time.") var until: String?
+        @OptionGroup var source: ArchiveSource
+
+        func run() throws {
+            try source.run { search in
+                var query = ArchiveQuery()
+                (query.client, query.since, query.until) = (clientID, since, until)
+                var (timeline, isEmpty) = (Timeline(), true)
+                defer { timeline.endRun() }
+                try ArchivePager(search: search, limit: nil, allowsPartial: false).run(query) { rows in
+                    isEmpty = isEmpty && rows.isEmpty
+                    if source.target.json {
+                        Console.write(rows.lines { $0 })
+                    } else {
+                        rows.compactMap { JSONValue(Array($0.utf8)) }.forEach { timeline.add($0) }
+                    }
+                }
+                guard isEmpty else { return }
+                throw ControlError(
+                    .notFound,
+                    "the archive has nothing of this client since \(since)\nNext: look further back with --since; to record clients, write `archive: {flow: {}}` into a rule file"
+                )
+            }
+        }
+    }
+}
+
+/// Prints a client's rows. Of a run of rows about messages it prints the first few, and counts the rest.
+private struct Timeline {
+    private static let shownOfRun = 5
+
+    private var shown = 0
+    private var hidden: [String: Int] = [:]
+    /// The rows of the latest millisecond. Two archives may have the same event.
+    private var latest: (time: Int?, rows: Set<String>) = (nil, [])
+
+    mutating func add(_ row: JSONValue) {
+        func text(_ key: String) -> String { row[key]?.string ?? "" }
+        if latest.time != row["timestamp"]?.integer { latest = (row["timestamp"]?.integer, []) }
+        guard latest.rows.insert(row.text).inserted else { return }
+        let isCleanStart =
+            text("event") == "client.connected" && JSONValue(Array(text("detail").utf8))?["clean_start"] == true
+        let reason = isCleanStart ? "clean start" : text("reason")
+        let what = text("event") + (reason.isEmpty ? "" : " (\(reason))")
+        if text("id").isEmpty { endRun() } else { shown += 1 }
+        guard shown <= Self.shownOfRun else { return hidden[what, default: 0] += 1 }
+        let parts = [
+            Text.time(row["timestamp"]?.integer ?? 0), text("node"), what, text("topic"),
+            text("id").isEmpty ? text("peerhost") : text("id"),
+        ]
+        Console.write(parts.filter { !$0.isEmpty }.joined(separator: "  ").escaped + "\n")
+    }
+
+    mutating func endRun() {
+        Console.write(hidden.sorted(by: <).lines { "  … and \($0.value) more \($0.key)".escaped })
+        (shown, hidden) = (0, [:])
+    }
+}
