@@ -151,6 +151,10 @@ bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failov
 bench-api: build ## measure the REST API with 15,000 clients connected, and bulk publishing
 	python3 scripts/api-bench.py $(BENCH_ARGS)
 
+.PHONY: bench-archive
+bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows, beside DuckDB
+	$(PYTHON) scripts/archive-bench.py $(BENCH_ARGS)
+
 .PHONY: bench-waits
 bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting
 	$(PYTHON) Benchmarks/waits.py $(BENCH_ARGS)
