@@ -11,20 +11,16 @@ package struct ArchiveSummary: Sendable {
     package let latest: Int64
 
     /// Nil if the file has just been finished or deleted.
-    init?(_ file: ArchiveFile) throws(ArchiveError) {
-        let handle: FileHandle
-        do { handle = try FileHandle(file.path) } catch {
-            guard error.code == ENOENT else { throw error }
-            return nil
-        }
-        let (status, footer) = (try handle.status(), file.isFinished ? try FileIndex.Footer(handle) : nil)
+    init?(_ file: ArchiveFile) {
+        var status = stat()
+        guard stat(file.path, &status) == 0 else { return nil }
+        // A file that cannot be read still counts, and is still deleted in time. Queries name it.
+        let footer = file.isFinished ? try? FileIndex.Footer(FileHandle(file.path)) : nil
         (self.file, bytes, rows, earliest) = (file, status.st_size, footer.map { Int($0.rows) }, footer?.earliest)
         latest = footer?.latest ?? Int64(status.st_mtim.tv_sec) * 1000
     }
 
     package static func all(in directory: String) throws(ArchiveError) -> [ArchiveSummary] {
-        try ArchiveFile.all(in: directory).map { file throws(ArchiveError) in try ArchiveSummary(file) }.compactMap {
-            $0
-        }
+        try ArchiveFile.all(in: directory).compactMap(ArchiveSummary.init)
     }
 }

@@ -12,6 +12,8 @@ final class FrameReader {
         let rows: Int
     }
 
+    private static let foreignLines = "it has lines that are not rows of an archive"
+
     var page = ArchivePage()
     var matcher: RowMatcher
     private let statement: RowStatement?
@@ -37,6 +39,7 @@ final class FrameReader {
             let handle = try FileHandle(file.path)
             let entry = try cache.entry(of: handle, isFinished: file.isFinished, withFilters: matcher.usesFilters)
             if let damage = entry.damage { report(damage, of: file) }
+            if entry.index.frames.contains(where: { $0.earliest > $0.latest }) { report(Self.foreignLines, of: file) }
             let frames = entry.index.frames.filter { matcher.mayMatch($0, of: entry.index) }
             page.statistics.skippedFrames += entry.index.frames.count - frames.count
             return OpenFile(file: file, handle: handle, frames: frames, rows: entry.index.nextFrame.firstRow)
@@ -71,7 +74,7 @@ final class FrameReader {
         ArchiveRow.forEachLine(in: lines.bytes) { line in
             position.row += 1
             guard let row = ArchiveRow(line) else {
-                return report("it has lines that are not rows of an archive", of: open.file)
+                return report(Self.foreignLines, of: open.file)
             }
             position.time = row.timestamp
             guard matcher.matches(row), isWanted(position), render(row, nodeMember, of: open.file) else { return }
@@ -97,7 +100,9 @@ final class FrameReader {
         }
         guard statement?.hasSelection != true else { return true }
         var rest = row.line.dropLast()
-        for part in hidesPayloads && !row.id.isEmpty ? [row.payload, row.detail] : [] {
+        // The detail of a message has its properties, and that of a rule's own row anything.
+        let isAboutClient = row.event.starts(with: "client.".utf8) || row.event.starts(with: "session.".utf8)
+        for part in !hidesPayloads ? [] : isAboutClient ? [row.payload] : [row.payload, row.detail] {
             guard let start = part.baseAddress, let base = row.line.baseAddress else { continue }
             output.append(Bytes(rebasing: rest[..<(start - base)]))
             rest = rest[(start - base + part.count)...]

@@ -10,7 +10,7 @@ package struct ArchiveRetention: Sendable {
 
     package var maxAge: Duration?
     package var maxBytes: Int?
-    /// Nil for 5 % of the file system, at most 1 GiB.
+    /// Nil for 5 % of the file system, from 32 MiB, which lets the WAL recover, to 1 GiB.
     package var minFreeBytes: Int?
 
     package init() {}
@@ -41,6 +41,6 @@ package struct ArchiveRetention: Sendable {
         let (free, size) = (
             Double(status.f_bavail) * Double(status.f_frsize), Double(status.f_blocks) * Double(status.f_frsize)
         )
-        return free < minFreeBytes.map(Double.init) ?? min(size / 20, Double(1 << 30))
+        return free < minFreeBytes.map(Double.init) ?? min(max(size / 20, Double(32 << 20)), Double(1 << 30))
     }
 }

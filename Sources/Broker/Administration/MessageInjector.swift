@@ -26,6 +26,10 @@ package struct MessageInjector: Sendable {
         case invalid(String)
         /// It may be sent again. Some subscribers may have it already.
         case failed(String)
+        /// Nobody has it: the node is overloaded or stopping, or an earlier message has failed.
+        case notSent
+
+        var isFailure: Bool { if case .failed = self { true } else { false } }
     }
 
     private struct Prepared: Sendable {
@@ -72,18 +76,18 @@ package struct MessageInjector: Sendable {
     /// Publishes in order, and returns when what must be stored of QoS 1 and 2 messages is stored. Blocks; not for a
     /// shard's thread.
     /// - Returns: one outcome per draft.
-    package func publish(_ drafts: [Draft], as clientID: String) -> [Outcome] {
+    package func publish(_ drafts: [Draft], as clientID: String, stopsAtFailure: Bool = false) -> [Outcome] {
         let problems = drafts.map(problem)
         let valid = zip(drafts, problems).filter { $1 == nil }.map {
             Prepared(draft: $0.0, properties: Self.encoded($0.0.properties))
         }
-        var outcomes = publish(valid, Publisher(clientID: clientID, username: nil, peerHost: "", peerName: ""))[...]
+        var outcomes = publish(
+            valid, Publisher(clientID: clientID, username: nil, peerHost: "", peerName: ""), stopsAtFailure)[...]
         return problems.map { $0.map(Outcome.invalid) ?? outcomes.removeFirst() }
     }
 
-    private func publish(_ messages: [Prepared], _ publisher: Publisher) -> [Outcome] {
+    private func publish(_ messages: [Prepared], _ publisher: Publisher, _ stopsAtFailure: Bool) -> [Outcome] {
         var outcomes: [Outcome] = []
-        var failure = "the node is overloaded or stopping"
         let deadline = ContinuousClock.now + Self.congestionTimeout
         // Always the first shard, so that consecutive calls keep their order.
         while outcomes.count < messages.count, let shard = node.shards.first {
@@ -92,24 +96,27 @@ package struct MessageInjector: Sendable {
                 defer { bytes += message.draft.payload.count }
                 return bytes < Self.batchBytes
             }
-            let call = ShardCall(on: shard) { shard, finish in Self.publish(batch, publisher, on: shard, finish) }
+            let call = ShardCall(on: shard) { shard, finish in
+                Self.publish(batch, publisher, stopsAtFailure, on: shard, finish)
+            }
             do throws(ShardTimeout) {
                 let done = try call.wait(milliseconds: 10_000)
                 outcomes += done
+                if stopsAtFailure, done.contains(where: \.isFailure) { break }
                 guard done.count < batch.count else { continue }
             } catch {
-                failure = "the message was not confirmed in time"
+                outcomes += batch.map { _ in .failed("the message was not confirmed in time") }
                 break
             }
             guard ContinuousClock.now < deadline else { break }
             usleep(5000)
         }
-        return outcomes + repeatElement(.failed(failure), count: messages.count - outcomes.count)
+        return outcomes + repeatElement(.notSent, count: messages.count - outcomes.count)
     }
 
     /// Stops at the first message that back-pressure holds back.
     private static func publish(
-        _ batch: ArraySlice<Prepared>, _ publisher: Publisher, on shard: Shard,
+        _ batch: ArraySlice<Prepared>, _ publisher: Publisher, _ stopsAtFailure: Bool, on shard: Shard,
         _ finish: @escaping @Sendable ([Outcome]) -> Void
     ) {
         guard !shard.isDraining, shard.node.letsClientsIn, !shard.isAnyBehind() else { return finish([]) }
@@ -117,6 +124,7 @@ package struct MessageInjector: Sendable {
         for message in batch {
             guard let outcome = publish(message, publisher, on: shard) else { break }
             outcomes.append(outcome)
+            if stopsAtFailure, outcome.isFailure { break }
         }
         shard.forgetStorageTouch()
         guard let durable = shard.durable, batch.contains(where: { $0.draft.qos > 0 }) else { return finish(outcomes) }

@@ -30,12 +30,12 @@ package struct MessageReplayer: Sendable {
 
     package init(_ node: BrokerNode) { self.node = node }
 
-    /// Whether the sinks behind the target have less than half of their buffers in use.
-    package func hasRoom(_ target: Target) -> Bool {
+    /// The bytes that the fullest sink behind the target takes.
+    package func room(_ target: Target) -> Int {
         guard case .sink(let worker) = target else {
-            return rules(target).flatMap(\.workers).allSatisfy(\.hasRoomForReplay)
+            return rules(target).flatMap(\.workers).map(\.roomForReplay).min() ?? .max
         }
-        return worker.hasRoomForReplay
+        return worker.roomForReplay
     }
 
     /// Whether the target is an enabled rule, or a sink, that does not write to an archive.

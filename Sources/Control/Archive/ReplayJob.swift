@@ -56,28 +56,41 @@ final class ReplayJob: Sendable {
 
     private func replay() throws {
         var (after, count) = (start, 0)
-        var pace = Pace(speed: request.speed, rate: request.rate)
+        var (pace, duplicates) = (Pace(speed: request.speed, rate: request.rate), DuplicateFilter())
+        let isDryRun = request.dryRun == true
         repeat {
             try wait { true }
             let page = try read(after: after, limit: min(1000, (request.limit ?? .max) - count))
-            var rest = page.matches[...]
+            var rest = page.matches.filter { duplicates.isFirst($0) }[...]
             while let first = rest.first {
-                if request.dryRun != true {
-                    try wait { pace.isDue(first.position.time, number: count) && target.hasRoom }
+                if !isDryRun { try wait { pace.isDue(first.position.time, number: count) && target.room > 0 } }
+                let batch = isDryRun ? Array(rest) : due(of: rest, firstNumber: count, &pace)
+                let outcome = try target.send(batch.map(\.json), isDryRun: isDryRun)
+                if outcome.handled > 0 { try note(outcome, last: batch[outcome.handled - 1].position) }
+                if let failure = outcome.failure {
+                    throw ControlError(.unavailable, "the next message has failed: \(failure)")
                 }
-                let batch = rest.prefix(Self.batchSize).enumerated().prefix {
-                    $0 == 0 || request.dryRun == true || pace.isDue($1.position.time, number: count + $0)
-                }.map(\.element)
-                let outcome = try target.send(batch.map(\.json), isDryRun: request.dryRun == true)
-                if outcome.handled == 0 {
-                    try wait(atLeast: 100_000) { true }
-                } else {
-                    try note(outcome, last: batch[outcome.handled - 1].position)
-                }
+                if outcome.handled == 0 { try wait(atLeast: 100_000) { true } }
                 (rest, count) = (rest.dropFirst(outcome.handled), count + outcome.handled)
             }
             after = page.next
         } while after != nil && count < request.limit ?? .max
+    }
+
+    /// The first message, and those after it that are due and fit into the target.
+    private func due(of matches: ArraySlice<ArchivePage.Match>, firstNumber: Int, _ pace: inout Pace) -> [ArchivePage
+        .Match]
+    {
+        var (room, batch) = (target.room, [ArchivePage.Match]())
+        for match in matches.prefix(Self.batchSize) {
+            // A record holds its body, a copy of its row, and headers.
+            room -= 3 * match.json.utf8.count + 1024
+            guard batch.isEmpty || room > 0 && pace.isDue(match.position.time, number: firstNumber + batch.count) else {
+                break
+            }
+            batch.append(match)
+        }
+        return batch
     }
 
     private func read(after: ArchivePosition?, limit: Int) throws -> ArchivePage {
@@ -118,6 +131,20 @@ final class ReplayJob: Sendable {
             usleep(2000)
         }
         throw Cancelled()
+    }
+}
+
+/// Recognises a message that several archives hold: its rows have the same time and id.
+private struct DuplicateFilter {
+    private var time: Int64?
+    private var archives: [Substring: String] = [:]
+
+    mutating func isFirst(_ match: ArchivePage.Match) -> Bool {
+        if time != match.position.time { (time, archives) = (match.position.time, [:]) }
+        let timeAndID = match.json[..<(match.json.firstRange(of: #","event":"#)?.lowerBound ?? match.json.endIndex)]
+        let first = archives[timeAndID] ?? match.position.archive
+        archives[timeAndID] = first
+        return first == match.position.archive
     }
 }
 

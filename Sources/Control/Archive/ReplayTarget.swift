@@ -13,6 +13,8 @@ struct ReplayTarget: Sendable {
         var handled: Int
         /// One reason for each of them that was skipped.
         var refusals: [String]
+        /// Why the next message has failed. Some subscribers may have it, so it is not sent again unasked.
+        var failure: String?
     }
 
     private enum Kind {
@@ -48,10 +50,11 @@ struct ReplayTarget: Sendable {
         _ = try destination()
     }
 
-    var hasRoom: Bool {
+    /// In bytes.
+    var room: Int {
         // Without a destination, `send` reports why.
-        guard let destination = try? destination() else { return true }
-        return MessageReplayer(node).hasRoom(destination)
+        guard let destination = try? destination() else { return .max }
+        return MessageReplayer(node).room(destination)
     }
 
     /// Looked up each time, because rules may be reloaded during a replay.
@@ -91,8 +94,12 @@ struct ReplayTarget: Sendable {
         var (outcome, accepted) = (Outcome(handled: messages.count, refusals: []), messages)
         if case .topic = kind {
             (outcome.handled, accepted) = (0, [])
-            for (message, result) in zip(messages, MessageInjector(node).publish(messages.map(\.draft), as: "replay")) {
-                if case .failed = result { break }
+            for (message, result) in zip(
+                messages, MessageInjector(node).publish(messages.map(\.draft), as: "replay", stopsAtFailure: true))
+            {
+                if case .failed(let reason) = result { outcome.failure = reason }
+                if case .notSent = result { break }
+                guard outcome.failure == nil else { break }
                 if case .invalid(let reason) = result {
                     outcome.refusals.append(reason)
                 } else {

@@ -148,6 +148,8 @@ package enum MessageOperations {
                 PublishResult(id: id, reasonCode: PublishResult.noSubscribers, message: "no_matching_subscribers")
             case .invalid(let reason): PublishResult(reasonCode: PublishResult.invalid, message: reason)
             case .failed(let reason): PublishResult(reasonCode: PublishResult.failed, message: reason)
+            case .notSent:
+                PublishResult(reasonCode: PublishResult.failed, message: "the node is overloaded or stopping")
             }
         }
     }

@@ -2,27 +2,30 @@ import RuleEngine
 
 /// The SQL of a managed archive: its triggers, and the events that tell what became of clients and messages.
 enum ArchiveStatement {
-    private static let recorded: [EventName] = [
+    private static let clientEvents: [EventName] = [
         .clientConnected, .clientDisconnected, .clientConnack, .sessionSubscribed, .sessionUnsubscribed,
         .clientCheckAuthzComplete,
-        .messageDropped, .deliveryDropped,
+    ]
+    private static let onlyRefusals: [EventName: String] = [
+        .clientConnack: "reason_code != 'success'", .clientCheckAuthzComplete: "result = 'deny'",
     ]
 
     /// - Parameter deliveries: the filters whose deliveries and acknowledgements are recorded.
     static func sql(triggers: [String], recordsEvents: Bool, deliveries: [String]) -> String {
         let filters = triggers.filter { !$0.hasPrefix("$events/") }
-        let events = (recordsEvents ? recorded : []) + (deliveries.isEmpty ? [] : [.messageDelivered, .messageAcked])
-        var conditions: [String] = []
-        if recordsEvents {
-            conditions += [
-                "(event != 'client.connack' OR reason_code != 'success')",
-                "(event != 'client.check_authz_complete' OR result = 'deny')",
-            ]
-            if !filters.isEmpty { conditions.append(only([.messageDropped, .deliveryDropped], of: filters)) }
+        // What a trigger names is recorded in full.
+        let named = Set(triggers.compactMap(EventName.named))
+        let drops = [EventName.messageDropped, .deliveryDropped].filter {
+            recordsEvents && !filters.isEmpty && !named.contains($0)
         }
-        if !deliveries.isEmpty { conditions.append(only([.messageDelivered, .messageAcked], of: deliveries)) }
-        let from = (triggers + events.map { $0.topics[0] }.filter { !triggers.contains($0) }).map { "\"\($0)\"" }
-            .joined(separator: ", ")
+        let outcomes = [EventName.messageDelivered, .messageAcked].filter { !deliveries.isEmpty && !named.contains($0) }
+        let events = (recordsEvents ? clientEvents.filter { !named.contains($0) } : []) + drops + outcomes
+        var conditions = events.compactMap { event in
+            onlyRefusals[event].map { "(event != '\(event.rawValue)' OR \($0))" }
+        }
+        if !drops.isEmpty { conditions.append(only(drops, of: filters)) }
+        if !outcomes.isEmpty { conditions.append(only(outcomes, of: deliveries)) }
+        let from = (triggers + events.map { $0.topics[0] }).map { "\"\($0)\"" }.joined(separator: ", ")
         guard !conditions.isEmpty else { return "SELECT * FROM \(from) WHERE is_not_null(event)" }
         return "SELECT * FROM \(from) WHERE event = 'message.publish' OR (\(conditions.joined(separator: " AND ")))"
     }

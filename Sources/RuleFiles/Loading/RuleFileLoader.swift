@@ -306,6 +306,7 @@ package struct RuleFileLoader {
 
     /// Each file has one writer: of two actions with the same path one would wait for ever.
     private mutating func warnAboutSharedFiles() {
+        problems += RetentionOverlap.problems(in: result.definition.actions)
         var writers: [String: String] = [:]
         for action in result.definition.actions where action.isEnabled {
             guard let node = action.sinkType.exclusivePath(action.configuration), let path = node.text else { continue }

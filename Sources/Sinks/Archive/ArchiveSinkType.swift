@@ -13,7 +13,7 @@ struct ArchiveSinkType: SinkType {
             "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Of all its files on a node.")
         static let minFree = Field(
             "min_free", .byteSize(.kilobytes(0)...(.gigabytes(1 << 20))),
-            doc: "With less free space, files are deleted early; default 5 % of the disk, at most 1GB.")
+            doc: "With less free space, files are deleted early; default 5 % of the disk, 32MB to 1GB.")
         static let retention = Field(
             group: "retention", FieldSet("retention", [maxAge, maxBytes, minFree]), hotReload: true,
             doc: "When the oldest files are deleted.")

@@ -137,8 +137,8 @@ package final class SinkWorker: @unchecked Sendable {
     /// Whether the queue is full and `on_full: block` asks publishers to slow down; any thread.
     package var isCongested: Bool { inbox.isCongested }
 
-    /// A replay leaves half of the buffer to live traffic.
-    package var hasRoomForReplay: Bool { status().bufferedBytes < settings.maxBytes / 2 }
+    /// In bytes. A replay leaves half of the buffer to live traffic.
+    package var roomForReplay: Int { settings.maxBytes / 2 - status().bufferedBytes }
 
     /// For rows that a replay gives to the sink without a rule.
     package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
