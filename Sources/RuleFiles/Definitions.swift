@@ -128,6 +128,8 @@ package struct RuleDefinition: Sendable {
     package let origin: DefinitionOrigin
     /// Without its tests.
     package let content: DefinitionContent
+    /// Its WHERE rejects every access check that allowed, so the broker need not raise that event for each message.
+    package let takesOnlyDenials: Bool
 }
 
 /// All objects of a set of rule files, each checked and complete.

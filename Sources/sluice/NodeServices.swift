@@ -3,7 +3,7 @@ import ServiceLifecycle
 import Synchronization
 import UnixSignals
 
-/// A signal that came when clients had been let in and the service group did not listen yet.
+/// A signal that came when clients had been accepted and the service group did not listen yet.
 enum EarlyEnd {
     static let isWanted = Atomic(false)
 }

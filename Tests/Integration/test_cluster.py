@@ -378,6 +378,7 @@ def test_a_retained_message_that_was_deleted_stays_deleted(cluster):
     nodes[0].kill()
     nodes[0].launch()
     nodes[1].start(60)
+    wait_for(nodes[0].is_running, 60, "the start of the first node")
     wait_for_nodes(nodes, 2)
     for node in nodes:
         wait_for(lambda node=node: kept(node) == [b"again", b"c"], 15, lambda node=node: f"one message less: {kept(node)}")

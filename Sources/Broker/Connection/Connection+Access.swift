@@ -207,7 +207,7 @@ extension Connection {
             default: if decision.isAllowed { counters.matchedAllow.add(1) } else { counters.matchedDeny.add(1) }
             }
         }
-        if shard.rules.wantsAuthorization {
+        if shard.rules.wantsAuthorization || !decision.isAllowed {
             shard.rules.authorizationChecked(
                 self, session: session, action: request.action, topic: request.topic, result: decision)
         }

@@ -17,6 +17,7 @@ final class InstalledRule: Sendable {
     let payloadEncoding: PayloadEncoding
     /// Whether a message that it listens to needs no subscriber.
     let consumes: Bool
+    let takesOnlyDenials: Bool
     /// What holds rows back, with all that it remembers; nil when all pass.
     let gate: RowGate?
     /// Where events go that the statement raises on.
@@ -47,6 +48,7 @@ final class InstalledRule: Sendable {
         undefinedAs = definition.undefinedAs
         payloadEncoding = definition.payloadEncoding
         consumes = definition.consumes
+        takesOnlyDenials = definition.takesOnlyDenials
         self.gate = gate
         self.deadLetter = deadLetter
         self.actionLetters = actionLetters

@@ -88,7 +88,7 @@ final class RuleStage {
         wantsAcked = eventSets[.messageAcked] != nil
         wantsDropped = eventSets[.messageDropped] != nil
         wantsDeliveryDropped = eventSets[.deliveryDropped] != nil
-        wantsAuthorization = eventSets[.clientCheckAuthzComplete] != nil
+        wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.takesOnlyDenials } ?? false
         watchesAccess = authorizes || wantsAuthorization
         wantsPing = eventSets[.clientPing] != nil
         let workers = snapshot.rules.filter(\.isEnabled).flatMap(\.workers)

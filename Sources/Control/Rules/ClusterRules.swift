@@ -193,7 +193,7 @@ final class ClusterRules: RuleSource {
         }
     }
 
-    /// So that no client is let in, and no other cluster is joined, before the rules that were applied without a cluster run.
+    /// So that no client is accepted, and no other cluster is joined, before the rules that were applied without a cluster run.
     private func awaitImport() {
         guard current.withLock({ $0.standalone != nil }) else { return }
         do throws(ControlError) { try follower.requireFeatureLevel(ClusterFeatures.managementAPI) } catch {

@@ -17,6 +17,8 @@ struct RawObject {
     var owner: String?
     /// What its text has wrong before it is read.
     var problems: [ConfigProblem] = []
+    /// See ``RuleDefinition/takesOnlyDenials``.
+    var takesOnlyDenials = false
 
     /// What `LoadedRules.broken` calls it.
     var id: String { kind == .rule ? "rule:\(name)" : "\(type):\(name)" }

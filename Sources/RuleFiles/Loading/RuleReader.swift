@@ -55,7 +55,8 @@ struct RuleReader {
             references: RuleStateFields.references(values), tests: cases, origin: DefinitionOrigin(rule.object.key),
             content: DefinitionContent(
                 // As resolved: a variable or file that they name may have changed.
-                node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))", "\(rule.object.extensions)"))
+                node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))", "\(rule.object.extensions)"),
+            takesOnlyDenials: rule.object.takesOnlyDenials)
     }
 
     private mutating func compile(_ node: YAMLNode) -> CompiledRule? {

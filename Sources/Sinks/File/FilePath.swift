@@ -98,7 +98,9 @@ struct FilePath: Sendable {
 
     static func components(_ path: String) -> [String] {
         // By bytes: as characters, a slash and a combining mark would be one.
-        path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
+        path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
+        }
     }
 
     /// Whether every component is an ordinary name.
