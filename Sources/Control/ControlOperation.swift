@@ -7,8 +7,8 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     package let permission: Permission
     /// Set for changes: what the audit log says about the request. It must not return a secret.
     let audit: (@Sendable (Request) -> String)?
-    /// Whether other nodes wait minutes for it instead of seconds.
-    private(set) var isSlow: Bool
+    /// How long another node waits for it. A list should not wait long for a frozen node; changes may take a while.
+    private(set) var peerTimeout: Duration
     let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
 
     /// An operation that changes nothing.
@@ -16,7 +16,7 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
         _ name: String, _ permission: Permission = .read,
         _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
     ) -> Self {
-        Self(name: name, permission: permission, audit: nil, isSlow: false, body: body)
+        Self(name: name, permission: permission, audit: nil, peerTimeout: .seconds(4), body: body)
     }
 
     static func change(
@@ -24,15 +24,19 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
         audit: @escaping @Sendable (Request) -> String = { _ in "" },
         _ body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
     ) -> Self {
-        Self(name: name, permission: permission, audit: audit, isSlow: true, body: body)
+        Self(name: name, permission: permission, audit: audit, peerTimeout: longTimeout, body: body)
     }
 
     /// For a query that may read from the disk for a long time.
-    var slow: Self {
+    var slow: Self { with(peerTimeout: Self.longTimeout) }
+
+    func with(peerTimeout: Duration) -> Self {
         var operation = self
-        operation.isSlow = true
+        operation.peerTimeout = peerTimeout
         return operation
     }
+
+    private static var longTimeout: Duration { .seconds(120) }
 
     package var types: (request: any ControlMessage.Type, response: any ControlMessage.Type) {
         (Request.self, Response.self)
@@ -61,7 +65,7 @@ package enum ControlOperations {
         NodeOperations.all, AlarmOperations.all, ClientOperations.all, MessageOperations.all, RuleOperations.all,
         RuleObjectOperations.all, SinkOperations.all, DeadLetterOperations.all, AccessOperations.all,
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
-        MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all,
+        MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

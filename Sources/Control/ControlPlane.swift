@@ -20,6 +20,7 @@ package final class ControlPlane: Sendable {
     let audit: AuditLog
     let archive: LocalArchive
     let jobs = JobTable()
+    let dataDirectory: String
     let logger: Logger
     private let peers: PeerOperations?
     private let reloaders = Mutex<[@Sendable () -> [String]]>([])
@@ -38,6 +39,7 @@ package final class ControlPlane: Sendable {
         self.cluster = cluster
         self.discovery = discovery
         self.logger = logger
+        dataDirectory = configuration.node.dataDirectory
         audit = AuditLog(dataDirectory: configuration.node.dataDirectory, node: node.name, logger: logger)
         authenticator = try APIAuthenticator(configuration.api, accounts: access.access.accounts, audit: audit)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access)
@@ -62,6 +64,7 @@ package final class ControlPlane: Sendable {
 
     package var nodeName: String { node.name }
     package var version: String { node.version }
+    var role: String { cluster.map { "\($0.options.role)" } ?? "core" }
 
     /// Subscribes to a filter until the result is released.
     package func tail(_ filter: String, as caller: Caller) throws -> MessageTail {
@@ -120,10 +123,12 @@ package final class ControlPlane: Sendable {
     package var members: [String] { (cluster?.others ?? []).union([node.name]).sorted() }
 
     /// Runs an operation on several nodes at once.
-    /// - Parameter nodes: nil for all members.
+    /// - Parameters:
+    ///   - nodes: nil for all members.
+    ///   - meanwhile: runs while the other nodes are answering.
     package func gather<Request, Response>(
         _ operation: ControlOperation<Request, Response>, _ request: Request, as caller: Caller,
-        on nodes: [String]? = nil
+        on nodes: [String]? = nil, meanwhile: () -> Void = {}
     ) throws(ControlError) -> Gathered<Response> {
         try operation.permission.check(caller)
         let nodes = nodes ?? members
@@ -134,6 +139,7 @@ package final class ControlPlane: Sendable {
         if others.count < nodes.count {
             results[node.name] = Result { () throws(ControlError) in try run(operation, request, as: caller) }
         }
+        meanwhile()
         for (name, result) in remote?() ?? [:] {
             results[name] = Result { () throws(ControlError) in
                 try ControlJSON.decode(Response.self, from: result.get())

@@ -10,10 +10,6 @@ struct PeerOperations: Sendable {
         let caller: Caller
     }
 
-    /// A list should not wait long for a frozen node. Changes and scans of dead letters may take a while.
-    private static let queryTimeout = Duration.seconds(4)
-    private static let longTimeout = Duration.seconds(120)
-
     private let channel: ControlChannel
     private let workers = WorkerPool("peer-control", threads: 4, queued: 128)
 
@@ -41,7 +37,7 @@ struct PeerOperations: Sendable {
             return { Dictionary(uniqueKeysWithValues: nodes.map { ($0, .failure(error)) }) }
         }
         let wait = channel.send(
-            header + [0x0A] + request, to: nodes, timeout: operation.isSlow ? Self.longTimeout : Self.queryTimeout)
+            header + [0x0A] + request, to: nodes, timeout: operation.peerTimeout)
         return {
             Dictionary(uniqueKeysWithValues: wait().map { node, reply in (node, Self.response(reply, from: node)) })
         }

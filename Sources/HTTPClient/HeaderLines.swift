@@ -14,6 +14,9 @@ package final class HeaderLines {
 
     package var byteCount: Int { text.count }
 
+    /// The lines, each followed by NUL. Valid until the next change.
+    package var bytes: Bytes { text.bytes }
+
     package func removeAll() { text.removeAll() }
 
     /// - Parameter lines: each followed by NUL.

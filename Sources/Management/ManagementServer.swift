@@ -29,6 +29,18 @@ package final class ManagementServer: Sendable {
         { $0 }
     }
 
+    /// Where a browser on this host finds the dashboard. A unix socket has no such URL.
+    package var dashboardURLs: [String] {
+        [("http", configuration.api.http), ("https", configuration.api.https?.bind)].compactMap { scheme, address in
+            guard var address, address.path == nil else { return nil }
+            if address.isEverywhere {
+                address.host =
+                    address.host == ConfigSchema.BindAddress.everywhere || !address.isIPv6 ? "127.0.0.1" : "::1"
+            }
+            return "\(scheme)://\(address)/"
+        }
+    }
+
     package func startSocket() throws(ControlError) {
         let listener = apiListener(isLocal: true)
         socket.withLock { $0 = listener }

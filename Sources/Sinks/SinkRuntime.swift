@@ -50,8 +50,10 @@ package final class SinkRuntime: Sendable {
     package func worker(_ id: String) -> SinkWorker? { services.directory.running(id) }
 
     /// Blocks until the matching dead letters are in their sinks' buffers.
-    package func replay(_ filter: DeadLetterFilter, isDryRun: Bool = false) throws(SinkFailure) -> DeadLetterReplay {
-        try DeadLetterReplay(filter, isDryRun: isDryRun, services: services)
+    package func replay(_ filter: DeadLetterFilter, limit: Int = .max, isDryRun: Bool = false) throws(SinkFailure)
+        -> DeadLetterReplay
+    {
+        try DeadLetterReplay(filter, limit: limit, isDryRun: isDryRun, services: services)
     }
 
     /// Drains several sinks at once, with one deadline. Blocks its thread: not for event loops.

@@ -177,6 +177,7 @@ struct RunningNode {
         if !server.urls.isEmpty, !plane.authenticator.hasAccounts {
             say("It has no account yet: sluice ctl admins add NAME, or sluice ctl api-keys add NAME")
         }
+        announceDashboard()
         if !hasRuleFiles {
             say("No rule files in \(configuration.rules.paths.joined(separator: ", ")).")
         } else {
@@ -195,6 +196,13 @@ struct RunningNode {
                 "Next: mosquitto_sub -p \(port) -t 'demo/#' -v     and     mosquitto_pub -p \(port) -t demo/hello -m hello"
             )
         }
+    }
+
+    private func announceDashboard() {
+        for url in server.dashboardURLs { say("Dashboard on \(url) started.") }
+        guard !server.urls.isEmpty, let token = plane.authenticator.issueSetupToken() else { return }
+        let base = server.dashboardURLs.first ?? "/"
+        say("To create the first administrator, open this single-use link: \(base)#/setup?token=\(token)")
     }
 
     /// A line on standard output, which nobody has to read for the node to go on.

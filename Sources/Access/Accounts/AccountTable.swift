@@ -5,6 +5,8 @@ import Synchronization
 package final class AccountTable: AccessTable {
     package enum Change: Sendable {
         case add(Account)
+        /// Fails if an administrator user exists.
+        case addFirstAdministrator(Account)
         case update(Account.Kind, name: String, @Sendable (inout Account) -> Void)
         case remove(Account.Kind, name: String)
     }
@@ -15,6 +17,7 @@ package final class AccountTable: AccessTable {
 
     private let path: String?
     private let accounts: Mutex<Accounts>
+    private let administratorChanges = Atomic(0)
 
     /// - Parameter path: nil keeps them in memory only.
     package init(path: String?) throws(AccessFailure) {
@@ -31,6 +34,12 @@ package final class AccountTable: AccessTable {
     }
 
     package var isEmpty: Bool { accounts.withLock { $0.isEmpty } }
+
+    /// Whether a user, not an API key, has the role administrator.
+    package var hasAdministrator: Bool { accounts.withLock { Self.hasAdministrator($0) } }
+
+    /// Rises with each change after which an administrator user exists, so it also reveals one that is gone again.
+    package var changesWithAdministrator: Int { administratorChanges.load(ordering: .relaxed) }
 
     package func find(_ kind: Account.Kind, _ name: String) -> Account? {
         accounts.withLock { $0[Self.key(kind, name)] }
@@ -49,7 +58,7 @@ package final class AccountTable: AccessTable {
             var changed = accounts
             for change in changes { _ = try Self.apply(change, to: &changed) }
             try write(changed)
-            accounts = changed
+            replace(&accounts, with: changed)
         }
         return changes.count
     }
@@ -75,11 +84,20 @@ package final class AccountTable: AccessTable {
                 throw AccessFailure("it is not an account")
             }
         }
-        accounts.withLock { $0 = known }
+        accounts.withLock { replace(&$0, with: known) }
         try Self.check(unreadable: unreadable, "accounts")
     }
 
     package func save() throws(AccessFailure) { try write(accounts.withLock { $0 }) }
+
+    private func replace(_ accounts: inout Accounts, with new: Accounts) {
+        accounts = new
+        if Self.hasAdministrator(new) { administratorChanges.add(1, ordering: .relaxed) }
+    }
+
+    private static func hasAdministrator(_ accounts: Accounts) -> Bool {
+        accounts.values.contains { $0.kind == .user && $0.role == .administrator }
+    }
 
     private static func key(_ kind: Account.Kind, _ name: String) -> [UInt8] { "\(kind.rawValue) \(name)".bytes }
 
@@ -94,6 +112,11 @@ package final class AccountTable: AccessTable {
             guard accounts.count < maxAccounts else { throw AccessFailure("there are \(maxAccounts) accounts already") }
             accounts[key] = account
             return key
+        case .addFirstAdministrator(let account):
+            guard !hasAdministrator(accounts) else {
+                throw AccessFailure("an administrator exists already", .alreadyExists)
+            }
+            return try apply(.add(account), to: &accounts)
         case .update(let kind, let name, let update):
             var account = try existing(kind, name, in: accounts)
             update(&account)

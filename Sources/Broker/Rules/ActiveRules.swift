@@ -43,6 +43,7 @@ package final class ActiveRules: Sendable {
         var installs = 0
         var rules: [InstalledRule] = []
         var sinks = SinkSet()
+        var descriptions: [SinkDescription] = []
     }
 
     package let runtime: SinkRuntime
@@ -80,6 +81,7 @@ package final class ActiveRules: Sendable {
                 let sinks = try starter.start(
                     loaded.definition, keeping: state.sinks.running, mayFail, &changes.failures)
                 state.installs += 1
+                state.descriptions = SinkDescription.all(in: loaded.definition)
                 let builder = RuleBuilder(loaded.definition, sinks: sinks, generation: state.installs)
                 state.rules = builder.rules(replacing: state.rules, &changes)
                 state.sinks.replace(with: sinks, for: loaded, on: node, until: .now + removalDrain, logger) {
@@ -148,6 +150,9 @@ package final class ActiveRules: Sendable {
         }
         return statuses(running) + statuses(retired).filter { $0.state != .stopped }
     }
+
+    /// Sorted by id; also of the actions that are disabled or could not start.
+    package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }
 
     /// In the order of the files.
     package var ruleStatuses: [RuleStatus] { node.activeRules.rules.map(RuleStatus.init) }

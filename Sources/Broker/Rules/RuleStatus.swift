@@ -48,12 +48,7 @@ package struct RuleStatus: Sendable {
         isEnabled = rule.isEnabled
         sql = rule.writtenSQL ?? rule.sql
         origin = rule.origin
-        topics = (rule.writtenSQL == nil ? rule.compiled.topics : []).compactMap { topic in
-            switch topic {
-            case .filter(let filter): filter
-            case .event(let event): event.topics.first
-            }
-        }
+        topics = rule.writtenSQL == nil ? rule.compiled.topicNames : []
         hasGate = rule.gate != nil
         options = rule.gate?.settings.lines ?? []
         memory = rule.gate?.figures ?? []

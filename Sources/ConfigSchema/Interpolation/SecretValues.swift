@@ -42,11 +42,7 @@ package final class SecretValues: Sendable {
 
     /// The findings, with asterisks where they would show one of the values.
     package func hidden(in problems: [ConfigProblem]) -> [ConfigProblem] {
-        let (long, short) = values.withLock { values in
-            let sorted = values.sorted ?? values.long.sorted { ($0.utf8.count, $0) > ($1.utf8.count, $1) }
-            values.sorted = sorted
-            return (sorted, values.short)
-        }
+        let (long, short) = current
         guard !long.isEmpty || !short.isEmpty else { return problems }
         return problems.map { problem in
             let near = short[SourceLine(problem)] ?? []
@@ -54,6 +50,24 @@ package final class SecretValues: Sendable {
             problem.message = Self.hide(long, near, in: problem.message)
             problem.hint = problem.hint.map { Self.hide(long, near, in: $0) }
             return problem
+        }
+    }
+
+    /// A text that was read from these nodes, with asterisks where it would show one of the values.
+    package func hidden(in text: String, from nodes: [YAMLNode]) -> String {
+        let (long, short) = current
+        let near = nodes.flatMap { short[SourceLine(file: $0.source.name, line: $0.start.line)] ?? [] }
+        return (long + near.sorted { ($0.count, $0) > ($1.count, $1) }).reduce(text) {
+            $0.replacing($1, with: "******")
+        }
+    }
+
+    /// The long values with the longest first, and the short ones.
+    private var current: (long: [String], short: [SourceLine: Set<String>]) {
+        values.withLock { values in
+            let sorted = values.sorted ?? values.long.sorted { ($0.utf8.count, $0) > ($1.utf8.count, $1) }
+            values.sorted = sorted
+            return (sorted, values.short)
         }
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 /// Turns the credentials of an HTTP request into a ``Caller``. Any thread.
 package final class APIAuthenticator: Sendable {
     package enum Failure: Error {
-        case badPassword, badKey, badToken, expiredToken
+        case badPassword, badKey, badToken, expiredToken, badSetupToken
         case tooManyAttempts
     }
 
@@ -26,6 +26,7 @@ package final class APIAuthenticator: Sendable {
     private let audit: AuditLog
     private let keys: Mutex<[FileKey]>
     private let attempts = Mutex(AttemptLimiter())
+    private let setupToken = Mutex<SetupToken?>(nil)
 
     init(_ settings: APISettings, accounts: AccountTable, audit: AuditLog) throws(ControlError) {
         self.settings = settings
@@ -52,13 +53,7 @@ package final class APIAuthenticator: Sendable {
         token: String, role: Role
     ) {
         do throws(Failure) {
-            let account = try verify(name, password: password, from: address)
-            guard
-                let token = LoginToken.issue(
-                    for: account, expiresAt: Self.now + settings.tokenLifetime.components.seconds)
-            else { throw .badPassword }
-            audit.record("login", name, by: caller(account, from: address), failure: nil)
-            return (token, account.role)
+            return try logIn(verify(name, password: password, from: address), from: address)
         } catch {
             // Only for users that exist, so that unauthenticated clients cannot fill the audit log with made-up names.
             if error == .badPassword, accounts.find(.user, name) != nil {
@@ -66,6 +61,38 @@ package final class APIAuthenticator: Sendable {
             }
             throw error
         }
+    }
+
+    /// For a user whose password is known to be right.
+    func logIn(_ account: Account, from address: String) throws(Failure) -> (token: String, role: Role) {
+        guard
+            let token = LoginToken.issue(for: account, expiresAt: Self.now + settings.tokenLifetime.components.seconds)
+        else { throw .badPassword }
+        audit.record("login", account.name, by: caller(account, from: address), failure: nil)
+        return (token, account.role)
+    }
+
+    /// Whether no administrator user exists.
+    package var needsSetup: Bool { !accounts.hasAdministrator }
+
+    /// Replaces this node's token for creating the first administrator.
+    /// - Returns: nil if an administrator user exists.
+    package func issueSetupToken() -> String? {
+        let token = SetupToken(for: accounts)
+        setupToken.withLock { $0 = token }
+        return token?.text
+    }
+
+    func verify(setupToken text: String, from address: String) throws(Failure) {
+        // Without a valid token there is nothing to guess, and unauthenticated clients must not fill the audit log.
+        guard let token = setupToken.withLock({ $0 }), token.isValid else { throw .badSetupToken }
+        let limits = [(key: "setup \(address)", max: 10)]
+        guard attempts.withLock({ $0.take(limits, now: .now) }) else { throw .tooManyAttempts }
+        guard token.accepts(text) else {
+            audit.record("setup", "", by: .anonymous(from: address), failure: ControlError(.unauthenticated, ""))
+            throw .badSetupToken
+        }
+        attempts.withLock { $0.refund(limits.map(\.key)) }
     }
 
     /// Blocks for the password hash.

@@ -12,7 +12,14 @@ package struct HostStatus: ControlMessage {
     package var loadAverages: [Double] = []
 
     static var current: HostStatus {
-        var status = HostStatus(residentMemory: residentPages.map { $0 * pageSize }, openFiles: countOpenFiles())
+        var status = withoutOpenFiles
+        status.openFiles = countOpenFiles()
+        return status
+    }
+
+    /// Counting the open files takes time for each connection.
+    static var withoutOpenFiles: HostStatus {
+        var status = HostStatus(residentMemory: residentPages.map { $0 * pageSize })
         status.totalMemory = sysconf(Int32(_SC_PHYS_PAGES)) * pageSize
         var usage = rusage()
         if getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage) == 0 {
@@ -27,6 +34,13 @@ package struct HostStatus: ControlMessage {
         var load = [0.0, 0.0, 0.0]
         if getloadavg(&load, 3) == 3 { status.loadAverages = load.map { ($0 * 100).rounded() / 100 } }
         return status
+    }
+
+    /// The bytes of the file system that holds a directory.
+    static func disk(of directory: String) -> (free: Int, total: Int)? {
+        var status = statvfs()
+        guard statvfs(directory, &status) == 0 else { return nil }
+        return (Int(clamping: status.f_bavail &* status.f_frsize), Int(clamping: status.f_blocks &* status.f_frsize))
     }
 
     private static var pageSize: Int { sysconf(Int32(_SC_PAGESIZE)) }

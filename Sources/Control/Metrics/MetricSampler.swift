@@ -3,6 +3,7 @@ import Broker
 import Buffers
 import DequeModule
 import Dispatch
+import Sinks
 import Synchronization
 
 /// Events per second.
@@ -40,6 +41,8 @@ final class MetricSampler: Sendable {
         var samples = Deque<MonitorSample>()
         /// The totals at the last sample.
         var sampled: [String: Int] = [:]
+        var cpuSeconds = HostStatus.withoutOpenFiles.cpuSeconds
+        var cpuPercent: Double?
         var isStopped = false
     }
 
@@ -69,6 +72,9 @@ final class MetricSampler: Sendable {
     /// - Parameter key: `received`, `sent`, `dropped`, `rule:<id>`, `sink:<id>`, `authentication:<index>` or `authorization:<index>`.
     func rates(_ key: String) -> Rates { state.withLock { $0.counters[key]?.rates ?? Rates() } }
 
+    /// Of one core, between the last two readings; nil before the first.
+    var cpuPercent: Double? { state.withLock { $0.cpuPercent } }
+
     func samples(since milliseconds: Int) -> [MonitorSample] {
         state.withLock { $0.samples.filter { $0.time >= milliseconds } }
     }
@@ -85,17 +91,25 @@ final class MetricSampler: Sendable {
     }
 
     private func read(at time: Int) {
-        let (totals, gauges) = (totals, Dictionary(uniqueKeysWithValues: node.statistics))
+        let sinks = rules.sinkStatuses
+        let (totals, gauges) = (totals(sinks), Dictionary(uniqueKeysWithValues: node.statistics))
+        let (deadLetters, cpuSeconds) = (rules.runtime.deadLetters.size.count, HostStatus.withoutOpenFiles.cpuSeconds)
         state.withLock { state in
             let now = MonotonicClock.milliseconds
             let seconds = max(1, Double(now - state.lastRead) / 1000)
             state.lastRead = now
+            if let cpuSeconds, let previous = state.cpuSeconds {
+                state.cpuPercent = ((cpuSeconds - previous) / seconds * 1000).rounded() / 10
+            }
+            state.cpuSeconds = cpuSeconds
             state.counters = Dictionary(
                 uniqueKeysWithValues: totals.map { key, total in
                     (key, Self.advanced(state.counters[key], to: total, seconds))
                 })
             guard time % (2 * Int(Self.interval)) == 0 else { return }
             var values = Dictionary(uniqueKeysWithValues: Self.gauges.map { ($0, gauges[$0 + ".count"] ?? 0) })
+            values["queued"] = SinkBacklog(deliveriesOf: sinks).rows
+            values["dead_letters"] = deadLetters
             for key in Self.messageCounters.keys {
                 values[key] = totals[key, default: 0] - state.sampled[key, default: 0]
                 state.sampled[key] = totals[key]
@@ -105,11 +119,11 @@ final class MetricSampler: Sendable {
         }
     }
 
-    private var totals: [String: Int] {
+    private func totals(_ sinks: [SinkStatus]) -> [String: Int] {
         let metrics = Dictionary(uniqueKeysWithValues: node.metrics)
         var totals = Self.messageCounters.mapValues { metrics[$0] ?? 0 }
         for rule in rules.ruleStatuses { totals["rule:\(rule.id)"] = rule.totals.matched }
-        for sink in rules.sinkStatuses where !sink.isDraining { totals["sink:\(sink.id)"] = sink.counters.received }
+        for sink in sinks where !sink.isDraining { totals["sink:\(sink.id)"] = sink.counters.received }
         for (name, chain) in [
             ("authentication", access.authenticationCounts), ("authorization", access.authorizationChain.counts),
         ] {

@@ -108,6 +108,39 @@ package enum AccountOperations {
         _ = try plane.run(operation, Empty(), as: caller)
     }
 
+    /// Creates the first administrator for the holder of this node's setup token, and logs that user in.
+    package static func setUp(
+        _ name: String, password: String, token: String, _ plane: ControlPlane, as caller: Caller
+    ) throws -> (token: String, role: Role) {
+        try plane.authenticator.verify(setupToken: token, from: caller.address)
+        let operation = ControlOperation<Empty, Account>.change("setup", .anyone, audit: { _ in name }) { plane, _, _ in
+            try check(name: name, description: nil)
+            try requireClusterAccounts(plane)
+            let account = try Account.user(name, password: password, role: .administrator, description: "", now: now)
+            try plane.access.change(account: .addFirstAdministrator(account))
+            return account
+        }
+        let account: Account
+        do throws(ControlError) { account = try plane.run(operation, Empty(), as: caller) } catch {
+            // A concurrent request has won, here or on another node.
+            if error.kind == .alreadyExists, !plane.authenticator.needsSetup {
+                throw APIAuthenticator.Failure.badSetupToken
+            }
+            throw error
+        }
+        return try plane.authenticator.logIn(account, from: caller.address)
+    }
+
+    /// A node that is about to join cannot tell whether its cluster has an administrator.
+    private static func requireClusterAccounts(_ plane: ControlPlane) throws(ControlError) {
+        guard let cluster = plane.cluster,
+            cluster.discoveryFailure != nil || !cluster.identity.joining.isEmpty
+                || cluster.hasOthers && cluster.store.state.clusterID == 0
+        else { return }
+        throw ControlError(
+            .unavailable, "the node has not received its cluster's accounts yet\nNext: sluice ctl cluster status")
+    }
+
     private static func update(_ request: AdministratorRequest, _ plane: ControlPlane) throws -> Administrator {
         try check(description: request.description)
         let hash = try request.password.map(Account.hash)

@@ -8,21 +8,25 @@ package struct DeadLetterQuery: ControlMessage {
     package var sink: String?
     /// A part of the cause.
     package var cause: String?
+    /// The whole cause.
+    package var exactCause: String?
     package var since: String?
     package var until: String?
-    /// For showing: how many of the latest.
+    /// For showing: how many of the latest. For replaying: how many of the oldest.
     package var limit: Int?
     /// For showing: by node, only letters with a lower number.
     package var before: [String: UInt64]?
     package var dryRun: Bool?
 
     package init(
-        id: String? = nil, sink: String? = nil, cause: String? = nil, since: String? = nil, until: String? = nil,
+        id: String? = nil, sink: String? = nil, cause: String? = nil, exactCause: String? = nil, since: String? = nil,
+        until: String? = nil,
         limit: Int? = nil, before: [String: UInt64]? = nil, dryRun: Bool? = nil
     ) {
         self.id = id
         self.sink = sink
         self.cause = cause
+        self.exactCause = exactCause
         self.since = since
         self.until = until
         self.limit = limit
@@ -32,7 +36,8 @@ package struct DeadLetterQuery: ControlMessage {
 
     fileprivate var summary: String {
         [
-            ("id", id), ("sink", sink), ("cause", cause), ("since", since), ("until", until),
+            ("id", id), ("sink", sink), ("cause", cause), ("exact_cause", exactCause), ("since", since),
+            ("until", until), ("limit", limit?.description),
             ("dry_run", dryRun == true ? "true" : nil),
         ]
         .compactMap { name, value in value.map { "\(name)=\($0)" } }.joined(separator: " ")
@@ -47,6 +52,8 @@ package struct DeadLetterRecord: ControlMessage {
     /// Milliseconds since 1970.
     package var at: Int
     package var sink: String
+    /// What the user calls the sink.
+    package var sinkName: String
     package var rule: String
     package var cause: String
     package var error: String
@@ -61,6 +68,8 @@ package struct DeadLetterRecord: ControlMessage {
 package enum DeadLetterOperations {
     package struct Group: ControlMessage {
         package var sink: String
+        /// What the user calls the sink.
+        package var sinkName: String
         package var cause: String
         package var count: Int
         package var firstAt: Int
@@ -84,6 +93,7 @@ package enum DeadLetterOperations {
     }
 
     private static let maxShownBytes = 16 << 20
+    private static let maxReplayLimit = 1_000_000
 
     static let all: [any AnyControlOperation] = [groups, show, replay, purge]
 
@@ -94,7 +104,8 @@ package enum DeadLetterOperations {
             for letter in page {
                 let known = groups[[letter.sink, letter.cause]]
                 groups[[letter.sink, letter.cause]] = Group(
-                    sink: letter.sink, cause: letter.cause, count: (known?.count ?? 0) + 1,
+                    sink: letter.sink, sinkName: known?.sinkName ?? SinkOperations.displayName(of: letter.sink),
+                    cause: letter.cause, count: (known?.count ?? 0) + 1,
                     firstAt: known?.firstAt ?? Int(letter.time),
                     lastAt: Int(letter.time), error: letter.reason, response: caller.seesPayloads ? letter.response : ""
                 )
@@ -119,6 +130,7 @@ package enum DeadLetterOperations {
         let records = latest.map {
             DeadLetterRecord(
                 number: $0.number, id: $0.deliveryID, messageId: $0.messageID, at: Int($0.time), sink: $0.sink,
+                sinkName: SinkOperations.displayName(of: $0.sink),
                 rule: $0.ruleID,
                 cause: $0.cause, error: $0.reason, attempts: $0.attempts, status: $0.status, location: $0.location,
                 response: $0.response, request: RequestRecord($0.request))
@@ -128,7 +140,11 @@ package enum DeadLetterOperations {
 
     package static let replay = ControlOperation<DeadLetterQuery, Replayed>.change("dlq.replay", audit: \.summary) {
         plane, _, query in
-        let replay = try plane.rules.active.runtime.replay(filter(query, plane), isDryRun: query.dryRun == true)
+        guard (1...maxReplayLimit).contains(query.limit ?? 1) else {
+            throw ControlError(.invalid, "the limit is a number from 1 to \(maxReplayLimit)")
+        }
+        let replay = try plane.rules.active.runtime.replay(
+            filter(query, plane), limit: query.limit ?? .max, isDryRun: query.dryRun == true)
         guard query.id == nil || replay.replayed > 0 || !replay.skipped.isEmpty else { throw notFound }
         return Replayed(
             replayed: replay.replayed, skipped: replay.skipped.values.reduce(0, +), reasons: replay.skipped,
@@ -163,7 +179,8 @@ package enum DeadLetterOperations {
     private static func filter(_ query: DeadLetterQuery, _ plane: ControlPlane) throws(ControlError) -> DeadLetterFilter
     {
         // An unset shell variable must not turn a filter into "all".
-        for (name, value) in [("sink", query.sink), ("cause", query.cause)] where value == "" {
+        for (name, value) in [("sink", query.sink), ("cause", query.cause), ("exact_cause", query.exactCause)]
+        where value == "" {
             throw ControlError(.invalid, "\(name) is empty")
         }
         var filter = DeadLetterFilter()
@@ -171,6 +188,7 @@ package enum DeadLetterOperations {
         let running = Set(plane.rules.active.sinkStatuses.flatMap { [$0.id, $0.name] })
         filter.sink = query.sink.map { SinkOperations.names(for: $0).first(where: running.contains) ?? $0 }
         filter.cause = query.cause
+        filter.exactCause = query.exactCause
         filter.since =
             try query.since.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "since") } ?? .min
         filter.until =

@@ -108,7 +108,7 @@ package enum NodeOperations {
     package static let info = ControlOperation<Empty, Info>.query("node.info") { plane, _, _ in
         let node = plane.node
         return Info(
-            node: node.name, role: plane.cluster.map { "\($0.options.role)" } ?? "core", version: node.version,
+            node: node.name, role: plane.role, version: node.version,
             uptimeMs: Int(node.uptimeMilliseconds), connections: node.connectedClients, sessions: node.sessionCount,
             host: .current)
     }

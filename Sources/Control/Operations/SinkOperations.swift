@@ -30,7 +30,7 @@ package enum SinkOperations {
         package var response: AttemptRecord
     }
 
-    static let all: [any AnyControlOperation] = [list, show, deliveries, pause, test]
+    static let all: [any AnyControlOperation] = [list, show, summaries, deliveries, pause, test]
 
     package static let list = ControlOperation<Empty, [SinkRecord]>.query("sinks.list") { plane, caller, _ in
         plane.rules.active.settle()
@@ -42,12 +42,17 @@ package enum SinkOperations {
         return record(try status(sink.id, plane), plane, caller)
     }
 
+    /// This node's share of ``SinkSummary``.
+    package static let summaries = ControlOperation<SinkSummary.Query, [SinkSummary.Part]>.query("sinks.summaries") {
+        plane, _, query in try SinkSummary.parts(query, plane)
+    }
+
     /// The newest first.
     package static let deliveries = ControlOperation<Target, [AttemptRecord]>.query("sinks.deliveries") {
         plane, caller, target in
         let sink = try status(target.id, plane)
         guard let log = sink.deliveries else { throw ControlError(.rejected, "\(sink.id) sends no requests") }
-        return log.attempts.map { AttemptRecord($0, caller) }
+        return log.attempts.map { AttemptRecord(logged: $0, caller) }
     }
 
     package static let pause = ControlOperation<PauseRequest, PauseRequest>.change(
@@ -76,6 +81,15 @@ package enum SinkOperations {
     static func names(for name: String) -> [String] {
         [name] + RuleObjectDocument.ruleIDs(forName: name).dropFirst().map { $0 + "~1" }
     }
+
+    /// What the user calls a sink: the name of a short form or of an action, or `<rule> #<n>` for an inline action.
+    static func displayName(of id: String) -> String {
+        let name = String(id.drop { $0 != ":" }.dropFirst())
+        if let suffix = shortFormSuffixes.first(where: name.hasSuffix) { return String(name.dropLast(suffix.count)) }
+        return name.replacing("~", with: " #")
+    }
+
+    private static let shortFormSuffixes = names(for: "").dropFirst()
 
     private static func record(_ sink: SinkStatus, _ plane: ControlPlane, _ caller: Caller) -> SinkRecord {
         SinkRecord(sink, rates: sink.isDraining ? .zero : plane.monitor.rates("sink:\(sink.id)"), caller)

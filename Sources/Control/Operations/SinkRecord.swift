@@ -91,9 +91,23 @@ package struct AttemptRecord: ControlMessage {
     @Nullable package var location: String?
     package var response: String
     package var timingsMs: [String: Double]
+    /// Of the first row. Only the delivery log has this member and the following ones.
+    package var topic: String?
+    package var clientid: String?
+    /// Not for a viewer.
+    package var request: RequestRecord?
+    package var requestTruncated: Bool?
 }
 
 extension AttemptRecord {
+    init(logged attempt: DeliveryAttempt, _ caller: Caller) {
+        self.init(attempt, caller)
+        (topic, clientid) = attempt.source
+        let shown = caller.seesPayloads ? attempt.request : nil
+        request = shown.map { RequestRecord($0.preview) }
+        requestTruncated = shown?.isTruncated ?? false
+    }
+
     init(_ attempt: DeliveryAttempt, _ caller: Caller) {
         let outcome =
             switch attempt.verdict {

@@ -33,6 +33,10 @@ struct APIError: Error {
                 401, "BAD_API_KEY_OR_SECRET", "the API key or its secret is wrong, or the key is disabled or expired")
         case .badToken: self.init(401, "BAD_TOKEN", "the token is invalid\nNext: POST /api/v5/login")
         case .expiredToken: self.init(401, "TOKEN_TIME_OUT", "the token has expired\nNext: POST /api/v5/login")
+        case .badSetupToken:
+            self.init(
+                401, "BAD_SETUP_TOKEN",
+                "the setup link is wrong, expired, used, or from another node\nNext: sluice ctl admins add NAME")
         case .tooManyAttempts:
             self.init(429, ControlError.Kind.busy.rawValue, "too many failed attempts\nNext: wait a minute")
         }

@@ -27,6 +27,7 @@ struct APIRouter: Sendable {
     }
 
     func admit(_ head: RequestHead) -> Admission {
+        if !isLocal, let file = DashboardFiles.reply(to: head) { return .reply(file) }
         let matches = entries.compactMap { entry in
             Self.match(entry.segments, head.path).map { (route: entry.route, values: $0) }
         }
@@ -40,9 +41,7 @@ struct APIRouter: Sendable {
                     APIError(404, "NOT_FOUND", "there is no such route; /api-docs/swagger.json lists them").reply)
             }
             let allowed = Set(matches.map(\.route.method.rawValue)).sorted().joined(separator: ", ")
-            var reply = APIError(405, "METHOD_NOT_ALLOWED", "this path takes \(allowed)").reply
-            reply.headers["allow"] = allowed
-            return .reply(reply)
+            return .reply(.methodNotAllowed(allowed))
         }
         do {
             let credential = try authorize(head, for: route)

@@ -8,6 +8,8 @@ struct RequestHead: Sendable {
     let query: [(name: String, value: String)]
     let authorization: String?
     let contentType: String?
+    let acceptEncoding: String?
+    let ifNoneMatch: String?
     /// The client's IP address; empty on a unix socket.
     let peer: String
 
@@ -30,6 +32,8 @@ struct RequestHead: Sendable {
         method = request.method.rawValue
         authorization = request.headerFields[.authorization]
         contentType = request.headerFields[.contentType]
+        acceptEncoding = request.headerFields[.acceptEncoding]
+        ifNoneMatch = request.headerFields[.ifNoneMatch]
         self.peer = peer
     }
 
@@ -59,6 +63,12 @@ struct HTTPReply: Sendable {
 
     static func text(_ text: String, status: Int = 200, type: String = "text/plain; charset=utf-8") -> HTTPReply {
         HTTPReply(status: status, contentType: type, body: Array(text.utf8))
+    }
+
+    static func methodNotAllowed(_ allowed: String) -> HTTPReply {
+        var reply = APIError(405, "METHOD_NOT_ALLOWED", "this path takes \(allowed)").reply
+        reply.headers["allow"] = allowed
+        return reply
     }
 }
 

@@ -88,13 +88,17 @@ final class HTTPResponder: Sendable {
     ) async throws {
         var head = HTTPResponse(
             status: .init(code: reply.status),
-            headerFields: [.cacheControl: "no-store", .xContentTypeOptions: "nosniff"])
+            headerFields: [
+                .cacheControl: "no-store", .xContentTypeOptions: "nosniff",
+                .contentSecurityPolicy: "default-src 'none'; frame-ancestors 'none'",
+            ])
         for (name, value) in reply.headers { if let name = HTTPField.Name(name) { head.headerFields[name] = value } }
-        if reply.status != 204 {
+        let hasContent = reply.status != 204 && reply.status != 304
+        if hasContent {
             head.headerFields[.contentType] = reply.contentType
             if reply.stream == nil { head.headerFields[.contentLength] = "\(reply.body.count)" }
         }
-        guard hasBody, reply.status != 204 else { return try await writer.writeResponse(head) }
+        guard hasBody, hasContent else { return try await writer.writeResponse(head) }
         var deadline = channel.close(after: Self.transferTimeout)
         defer { deadline.cancel() }
         guard let stream = reply.stream else {

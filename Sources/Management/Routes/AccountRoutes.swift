@@ -13,6 +13,14 @@ enum AccountRoutes {
         var role: Role
         var license = ["edition": "opensource"]
     }
+    struct SetupState: ControlMessage {
+        var needed: Bool
+    }
+    struct Setup: ControlMessage {
+        var token: String
+        var username: String
+        var password: String
+    }
     struct NewUser: ControlMessage {
         var username: String
         var password: String
@@ -36,7 +44,7 @@ enum AccountRoutes {
 
     private typealias Accounts = AccountOperations
 
-    static let all = logins + users + keys
+    static let all = logins + setup + users + keys
 
     private static let logins: [Route] = [
         .send(.post, "/login", "Get a token for a user", .anyone, body: Login.self) { request, login in
@@ -51,6 +59,21 @@ enum AccountRoutes {
             try Accounts.logOut(token, request.plane, as: request.caller)
         },
     ]
+
+    private static let setup: [Route] = [
+        .get("/setup", "Whether the first administrator has yet to be created", .anyone) {
+            SetupState(needed: $0.plane.authenticator.needsSetup)
+        },
+        .send(
+            .post, "/setup", "Create the first administrator with the token that the node printed at its start",
+            .anyone,
+            body: Setup.self
+        ) { request, setup in
+            let (token, role) = try Accounts.setUp(
+                setup.username, password: setup.password, token: setup.token, request.plane, as: request.caller)
+            return Session(token: token, version: request.plane.version, role: role)
+        }.with(\.maxBodyBytes, 4096),
+    ].map { (route: Route) in route.with(\.isStrict, true) }
 
     private static let users: [Route] = [
         .get("/users", "List the API's users", .accounts) { try $0.run(Accounts.administrators, Empty()) },

@@ -14,12 +14,15 @@ enum DeliveryRoutes {
         var id: String?
         var sink: String?
         var cause: String?
+        var exactCause: String?
         var since: String?
         var until: String?
+        /// Only for a replay: per node, the oldest first.
+        var limit: Int?
         var dryRun: Bool?
     }
 
-    static let all = metrics + (requests + deadLetters).map { $0.with(\.isStrict, true) }
+    static let all = metrics + (sinks + requests + deadLetters).map { $0.with(\.isStrict, true) }
 
     private static let metrics: [Route] = [
         .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
@@ -32,12 +35,25 @@ enum DeliveryRoutes {
         .get("/bridges/{id}/metrics", "Show a sink's counters", handler: counters),
     ]
 
+    private static let sinks: [Route] = [
+        .get(
+            "/sinks", "List the sinks with their state over all nodes, by name",
+            query: ["search", "type"] + Route.Parameter.paging
+        ) {
+            try $0.page(of: summaries(.init(type: $0.string("type"), search: $0.string("search")), $0))
+        },
+        .get("/sinks/{id}", "Show a sink with its state over all nodes") { try summaries(.init(id: $0["id"]), $0)[0] },
+    ]
+
     private static let requests: [Route] = [
         .get("/actions/{id}/deliveries", "List a webhook's latest requests, the newest first", query: ["node"]) {
             request -> Listing<JSONValue> in
             let attempts = try withNodes(request.gather(SinkOperations.deliveries, Target(id: request["id"])))
+            let unknown: JSONValue = ["topic": .null, "clientid": .null, "request": .null]
             return try request.listing(
-                attempts.sorted { $0["at"]?.integer ?? 0 > $1["at"]?.integer ?? 0 }, next: Int?.none)
+                attempts.sorted { $0["at"]?.integer ?? 0 > $1["at"]?.integer ?? 0 }.map {
+                    unknown.adding($0.members ?? [:])
+                }, next: Int?.none)
         },
         .change(.post, "/actions/{id}/pause", "Stop delivering; rows are buffered", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: true))
@@ -51,15 +67,23 @@ enum DeliveryRoutes {
         .get(
             "/dead_letters",
             "List dead letters, the newest first (administrators only), or with group=cause count them",
-            query: ["group", "node", "id", "sink", "cause", "since", "until", "cursor", .init("limit", .integer)],
+            query: [
+                "group", "node", "id", "sink", "cause", "exact_cause", "since", "until", "cursor",
+                .init("limit", .integer),
+            ],
             handler: listDeadLetters),
         .send(.post, "/dead_letters/replay", "Queue the matching dead letters again", body: DeadLetterChange.self) {
             try change(DeadLetterOperations.replay, $1, $0)
         },
         .send(.post, "/dead_letters/purge", "Delete the matching dead letters", body: DeadLetterChange.self) {
-            try change(DeadLetterOperations.purge, $1, $0)
+            guard $1.limit == nil else { throw ControlError(.rejected, "only a replay takes \"limit\"") }
+            return try change(DeadLetterOperations.purge, $1, $0)
         },
     ]
+
+    private static func summaries(_ query: SinkSummary.Query, _ request: APIRequest) throws -> [SinkSummary] {
+        SinkSummary.merging(try request.gather(SinkOperations.summaries, query).flatMap(\.value))
+    }
 
     private static func counters(_ request: APIRequest) throws -> NodeMetrics {
         let answers = try request.gather(SinkOperations.show, Target(id: request["id"]))
@@ -77,6 +101,7 @@ enum DeliveryRoutes {
         let limit = try request.integer("limit", in: 1...1000) ?? 100
         var query = DeadLetterQuery(
             id: request.string("id"), sink: request.string("sink"), cause: request.string("cause"),
+            exactCause: request.string("exact_cause"),
             since: request.string("since"),
             until: request.string("until"), limit: limit)
         if try request.value("group", "cause", { $0 == "cause" ? true : nil }) == true {
@@ -105,12 +130,15 @@ enum DeliveryRoutes {
     private static func change<Response>(
         _ operation: ControlOperation<DeadLetterQuery, Response>, _ change: DeadLetterChange, _ request: APIRequest
     ) throws -> Listing<JSONValue> {
-        try request.rejectMembers(except: ["node", "id", "sink", "cause", "since", "until", "dry_run"])
+        try request.rejectMembers(except: [
+            "node", "id", "sink", "cause", "exact_cause", "since", "until", "limit", "dry_run",
+        ])
         guard change.node != nil || change.id.flatMap({ UInt64($0) }) == nil || request.plane.members.count == 1 else {
             throw ControlError(.rejected, "each node numbers its own dead letters\nNext: add \"node\"")
         }
         let query = DeadLetterQuery(
-            id: change.id, sink: change.sink, cause: change.cause, since: change.since, until: change.until,
+            id: change.id, sink: change.sink, cause: change.cause, exactCause: change.exactCause, since: change.since,
+            until: change.until, limit: change.limit,
             dryRun: change.dryRun)
         let results = try request.gather(operation, query, on: change.node).map {
             try JSONValue(record: $0.value).adding(["node": .string($0.node)])

@@ -66,6 +66,12 @@ enum NodeRoutes {
     }.with(\.contentType, "text/plain")
 
     private static let nodes: [Route] = [
+        Route.get("/overview", "Show the cluster's state, rates, backlog, alarms and nodes at once") {
+            request -> Overview in
+            let overview = try OverviewOperations.overview(request.plane, as: request.caller)
+            request.noteMissing(overview.missingNodes)
+            return overview
+        }.with(\.isStrict, true),
         .get("/nodes", "List the nodes") { request -> [Node] in
             let running = try nodes(request)
             return (running + (request.missingNodes ?? []).map { Node(node: $0, nodeStatus: "stopped") }).sorted {

@@ -37,6 +37,12 @@ struct ArchiveSinkType: SinkType {
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
 
+    func retention(_ action: SinkConfiguration) -> String? {
+        let limits = action.values[Fields.retention]
+        return [limits.node(Fields.maxAge), limits.node(Fields.maxBytes)].compactMap { $0?.text }.joined(
+            separator: ", ")
+    }
+
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
         ("archive/\(folder(action))", [])
     }

@@ -88,6 +88,10 @@ package protocol SinkType: Sendable {
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode?
     /// The path, or path template, of the files that the action writes.
     func outputPath(_ action: SinkConfiguration) -> YAMLNode?
+    /// Where the action sends its requests, with placeholders as written and secrets masked.
+    func maskedURL(_ action: SinkConfiguration) -> String?
+    /// The limits on what the action keeps, as written.
+    func retention(_ action: SinkConfiguration) -> String?
     /// For `rules explain`.
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)])
     /// - Throws: what the fields alone cannot tell, such as a path that leaves its directory.
@@ -99,6 +103,8 @@ extension SinkType {
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
     package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
+    package func maskedURL(_ action: SinkConfiguration) -> String? { nil }
+    package func retention(_ action: SinkConfiguration) -> String? { nil }
     package func outputPath(_ action: SinkConfiguration) -> YAMLNode? { nil }
     package func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? { nil }
 }

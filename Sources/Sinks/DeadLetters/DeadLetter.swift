@@ -96,6 +96,8 @@ package struct DeadLetterFilter: Sendable {
     package var sink: String?
     /// A part of the cause, in any letter case.
     package var cause: String?
+    /// The whole cause.
+    package var exactCause: String?
     /// A number, a `webhook-id` or a message id.
     package var id: String?
     /// Milliseconds since 1970.
@@ -108,6 +110,7 @@ package struct DeadLetterFilter: Sendable {
         guard letter.time >= since, letter.time <= until else { return false }
         if let sink, letter.sink != sink, letter.sink.drop(while: { $0 != ":" }).dropFirst() != sink { return false }
         if let cause, !letter.cause.lowercased().contains(cause.lowercased()) { return false }
+        if let exactCause, letter.cause != exactCause { return false }
         guard let id = id?.lowercased() else { return true }
         return id == "\(letter.number)" || id == letter.deliveryID || id == letter.messageID?.lowercased()
     }

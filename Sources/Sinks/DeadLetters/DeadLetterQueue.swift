@@ -7,7 +7,7 @@ import Synchronization
 /// The node's dead letters: one queue in the WAL, oldest first, bounded by age and bytes. Each entry's note is its time
 /// in seconds, so expiry reads nothing from disk. Any thread except a shard's. [ADR-0023]
 ///
-/// `@unchecked Sendable`: the timer is only cancelled after `init`; all else that changes is in `state`.
+/// `@unchecked Sendable`: the timer is only cancelled after `init`; all else that changes is in `state` and `index`.
 package final class DeadLetterQueue: @unchecked Sendable {
     /// Dead letters that were lost since the node started.
     package struct Losses: Sendable, Equatable {
@@ -34,6 +34,7 @@ package final class DeadLetterQueue: @unchecked Sendable {
     private let limits: DeadLetterSettings
     private let lossObserver: @Sendable (Losses?) -> Void
     private let state = Mutex(State())
+    private let index = Mutex(DeadLetterIndex())
     private let timer = DispatchSource.makeTimerSource()
 
     /// - Parameter lossObserver: gets the totals when they rise, and nil once they have stopped rising.
@@ -58,6 +59,43 @@ package final class DeadLetterQueue: @unchecked Sendable {
     }
 
     package var losses: Losses { state.withLock { $0.losses } }
+
+    /// By sink id. A call reads new letters for at most half a second, so after a restart with a long queue the counts
+    /// take several calls to be complete.
+    package func countsBySink() throws(SinkFailure) -> [String: Int] {
+        enforceLimits()
+        let deadline = ContinuousClock.now + .milliseconds(500)
+        return try index.withLock { index throws(SinkFailure) in
+            while ContinuousClock.now < deadline, try extend(&index) {}
+            let counts = withQueue { store, queue in
+                index.count { visit in store.forEachNote(in: queue) { number, _ in visit(number) } }
+            }
+            return counts ?? [:]
+        }
+    }
+
+    /// Indexes one page.
+    /// - Returns: whether more letters can be read at once.
+    private func extend(_ index: inout DeadLetterIndex) throws(SinkFailure) -> Bool {
+        switch read(from: index.end, { index.add($0) }) {
+        case nil, .end, .pending: return false
+        case .more(let next): index.end = next
+        case .damaged(let number):
+            try discard(damaged: number)
+            index.end = number + 1
+        case .failed(_, let code): throw Self.unreadable(code)
+        }
+        return true
+    }
+
+    private func discard(damaged number: UInt64) throws(SinkFailure) {
+        try remove([number])
+        update { _, state in state.losses.unstored += 1 }
+    }
+
+    private static func unreadable(_ code: Int32) -> SinkFailure {
+        SinkFailure("cannot read the dead letters: \(errorText(code))")
+    }
 
     /// Stores the letters. Those that the WAL refuses are counted as lost.
     func add(_ letters: [DeadLetter]) {
@@ -102,10 +140,9 @@ package final class DeadLetterQueue: @unchecked Sendable {
                 try waitForDisk()
                 position = next
             case .damaged(let damaged):
-                try remove([damaged])
-                update { _, state in state.losses.unstored += 1 }
+                try discard(damaged: damaged)
                 position = damaged + 1
-            case .failed(_, let code): throw SinkFailure("cannot read the dead letters: \(errorText(code))")
+            case .failed(_, let code): throw Self.unreadable(code)
             }
         }
     }

@@ -12,12 +12,18 @@ package struct DeadLetterReplay {
     private let services: SinkServices
     private let isDryRun: Bool
 
-    init(_ filter: DeadLetterFilter, isDryRun: Bool, services: SinkServices) throws(SinkFailure) {
+    /// - Parameter limit: on the letters that are queued, the oldest first. Those that stay do not count.
+    init(_ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, services: SinkServices) throws(SinkFailure) {
         self.services = services
         self.isDryRun = isDryRun
         try services.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
-            for (sink, letters) in Dictionary(grouping: page, by: \.sink) { try replay(letters, to: sink) }
-            return true
+            var rest = page[...]
+            while !rest.isEmpty, replayed < limit {
+                let part = rest.prefix(limit - replayed)
+                rest = rest.dropFirst(part.count)
+                for (sink, letters) in Dictionary(grouping: part, by: \.sink) { try replay(letters, to: sink) }
+            }
+            return replayed < limit
         }
     }
 

@@ -24,10 +24,17 @@ package struct DeliveryAttempt: Sendable {
     var wasSent = true
     var rawLocation: String?
     var rawResponse: [UInt8] = []
+    var capture: AttemptCapture?
     /// Applied when the attempt is read, which is rare.
     var mask = SecretMask.none
 
     package var location: String? { rawLocation.map { mask.masking(url: $0) } }
+
+    /// From the first row; nil for what it does not hold.
+    package var source: (topic: String?, clientID: String?) { capture?.source(mask) ?? (nil, nil) }
+
+    /// With the start of its body, and secrets masked. Nil if no request was built.
+    package var request: (preview: RequestPreview, isTruncated: Bool)? { capture?.request(mask) }
 
     /// The start of the response body, with secrets masked.
     package var response: String {

@@ -16,6 +16,22 @@ package struct DeliveryStatistics: Sendable {
         zip(["none", "2xx", "3xx", "4xx", "5xx"], classes).map { ($0, $1) }
     }
 
+    /// Interpolates within a bucket, as Prometheus does; in the last one it is the highest bound.
+    /// - Parameter histograms: the ``buckets`` of several nodes.
+    /// - Returns: nil without a request.
+    package static func milliseconds(atQuantile quantile: Double, of histograms: [[Int]]) -> Double? {
+        let counts = histograms.reduce(DeliveryStatistics().buckets) { zip($0, $1).map(+) }
+        var rank = quantile * Double(counts.reduce(0, +))
+        guard rank > 0 else { return nil }
+        var lower = 0.0
+        for (count, bound) in zip(counts.map(Double.init), bounds.map { Double($0) / 1000 }) {
+            if rank <= count { return ((lower + (bound - lower) * rank / count) * 100).rounded() / 100 }
+            rank -= count
+            lower = bound
+        }
+        return lower
+    }
+
     mutating func add(_ attempt: DeliveryAttempt) {
         buckets[Self.bounds.firstIndex { attempt.timings.total <= $0 } ?? Self.bounds.count] += 1
         totalMicroseconds += attempt.timings.total

@@ -25,6 +25,14 @@ package enum RowStorage: UInt8, Sendable {
     case body
     /// After the origin, in Erlang's term format, which keeps binary values intact.
     case copy
+
+    func decode(_ row: Bytes, in arena: Arena) throws(EvaluationError) -> Value? {
+        switch self {
+        case .none: nil
+        case .body: try JSON.decode(row, in: arena)
+        case .copy: try ErlangTerm.decode(row, in: arena)
+        }
+    }
 }
 
 /// What it takes to render a record again, for a changed action or for another one. It follows the record's body:
@@ -40,7 +48,7 @@ struct RecordOrigin {
     var isDeadLetter = false
     /// When a dead letter was queued again, in milliseconds since 1970. Its age counts from then.
     var requeuedAt: Int64?
-    private var row = Bytes(start: nil, count: 0)
+    private(set) var row = Bytes(start: nil, count: 0)
 
     private static let size = 24
     /// The stored number of each encoding. Append only.
@@ -86,11 +94,5 @@ struct RecordOrigin {
     }
 
     /// - Returns: nil if the record does not hold its row.
-    func row(in arena: Arena) throws(EvaluationError) -> Value? {
-        switch storage {
-        case .none: nil
-        case .body: try JSON.decode(row, in: arena)
-        case .copy: try ErlangTerm.decode(row, in: arena)
-        }
-    }
+    func row(in arena: Arena) throws(EvaluationError) -> Value? { try storage.decode(row, in: arena) }
 }

@@ -2,7 +2,7 @@ import Buffers
 import CZlib
 
 /// Compresses bodies with one reusable zlib stream. Confined to one thread.
-final class GzipEncoder {
+package final class GzipEncoder {
     /// On the heap, because zlib remembers its address.
     private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
 
@@ -17,6 +17,14 @@ final class GzipEncoder {
     deinit {
         deflateEnd(stream)
         stream.deallocate()
+    }
+
+    /// - Returns: the compressed bytes; nil if they are not fewer, or if zlib gets no memory.
+    package static func shrinking(_ bytes: [UInt8]) -> [UInt8]? {
+        guard let encoder = try? GzipEncoder() else { return nil }
+        let output = OutputBuffer()
+        bytes.withUnsafeBytes { encoder.compress($0, into: output) }
+        return output.count < bytes.count ? Array(output.bytes) : nil
     }
 
     /// Replaces the output with the compressed bytes, which are fewer than 4 GiB.

@@ -17,6 +17,8 @@ final class WebhookRequest {
     var token: (text: String, isNew: Bool)?
     /// Valid until the request ends.
     private(set) var body: Bytes?
+    /// The body before compression, if it was compressed.
+    private var plainBody: Bytes?
 
     private lazy var joined = OutputBuffer()
     private lazy var compressed = OutputBuffer()
@@ -24,6 +26,13 @@ final class WebhookRequest {
     private lazy var numbers = (AttemptNumber(), AttemptNumber(), AttemptNumber())
 
     init(_ transfer: HTTPTransfer) { self.transfer = transfer }
+
+    /// The request that was built last, for the delivery log.
+    func built(method: HTTPMethod) -> AttemptCapture.Request {
+        AttemptCapture.Request(
+            method: method, url: transfer.url.bytes, headers: transfer.headers.bytes, body: plainBody ?? body,
+            isCompressed: plainBody != nil)
+    }
 
     /// Builds the request for ``rows``. Generated headers are added only where no header of that name is configured.
     func build(_ batch: SinkBatch, _ renderer: WebhookRenderer, _ framing: BatchFraming?, _ gzip: GzipEncoder?) {
@@ -52,9 +61,10 @@ final class WebhookRequest {
         // The signature covers the uncompressed body, because receivers' libraries verify text.
         settings.signer?.sign(
             body ?? Bytes(start: nil, count: 0), id: id, seconds: Int(WallClock.microseconds / 1_000_000), headers)
+        plainBody = nil
         if let gzip, let plain = body, !plain.isEmpty, headers.value(of: "Content-Encoding") == nil {
             gzip.compress(plain, into: compressed)
-            body = compressed.bytes
+            (body, plainBody) = (compressed.bytes, plain)
             headers.appendMissing("Content-Encoding") { $0.append("gzip") }
         }
     }

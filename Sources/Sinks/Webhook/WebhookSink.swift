@@ -116,7 +116,7 @@ final class WebhookSink: Sink {
     // MARK: Responses
 
     private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
-        var attempt = makeAttempt(batch, request.rows, judge.verdict(response, attempt: batch.attempt))
+        var attempt = makeAttempt(batch, request.rows, judge.verdict(response, attempt: batch.attempt), sent: request)
         attempt.status = response.status
         attempt.timings = response.timings
         attempt.wasSent = response.failure?.isInvalidRequest != true
@@ -175,10 +175,14 @@ final class WebhookSink: Sink {
         if case .permanent = attempt.verdict, rows.count == 1 { batch.refusals[batch[rows[0]].id] = attempt }
     }
 
-    private func makeAttempt(_ batch: SinkBatch, _ rows: [Int], _ verdict: Verdict) -> DeliveryAttempt {
-        DeliveryAttempt(
-            id: batch.id(of: rows), messageID: RecordOrigin(batch[rows[0]]).messageID, rows: rows.count,
-            number: batch.attempt, time: WallClock.microseconds / 1000, verdict: verdict, mask: mask)
+    private func makeAttempt(_ batch: SinkBatch, _ rows: [Int], _ verdict: Verdict, sent request: WebhookRequest? = nil)
+        -> DeliveryAttempt
+    {
+        let origin = RecordOrigin(batch[rows[0]])
+        return DeliveryAttempt(
+            id: batch.id(of: rows), messageID: origin.messageID, rows: rows.count,
+            number: batch.attempt, time: WallClock.microseconds / 1000, verdict: verdict,
+            capture: AttemptCapture(request?.built(method: settings.method), origin), mask: mask)
     }
 
     /// An attempt that never reached the receiver.

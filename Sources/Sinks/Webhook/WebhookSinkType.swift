@@ -61,6 +61,15 @@ struct WebhookSinkType: SinkType {
         return problems
     }
 
+    func maskedURL(_ action: SinkConfiguration) -> String? {
+        let (connector, parameters) = (action.requiredConnector, action.values[HTTPActionFields.parameters])
+        let url = connector[HTTPConnectorFields.url]
+        let text = action.secrets.hidden(
+            in: url.origin + WebhookURL.join(url.path, parameters[Parameters.path]),
+            from: [connector.node(HTTPConnectorFields.url), parameters.node(Parameters.path)].compactMap { $0 })
+        return SecretMask.none.masking(url: URLText.withoutPassword(text) ?? text)
+    }
+
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {
         let settings = WebhookSettings(request: action)
         let url = action.requiredConnector[HTTPConnectorFields.url]

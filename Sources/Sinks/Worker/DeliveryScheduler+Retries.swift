@@ -36,6 +36,14 @@ extension DeliveryScheduler {
         return triedAt.addingSaturating(max(settings.breaker.openFor, settings.retry.initial).nanoseconds)
     }
 
+    /// When the next retry or probe of the circuit breaker is due; nil if none is scheduled.
+    func nextAttempt() -> Int64? {
+        guard !isPaused, !breaker.isClosed || !waiting.isEmpty, !isEmpty else { return nil }
+        let retry = min(nextRetry() ?? .max, nextProbe ?? .max)
+        let time = breaker.blockedUntil(0).map { queue.hasReady ? $0 : max($0, retry) } ?? retry
+        return time == .max ? nil : time
+    }
+
     func probe(_ now: Int64) -> SinkBatch? {
         guard let time = nextProbe, time <= now,
             let batch = waiting.values.filter({ !$0.isServerPaced }).min(by: { $0.notBefore < $1.notBefore })

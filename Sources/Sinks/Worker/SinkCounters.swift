@@ -81,6 +81,8 @@ package struct SinkStatus: Sendable {
     package let bufferedBytes: Int
     /// How long the oldest record has been waiting; nil when none is.
     package let oldestAge: Duration?
+    /// The time until the next retry or probe; nil when none is scheduled.
+    package let nextAttempt: Duration?
     /// Never holds a secret or a payload.
     package let lastError: String?
     package let isCongested: Bool

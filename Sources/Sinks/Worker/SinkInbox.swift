@@ -53,6 +53,8 @@ final class SinkInbox: Sendable {
         var lastError: String?
         /// Of what the scheduler holds.
         var oldestTaken: Int64?
+        /// Monotonic nanoseconds.
+        var nextAttempt: Int64?
         /// Records that were dropped here and are in the log still.
         var settled = StoredRanges()
         /// Records that were dropped here for want of room.
@@ -426,6 +428,7 @@ extension SinkInbox {
         scheduler.takeDeltas { state.uses[$0] += $1 }
         state.takenBytes = scheduler.heldBytes
         state.oldestTaken = scheduler.oldestEnqueuedAt
+        state.nextAttempt = scheduler.nextAttempt()
         state.concurrencyLimit = scheduler.window
         if let connection { state.state = connection }
         if let failure = scheduler.lastFailure { state.lastError = failure }
@@ -520,6 +523,7 @@ extension SinkInbox {
                 name: name, type: type, state: state.state, counters: sum,
                 bufferedBytes: state.bytes + state.takenBytes,
                 oldestAge: oldest.map { .nanoseconds(max(0, MonotonicClock.nanoseconds - $0)) },
+                nextAttempt: state.nextAttempt.map { .nanoseconds(max(0, $0 - MonotonicClock.nanoseconds)) },
                 lastError: state.lastError,
                 isCongested: isCongested,
                 trouble: state.trouble,

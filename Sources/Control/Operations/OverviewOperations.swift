@@ -1,0 +1,113 @@
+import Broker
+import Sinks
+
+/// The dashboard's first page. The sums are over the nodes that have answered.
+package struct Overview: ControlMessage {
+    /// The node that was asked.
+    package var node: String
+    package var version: String
+    package var cluster: ClusterSummary
+    package var missingNodes: [String]
+    /// Messages per second: `received`, `sent` and `dropped`.
+    package var rates: [String: Double]
+    package var connections: Int
+    package var sessions: Int
+    /// Undelivered rows of all sinks except archives.
+    package var queued: Int
+    @Nullable package var oldestAgeMs: Int?
+    package var deadLetters: Int
+    package var archives: [ArchiveEntry]
+    /// The active ones, at most 100.
+    package var alarms: [AlarmRecord]
+    package var nodes: [Node]
+
+    package struct ArchiveEntry: ControlMessage {
+        package var name: String
+        /// Such as `30d, 1GB`; empty without a limit.
+        package var retention: String
+    }
+
+    /// Sizes are in bytes.
+    package struct Node: ControlMessage {
+        package var node: String
+        package var role: String
+        package var version: String
+        package var uptimeMs: Int
+        package var connections: Int
+        package var sessions: Int
+        /// Of one core.
+        @Nullable package var cpuPercent: Double?
+        @Nullable package var memory: Int?
+        @Nullable package var memoryTotal: Int?
+        /// Of the data directory's file system, like the next.
+        @Nullable package var diskFree: Int?
+        @Nullable package var diskTotal: Int?
+        package var drain: Drain
+    }
+
+    package struct Drain: ControlMessage {
+        package var state: EvacuationPhase
+        package var clients: Int
+        package var sessions: Int
+        package var moved: Int
+    }
+}
+
+/// These are polled, so they read only counters, and wait for no shard.
+package enum OverviewOperations {
+    /// One node's share of an ``Overview``.
+    private struct Part: ControlMessage {
+        var node: Overview.Node
+        var rates: [String: Double]
+        var queued: Int
+        var oldestAgeMs: Int?
+        var deadLetters: Int
+        var alarms: [AlarmRecord]
+    }
+
+    private static let maxAlarms = 100
+
+    static let all: [any AnyControlOperation] = [part]
+
+    /// Waits a second for a node that does not answer.
+    package static func overview(_ plane: ControlPlane, as caller: Caller) throws(ControlError) -> Overview {
+        var cluster: ClusterSummary?
+        let gathered = try plane.gather(part, Empty(), as: caller, meanwhile: { cluster = ClusterSummary(plane) })
+        let parts = gathered.values
+        func sum(_ value: (Part) -> Int) -> Int { parts.reduce(0) { $0 + value($1) } }
+        let rates = parts.reduce(into: [String: Double]()) { $0.merge($1.rates, uniquingKeysWith: +) }
+        return Overview(
+            node: plane.nodeName, version: plane.version, cluster: cluster ?? ClusterSummary(plane),
+            missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },
+            connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: sum(\.queued),
+            oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: sum(\.deadLetters),
+            archives: archives(plane), alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)),
+            nodes: parts.map(\.node))
+    }
+
+    private static let part = ControlOperation<Empty, Part>.query("node.overview") { plane, caller, none in
+        let backlog = SinkBacklog(deliveriesOf: plane.rules.active.sinkStatuses)
+        let alarms = try AlarmOperations.list.body(plane, caller, .init(activated: true))
+        return Part(
+            node: node(plane), rates: try MetricOperations.current.body(plane, caller, none).rates,
+            queued: backlog.rows, oldestAgeMs: backlog.oldestAgeMs,
+            deadLetters: plane.rules.active.runtime.deadLetters.size.count, alarms: Array(alarms.prefix(maxAlarms)))
+    }.with(peerTimeout: .seconds(1))
+
+    private static func node(_ plane: ControlPlane) -> Overview.Node {
+        let (host, disk) = (HostStatus.withoutOpenFiles, HostStatus.disk(of: plane.dataDirectory))
+        let drain = plane.evacuation.status
+        return Overview.Node(
+            node: plane.nodeName, role: plane.role, version: plane.version,
+            uptimeMs: Int(plane.node.uptimeMilliseconds), connections: drain.clients, sessions: drain.sessions,
+            cpuPercent: plane.monitor.cpuPercent, memory: host.residentMemory, memoryTotal: host.totalMemory,
+            diskFree: disk?.free, diskTotal: disk?.total,
+            drain: .init(state: drain.phase, clients: drain.clients, sessions: drain.sessions, moved: drain.moved))
+    }
+
+    private static func archives(_ plane: ControlPlane) -> [Overview.ArchiveEntry] {
+        plane.rules.active.sinkDescriptions.filter { $0.type == ArchiveSink.typeName && $0.isEnabled }
+            .map { .init(name: SinkOperations.displayName(of: $0.id), retention: $0.retention ?? "") }
+            .sorted { $0.name < $1.name }
+    }
+}

@@ -1,0 +1,161 @@
+import Broker
+import Foundation
+import RuleFiles
+import Sinks
+
+/// A sink's definition, with its state and counters over all nodes.
+package struct SinkSummary: ControlMessage {
+    package var id: String
+    package var type: String
+    /// What the user calls it.
+    package var name: String
+    /// The name of the `webhooks` object that made it.
+    @Nullable package var webhook: String?
+    /// `file:line`, or `API`.
+    package var origin: String
+    @Nullable package var url: String?
+    package var rules: [String]
+    package var topics: [String]
+    /// The worst of the nodes': `disconnected`, `stopped`, `connected` or `connecting`.
+    package var status: String
+    @Nullable package var statusReason: String?
+    /// On any node.
+    package var paused: Bool
+    package var problems: [String]
+    /// Rows without an outcome, including those in flight.
+    package var queued: Int
+    @Nullable package var oldestAgeMs: Int?
+    /// Until the next retry or probe.
+    @Nullable package var nextAttemptMs: Int?
+    package var success: Int
+    package var failed: Int
+    package var dropped: Int
+    package var retried: Int
+    /// Rows received per second.
+    package var rate: Double
+    /// Estimated from the histogram of all requests since the sink started, like the next.
+    @Nullable package var p50Ms: Double? = nil
+    @Nullable package var p99Ms: Double? = nil
+    package var deadLetters: Int
+
+    /// All conditions must hold.
+    package struct Query: ControlMessage {
+        /// As ``SinkOperations`` takes it.
+        package var id: String?
+        package var type: String?
+        /// A part of the id, the name, the URL or a rule's id, in any letter case.
+        package var search: String?
+
+        package init(id: String? = nil, type: String? = nil, search: String? = nil) {
+            self.id = id
+            self.type = type
+            self.search = search
+        }
+    }
+
+    /// One node's share.
+    package struct Part: ControlMessage {
+        var summary: SinkSummary
+        /// See ``DeliveryStatistics/buckets``; empty for a sink that sends no requests.
+        var buckets: [Int]
+    }
+}
+
+// MARK: One node
+
+extension SinkSummary {
+    private static let maxQueryBytes = 1024
+
+    static func parts(_ query: Query, _ plane: ControlPlane) throws -> [Part] {
+        let sinks = try select(query, from: plane.rules.active.sinkDescriptions)
+        let statuses = Dictionary(grouping: plane.rules.active.sinkStatuses, by: \.id)
+        let deadLetters = try plane.rules.active.runtime.deadLetters.countsBySink()
+        let catalog = plane.rules.editor.catalog
+        return sinks.map { sink in
+            let owner = sink.owner.flatMap { catalog.entries["rule:\($0)"]?.document }
+            let running = statuses[sink.id]?.first { !$0.isDraining }
+            var summary = SinkSummary(sink, running, SinkBacklog(statuses[sink.id] ?? []))
+            summary.webhook = owner?.kind == .webhook ? owner?.name : nil
+            summary.rate = plane.monitor.rates("sink:\(sink.id)").current
+            summary.deadLetters = deadLetters[sink.id] ?? 0
+            return Part(summary: summary, buckets: running?.deliveries?.statistics.buckets ?? [])
+        }
+    }
+
+    private static func select(_ query: Query, from all: [SinkDescription]) throws(ControlError) -> [SinkDescription] {
+        guard [query.id, query.type, query.search].allSatisfy({ $0?.utf8.count ?? 0 <= maxQueryBytes }) else {
+            throw ControlError(.invalid, "an id, a type and a search have at most \(maxQueryBytes) bytes")
+        }
+        var sinks = all
+        if let id = query.id {
+            let found = SinkOperations.names(for: id).compactMap { name in
+                all.first { $0.id == name || $0.name == name }
+            }
+            guard let sink = found.first else { throw ControlError(.notFound, "there is no sink \"\(id)\"") }
+            sinks = [sink]
+        }
+        if let type = query.type, !type.isEmpty {
+            let name = SinkRegistry.type(named: type)?.name ?? type
+            sinks = sinks.filter { $0.type == name }
+        }
+        guard let search = query.search?.lowercased(), !search.isEmpty else { return sinks }
+        return sinks.filter { sink in
+            ([sink.id, SinkOperations.displayName(of: sink.id), sink.url ?? ""] + sink.rules).contains {
+                $0.lowercased().contains(search)
+            }
+        }
+    }
+
+    /// - Parameter backlog: includes the rows of a predecessor that is still draining.
+    private init(_ sink: SinkDescription, _ running: SinkStatus?, _ backlog: SinkBacklog) {
+        let counters = running?.counters ?? SinkCounters()
+        let reason: String? =
+            switch running?.state {
+            case .disconnected(let reason): reason
+            case nil: sink.isEnabled ? "the sink could not start" : "the action is disabled"
+            default: nil
+            }
+        self.init(
+            id: sink.id, type: sink.type, name: SinkOperations.displayName(of: sink.id), webhook: nil,
+            origin: APIRuleSet.isOrigin(sink.origin) ? "API" : sink.origin, url: sink.url, rules: sink.rules,
+            topics: sink.topics, status: (running?.state ?? .stopped).name, statusReason: reason,
+            paused: running?.isPaused ?? false, problems: running?.trouble.phrases ?? [], queued: backlog.rows,
+            oldestAgeMs: backlog.oldestAgeMs, nextAttemptMs: running?.nextAttempt.map { Int($0 / .milliseconds(1)) },
+            success: counters.success, failed: counters.failed, dropped: counters.dropped, retried: counters.retried,
+            rate: 0, deadLetters: 0)
+    }
+}
+
+// MARK: All nodes
+
+extension SinkSummary {
+    /// A node that has had nothing to send is still `connecting`, which says the least.
+    private static let statusOrder = ["connecting", "connected", "stopped", "disconnected"]
+
+    /// One summary per sink, sorted by name.
+    package static func merging(_ parts: [Part]) -> [SinkSummary] {
+        Dictionary(grouping: parts, by: \.summary.id).values.map { parts in
+            var sum = parts[0].summary
+            for part in parts.dropFirst() { sum.add(part.summary) }
+            let buckets = parts.map(\.buckets).filter { !$0.isEmpty }
+            sum.p50Ms = DeliveryStatistics.milliseconds(atQuantile: 0.5, of: buckets)
+            sum.p99Ms = DeliveryStatistics.milliseconds(atQuantile: 0.99, of: buckets)
+            sum.rate = (sum.rate * 100).rounded() / 100
+            return (key: sum.name.lowercased(), sum: sum)
+        }.sorted { ($0.key, $0.sum.id) < ($1.key, $1.sum.id) }.map(\.sum)
+    }
+
+    private mutating func add(_ other: SinkSummary) {
+        if Self.statusOrder.firstIndex(of: other.status) ?? 0 > Self.statusOrder.firstIndex(of: status) ?? 0 {
+            (status, statusReason) = (other.status, other.statusReason)
+        }
+        paused = paused || other.paused
+        problems += other.problems.filter { !problems.contains($0) }
+        oldestAgeMs = [oldestAgeMs, other.oldestAgeMs].compactMap { $0 }.max()
+        nextAttemptMs = [nextAttemptMs, other.nextAttemptMs].compactMap { $0 }.min()
+        rate += other.rate
+        for counter in [\Self.queued, \.success, \.failed, \.dropped, \.retried, \.deadLetters] {
+            self[keyPath: counter] += other[keyPath: counter]
+        }
+    }
+}

@@ -1,0 +1,81 @@
+import CDashboard
+import Cryptography
+import Foundation
+import Sinks
+
+/// Serves the files that were embedded from the folder `Dashboard`. They hold no data, so they need no credential.
+enum DashboardFiles {
+    private struct File {
+        let contentType: String
+        let bytes: [UInt8]
+        /// Nil if it is not smaller.
+        let gzipped: [UInt8]?
+        /// With its quotes.
+        let tag: String
+    }
+
+    private static let contentTypes = [
+        "html": "text/html; charset=utf-8", "js": "text/javascript; charset=utf-8", "css": "text/css; charset=utf-8",
+        "svg": "image/svg+xml",
+    ]
+    private static let securityPolicy = [
+        "default-src 'none'", "script-src 'self'", "style-src 'self'", "img-src 'self'", "connect-src 'self'",
+        "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'",
+        "trusted-types 'none'",
+    ].joined(separator: "; ")
+
+    /// By the segments of their paths.
+    private static let indices = Dictionary(
+        uniqueKeysWithValues: (0..<sluice_dashboard_file_count).map {
+            (String(cString: sluice_dashboard_file_at($0).path).components(separatedBy: "/"), $0)
+        })
+    /// Compressed at the first request for one of them.
+    private static let files = (0..<sluice_dashboard_file_count).map(load)
+
+    /// - Returns: nil if no file has the request's path.
+    static func reply(to head: RequestHead) -> HTTPReply? {
+        guard let index = indices[head.path == [""] ? ["index.html"] : head.path] else { return nil }
+        guard head.method == "GET" || head.method == "HEAD" else { return .methodNotAllowed("GET, HEAD") }
+        let file = files[index]
+        var reply = HTTPReply(
+            contentType: file.contentType,
+            headers: [
+                // Weak, because both encodings have it.
+                "etag": "W/" + file.tag, "cache-control": "no-cache", "vary": "Accept-Encoding",
+                "content-security-policy": securityPolicy, "referrer-policy": "no-referrer",
+            ])
+        if items(head.ifNoneMatch).contains(where: ["*", file.tag, "W/" + file.tag].contains) {
+            reply.status = 304
+        } else if let gzipped = file.gzipped, acceptsGzip(head.acceptEncoding) {
+            reply.headers["content-encoding"] = "gzip"
+            reply.body = gzipped
+        } else {
+            reply.body = file.bytes
+        }
+        return reply
+    }
+
+    private static func load(_ index: Int) -> File {
+        let file = sluice_dashboard_file_at(index)
+        let bytes = Array(UnsafeBufferPointer(start: file.bytes, count: file.count))
+        let suffix = String(cString: file.path).components(separatedBy: ".").last ?? ""
+        return File(
+            contentType: contentTypes[suffix] ?? "application/octet-stream", bytes: bytes,
+            gzipped: GzipEncoder.shrinking(bytes),
+            tag: "\"\(Data(HashFunction.sha256.hash(bytes).prefix(18)).base64EncodedString())\"")
+    }
+
+    /// [RFC 9110 §12.5.3]
+    private static func acceptsGzip(_ header: String?) -> Bool {
+        let codings = items(header?.lowercased()).map { $0.components(separatedBy: ";q=") }
+        guard let coding = codings.first(where: { $0[0] == "gzip" }) ?? codings.first(where: { $0[0] == "*" }) else {
+            return false
+        }
+        return coding.count == 1 || Double(coding[1]) ?? 0 > 0
+    }
+
+    /// The members of a comma-separated header, without white space.
+    private static func items(_ header: String?) -> [String] {
+        header?.filter { !$0.isWhitespace }.components(separatedBy: ",") ?? []
+    }
+}
