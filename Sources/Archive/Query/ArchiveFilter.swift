@@ -3,6 +3,15 @@ import Topics
 
 /// Which rows are wanted. All conditions must hold.
 package struct ArchiveFilter: Sendable, Codable {
+    /// What a rule's FROM takes.
+    package struct Sources: Sendable, Codable {
+        /// Publishes to these topic filters.
+        var filters: [String]
+        var events: [String]
+
+        package init(filters: [String], events: [String]) { (self.filters, self.events) = (filters, events) }
+    }
+
     package var archive: String?
     /// Milliseconds since 1970; `since` is included and `until` is not.
     package var since: Int64?
@@ -13,6 +22,9 @@ package struct ArchiveFilter: Sendable, Codable {
     /// Any of these.
     package var events: [String]?
     package var id: String?
+    /// A part of the payload, topic or client id.
+    package var text: String?
+    package var sources: Sources?
     /// Rule SQL: what follows WHERE, and what follows SELECT.
     package var condition: String?
     package var selection: String?
@@ -23,15 +35,24 @@ package struct ArchiveFilter: Sendable, Codable {
 /// A filter's conditions other than SQL, for frames and for rows.
 struct RowMatcher {
     var earliest: Int64
-    let latest: Int64
+    var latest: Int64
     private let client: [UInt8]?
     private let topic: [UInt8]?
     private let events: [[UInt8]]?
     private let id: (text: [UInt8], time: Int64?, key: UInt64)?
+    private let text: TextSearch?
+    private let sources: (filters: [[UInt8]], events: [[UInt8]])?
     /// A frame with a matching row has all of them.
     private let keys: [UInt64]
 
-    init(_ filter: ArchiveFilter) throws(ArchiveError) {
+    init(_ filter: ArchiveFilter, hidesPayloads: Bool = false) throws(ArchiveError) {
+        text = try filter.text.flatMap { text throws(ArchiveError) in
+            text.isEmpty ? nil : try TextSearch(text, includesPayloads: !hidesPayloads)
+        }
+        sources = filter.sources.map { sources in
+            let filters = sources.filters.map(ArchiveRow.escaped).filter { $0.withUnsafeBytes(TopicSyntax.isFilter) }
+            return (filters, sources.events.map(ArchiveRow.escaped))
+        }
         (earliest, latest) = (filter.since ?? .min, filter.until.map { max($0, .min + 1) - 1 } ?? .max)
         (client, topic) = (filter.client.map(ArchiveRow.escaped), filter.topic.map(ArchiveRow.escaped))
         events = filter.events?.map(ArchiveRow.escaped)
@@ -73,7 +94,24 @@ struct RowMatcher {
         if let client, !row.clientID.equals(client) { return false }
         if let id, !row.id.equals(id.text) { return false }
         if let events, !events.contains(where: row.event.equals) { return false }
-        return topic?.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
-            ?? true
+        if let topic, !Self.matches(topic, row) { return false }
+        if let sources, !sources.events.contains(where: row.event.equals) {
+            guard row.event.equals("message.publish"), sources.filters.contains(where: { Self.matches($0, row) })
+            else { return false }
+        }
+        return text?.matches(row) ?? true
+    }
+
+    private static func matches(_ filter: [UInt8], _ row: ArchiveRow) -> Bool {
+        filter.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
+    }
+
+    /// Leaves out the times that earlier pages have covered.
+    mutating func resume(after position: ArchivePosition, _ order: ArchiveOrder) {
+        switch order {
+        case .oldest: earliest = max(earliest, position.time)
+        // A position without a row lies between two milliseconds.
+        case .newest: latest = min(latest, position.row < 0 ? max(position.time, .min + 1) - 1 : position.time)
+        }
     }
 }

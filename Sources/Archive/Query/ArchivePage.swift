@@ -26,6 +26,9 @@ package struct ArchivePage: Sendable, Codable {
         package var scannedRows = 0
         /// Rows for which the SQL raised an error, such as a path into a payload that is not JSON.
         package var failedRows = 0
+        /// The files in the period, and those that have been searched. Nil from a node of an earlier version.
+        package var files: Int?
+        package var filesDone: Int?
 
         package init() {}
 
@@ -53,7 +56,7 @@ package struct ArchivePage: Sendable, Codable {
     package init() {}
 
     /// Merges the pages that several nodes have for the same position.
-    package init(merging pages: [ArchivePage], limit: Int) {
+    package init(merging pages: [ArchivePage], limit: Int, order: ArchiveOrder = .oldest) {
         for page in pages {
             matches += page.matches
             ends += page.ends
@@ -61,14 +64,16 @@ package struct ArchivePage: Sendable, Codable {
             damage += page.damage
             warnings += page.warnings.filter { !warnings.contains($0) }
         }
-        next = pages.compactMap(\.next).min()
-        trim(to: limit)
+        statistics.files = pages.compactMap(\.statistics.files).reduce(0, +)
+        statistics.filesDone = pages.compactMap(\.statistics.filesDone).reduce(0, +)
+        next = pages.compactMap(\.next).min(by: order.precedes)
+        trim(to: limit, order)
     }
 
     /// Sorts the matches, and keeps the first ones up to ``next``, the limit and the page's size.
-    mutating func trim(to limit: Int) {
-        matches.sort { $0.position < $1.position }
-        if let next { matches.removeAll { $0.position > next } }
+    mutating func trim(to limit: Int, _ order: ArchiveOrder = .oldest) {
+        matches.sort { order.precedes($0.position, $1.position) }
+        if let next { matches.removeAll { order.precedes(next, $0.position) } }
         guard limit < .max else { return }
         var bytes = 0
         let kept = matches.prefix(limit).prefix { match in

@@ -22,40 +22,47 @@ package struct ArchiveSearch {
     }
 
     /// The first matches after a position, by time. Rows in a file are only nearly sorted, so frames are read by their earliest
-    /// row, and a match is final when no unread frame can hold an earlier one.
-    package func page(after: ArchivePosition?, limit: Int) throws(ArchiveError) -> ArchivePage {
+    /// (or latest) row, and a match is final when no unread frame can hold one that precedes it.
+    package func page(
+        after: ArchivePosition?, limit: Int, order: ArchiveOrder = .oldest
+    ) throws(ArchiveError) -> ArchivePage {
         let deadline = ContinuousClock.now + budget
         let reader = try FrameReader(filter, cache: cache, hidesPayloads: hidesPayloads)
-        reader.matcher.earliest = max(reader.matcher.earliest, after?.time ?? .min)
-        var files = try candidates(reader).sorted { $0.earliest > $1.earliest }
-        // The earliest last.
-        var frames: [(frame: Frame, file: FrameReader.OpenFile)] = []
+        if let after { reader.matcher.resume(after: after, order) }
+        let start = order.rank(from: reader.matcher.earliest, to: reader.matcher.latest)
+        // Both have the next to be read at their end.
+        var files = try candidates(reader).map { (file: $0.file, rank: order.rank(from: $0.earliest, to: $0.latest)) }
+            .sorted { $0.rank > $1.rank }
+        var frames: [(frame: Frame, file: FrameReader.OpenFile, rank: Int64)] = []
+        let fileCount = files.count
         var (bytes, scanned, trimAt) = (0, 0, limit)
-        while let earliest = [files.last?.earliest, frames.last?.frame.earliest].compactMap({ $0 }).min(),
-            earliest <= reader.page.next?.time ?? .max
+        while let rank = [files.last?.rank, frames.last?.rank].compactMap({ $0 }).min(),
+            rank <= reader.page.next.map({ order.rank($0.time) }) ?? .max
         {
-            if scanned > 0, earliest > reader.matcher.earliest, ContinuousClock.now > deadline {
-                reader.page.next = min(
-                    reader.page.next ?? ArchivePosition(time: earliest), ArchivePosition(time: earliest))
+            if scanned > 0, rank > start, ContinuousClock.now > deadline {
+                reader.page.next = order.boundary(before: rank)
                 break
             }
             scanned += 1
-            if files.last?.earliest == earliest {
+            if files.last?.rank == rank {
                 guard let file = reader.open(files.removeLast().file) else { continue }
-                frames = (file.frames.reversed().map { ($0, file) } + frames).sorted {
-                    $0.frame.earliest > $1.frame.earliest
+                let inOrder = order == .oldest ? file.frames.reversed() : file.frames
+                frames = (inOrder.map { ($0, file, order.rank(from: $0.earliest, to: $0.latest)) } + frames).sorted {
+                    $0.rank > $1.rank
                 }
                 continue
             }
-            let ((frame, file), end) = (frames.removeLast(), reader.page.next)
+            let ((frame, file, _), end) = (frames.removeLast(), reader.page.next)
             bytes += reader.scan(frame, of: file) { position in
-                after.map { position > $0 } ?? true && end.map { position <= $0 } ?? true
+                after.map { order.precedes($0, position) } ?? true && end.map { !order.precedes($0, position) } ?? true
             }
             guard reader.page.matches.count > trimAt || bytes > ArchivePage.maxBytes else { continue }
-            reader.page.trim(to: limit)
+            reader.page.trim(to: limit, order)
             (bytes, trimAt) = (0, 2 * limit)
         }
-        reader.page.trim(to: limit)
+        reader.page.trim(to: limit, order)
+        reader.page.statistics.files = fileCount
+        reader.page.statistics.filesDone = fileCount - files.count - Set(frames.map(\.file.file.path)).count
         return reader.page
     }
 
@@ -68,7 +75,9 @@ package struct ArchiveSearch {
             reader.page.matches.count < limit && bytes < ArchivePage.maxBytes
                 && (reader.page.statistics.scannedFrames == 0 || .now < deadline)
         }
-        for files in Dictionary(grouping: try candidates(reader).map(\.file), by: { [$0.node, $0.archive] }).values {
+        let all = try candidates(reader).map(\.file)
+        var done = 0
+        for files in Dictionary(grouping: all, by: { [$0.node, $0.archive] }).values {
             var end =
                 ends.first { $0.node == files[0].node && $0.archive == files[0].archive }
                 ?? ArchivePosition(time: 0, node: files[0].node, archive: files[0].archive)
@@ -82,21 +91,26 @@ package struct ArchiveSearch {
                 if hasRoom { end.row = max(end.row, open.rows - 1) }
             }
             reader.page.ends.append(end)
+            done += files.count { hasRoom || $0.number < end.file }
         }
+        (reader.page.statistics.files, reader.page.statistics.filesDone) = (all.count, done)
         reader.page.trim(to: .max)
         return reader.page
     }
 
     /// The files that their folder's date and their footer do not exclude.
-    private func candidates(_ reader: FrameReader) throws(ArchiveError) -> [(file: ArchiveFile, earliest: Int64)] {
+    private func candidates(_ reader: FrameReader) throws(ArchiveError) -> [(
+        file: ArchiveFile, earliest: Int64, latest: Int64
+    )] {
         try ArchiveFile.all(in: directory, dates: reader.matcher.dates).filter {
             (filter.archive ?? $0.archive) == $0.archive
         }.compactMap { file in
             // Opening it later reports what is wrong with it.
             guard file.isFinished, let footer = try? FileIndex.Footer(FileHandle(file.path)) else {
-                return (file, .min)
+                return (file, .min, .max)
             }
-            return reader.matcher.overlaps(footer.earliest, footer.latest) ? (file, footer.earliest) : nil
+            return reader.matcher.overlaps(footer.earliest, footer.latest)
+                ? (file, footer.earliest, footer.latest) : nil
         }
     }
 }

@@ -23,7 +23,8 @@ final class FrameReader {
     private let (stored, lines, output) = (OutputBuffer(), OutputBuffer(), OutputBuffer())
 
     init(_ filter: ArchiveFilter, cache: IndexCache, hidesPayloads: Bool) throws(ArchiveError) {
-        (matcher, statement, decompressor) = (try RowMatcher(filter), try RowStatement(filter), try ZstdDecompressor())
+        matcher = try RowMatcher(filter, hidesPayloads: hidesPayloads)
+        (statement, decompressor) = (try RowStatement(filter), try ZstdDecompressor())
         (self.cache, self.hidesPayloads) = (cache, hidesPayloads)
         page.warnings = statement?.warnings ?? []
     }

@@ -17,8 +17,12 @@ package struct ArchiveQuery: ControlMessage {
     package var topic: String?
     package var events: [String]?
     package var id: String?
+    /// A part of the payload, topic or client id.
+    package var text: String?
     package var `where`: String?
     package var select: String?
+    /// Nil means the cursor's order, or else the oldest row first.
+    package var order: ArchiveOrder?
     /// Of one page.
     package var limit: Int?
     package var cursor: String?
@@ -32,6 +36,7 @@ package struct ArchiveQuery: ControlMessage {
         (filter.archive, filter.client, filter.topic, filter.id, filter.condition, filter.selection) = (
             archive, client, topic, id, self.where, select
         )
+        filter.text = text
         filter.since = try since.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "since") }
         filter.until = try until.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "until") }
         filter.events = try events?.map { name throws(ControlError) in
@@ -56,11 +61,16 @@ package struct ArchiveQuery: ControlMessage {
         }
         var request = ArchiveOperations.Search(filter: try filter(), limit: limit ?? 100)
         if follow == true { request.filter.since = request.filter.since ?? WallClock.microseconds / 1000 }
-        var position = try cursor.map(Cursor.init) ?? Cursor(since: request.filter.since, until: request.filter.until)
+        var position =
+            try cursor.map(Cursor.init)
+            ?? Cursor(since: request.filter.since, until: request.filter.until, order: order)
+        request.order = try checkedOrder(position)
         (request.filter.since, request.filter.until, request.after) = (position.since, position.until, position.after)
         if follow == true { request.ends = position.ends ?? [] }
         let (pages, missing) = try search(request)
-        let page = ArchivePage(merging: pages, limit: follow == true ? .max : request.limit)
+        var page = ArchivePage(
+            merging: pages, limit: follow == true ? .max : request.limit, order: request.order ?? .oldest)
+        if follow != true { position.countFiles(&page.statistics) }
         position.after = page.next
         position.ends = request.ends.map {
             $0.filter { old in !page.ends.contains { $0.node == old.node && $0.archive == old.archive } } + page.ends
@@ -71,12 +81,35 @@ package struct ArchiveQuery: ControlMessage {
             missingNodes: missing)
     }
 
+    private func checkedOrder(_ position: Cursor) throws(ControlError) -> ArchiveOrder {
+        let active = position.order ?? .oldest
+        guard order ?? active == active else {
+            throw ControlError(.invalid, "the cursor is of a query that lists the \(active.rawValue) row first")
+        }
+        guard follow != true || active == .oldest else {
+            throw ControlError(.invalid, "follow lists rows as they are written, so not the newest first")
+        }
+        return active
+    }
+
     /// It fixes the period, so that `2h` does not move between pages.
     struct Cursor: ControlMessage {
         var since: Int64?
         var until: Int64?
         var after: ArchivePosition?
         var ends: [ArchivePosition]?
+        var order: ArchiveOrder?
+        var files: UInt32?
+        var filesDone: UInt32?
+
+        /// A page counts only the files from its start on; this makes the counts those of all pages so far.
+        mutating func countFiles(_ statistics: inout ArchivePage.Statistics) {
+            let (found, done) = (statistics.files ?? 0, statistics.filesDone ?? 0)
+            let total = max(Int(files ?? 0), found)
+            let allDone = min(total, max(Int(filesDone ?? 0), total - (found - done)))
+            (statistics.files, statistics.filesDone) = (total, allDone)
+            (files, filesDone) = (UInt32(clamping: total), UInt32(clamping: allDone))
+        }
 
         func text() throws(ControlError) -> String { try CursorText.encode(self) }
     }
@@ -112,6 +145,8 @@ package enum ArchiveOperations {
         package var after: ArchivePosition?
         /// Set when following.
         package var ends: [ArchivePosition]?
+        /// Nil for the oldest row first.
+        package var order: ArchiveOrder?
 
         package func run(in directory: String, cache: IndexCache, hidesPayloads: Bool = false) throws(ControlError)
             -> ArchivePage
@@ -122,7 +157,7 @@ package enum ArchiveOperations {
             let search = ArchiveSearch(directory, filter, cache: cache, hidesPayloads: hidesPayloads)
             do {
                 return try ends.map { try search.follow(after: $0, limit: limit) }
-                    ?? search.page(after: after, limit: limit)
+                    ?? search.page(after: after, limit: limit, order: order ?? .oldest)
             } catch {
                 throw ControlError(.rejected, "\(error)")
             }
@@ -153,7 +188,7 @@ package enum ArchiveOperations {
         package var finished: [String]
     }
 
-    static let all: [any AnyControlOperation] = [query, searchHere, files, rotate]
+    static let all: [any AnyControlOperation] = [query, searchHere, files, rotate, ArchiveTrial.run]
 
     /// A caller who may not see payloads gets rows without them, and may not use SQL.
     package static let query = ControlOperation<ArchiveQuery, ArchiveResult>.query("archive.query") {
@@ -165,7 +200,10 @@ package enum ArchiveOperations {
         pages: [ArchivePage], missing: [String]
     ) {
         let gathered = try plane.gather(searchHere, request, as: caller).requiringAnswer()
-        return (gathered.values, gathered.missingNodes)
+        // A node of an earlier version ignores these options, so its answer does not count.
+        let usesNewOptions = request.order == .newest || request.filter.text != nil
+        let outdated = gathered.answers.filter { usesNewOptions && $0.value.statistics.files == nil }.map(\.node)
+        return (gathered.answers.filter { !outdated.contains($0.node) }.map(\.value), gathered.missingNodes + outdated)
     }
 
     static let searchHere = ControlOperation<Search, ArchivePage>.query("archive.search-here") {

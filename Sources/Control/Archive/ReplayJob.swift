@@ -29,6 +29,9 @@ final class ReplayJob: Sendable {
         }
         var filter = try request.query.filter()
         let cursor = try request.query.cursor.map { text throws(ControlError) in try ArchiveQuery.Cursor(text) }
+        guard request.query.order != .newest, cursor?.order != .newest else {
+            throw ControlError(.invalid, "a replay sends the oldest message first")
+        }
         filter.events = ["message.publish"]
         // With an end, so that it does not chase the messages that arrive meanwhile.
         (filter.since, filter.until) =

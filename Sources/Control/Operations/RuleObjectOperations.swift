@@ -33,11 +33,13 @@ package struct ObjectRecord: ControlMessage {
     /// `file:line`; nil for an object that the API may change.
     package var origin: String?
     package var definition: JSONValue
+    /// Changes with the definition. Nil from a node of an earlier version.
+    package var revision: String?
 
     fileprivate init(_ entry: RuleCatalog.Entry) {
         (kind, type, name) = (entry.document.kind, entry.document.type, entry.document.name)
         id = String(entry.document.id.drop { $0 != ":" }.dropFirst())
-        origin = entry.origin
+        (origin, revision) = (entry.origin, entry.revision)
         definition = RuleSecrets.masked(entry.document.value)
     }
 }
@@ -46,8 +48,11 @@ package struct ObjectRecord: ControlMessage {
 package enum RuleObjectOperations {
     package struct Query: ControlMessage {
         package var kinds: [RuleObjectDocument.Kind]
+        /// Only the objects that make these rules.
+        package var rules: [String]?
 
-        package init(kinds: [RuleObjectDocument.Kind]) {
+        package init(kinds: [RuleObjectDocument.Kind], rules: [String]? = nil) {
+            self.rules = rules
             self.kinds = kinds
         }
     }
@@ -59,8 +64,11 @@ package enum RuleObjectOperations {
         package var key: ObjectKey
         package var definition: JSONValue
         package var mode: Mode
+        /// The change is refused unless the object has this revision.
+        package var revision: String?
 
-        package init(key: ObjectKey, definition: JSONValue, mode: Mode) {
+        package init(key: ObjectKey, definition: JSONValue, mode: Mode, revision: String? = nil) {
+            self.revision = revision
             self.key = key
             self.definition = definition
             self.mode = mode
@@ -103,14 +111,17 @@ package enum RuleObjectOperations {
 
     static let all: [any AnyControlOperation] = [
         list, show, put, delete, enable, testWebhook, SQLOperations.check, SQLOperations.test,
+        PreviewOperations.preview,
     ]
 
     /// By id.
     package static let list = ControlOperation<Query, [ObjectRecord]>.query("objects.list") { plane, _, query in
-        plane.rules.editor.catalog.entries.sorted { $0.key < $1.key }.map(\.value).filter {
-            query.kinds.contains($0.document.kind)
-        }
-        .map(ObjectRecord.init)
+        let ids = query.rules.map { Set($0.map { "rule:\($0)" }) }
+        return plane.rules.editor.catalog.entries.filter { ids?.contains($0.key) ?? true }.sorted { $0.key < $1.key }
+            .map(\.value).filter {
+                query.kinds.contains($0.document.kind)
+            }
+            .map(ObjectRecord.init)
     }
 
     package static let show = ControlOperation<ObjectKey, ObjectRecord>.query("objects.show") { plane, _, key in
@@ -123,12 +134,13 @@ package enum RuleObjectOperations {
             throw ControlError(.rejected, "the definition must be a JSON object")
         }
         try edit(plane, caller) { set throws(ControlError) in
+            if let revision = request.revision { try require(revision, of: request.key, in: set.catalog) }
             let kept = request.mode == .merge ? set.documents[request.key.id]?.value.members ?? [:] : [:]
             var document = request.key.document(.object(kept.merging(members) { $1 }.filter { $0.value != .null }))
             let exists = set.catalog.entries[document.id] != nil
             guard !exists || request.mode != .create else {
                 _ = try set.editable(document.id)
-                throw ControlError(.alreadyExists, "\(document.id) exists already")
+                throw ControlError(.alreadyExists, "\(document.label) exists already")
             }
             guard exists || request.mode != .update else { throw notFound(request.key) }
             if let previous = try set.editable(document.id), previous.kind != document.kind {
@@ -196,6 +208,15 @@ package enum RuleObjectOperations {
         return found
     }
 
+    private static func require(_ revision: String, of key: ObjectKey, in catalog: RuleCatalog) throws(ControlError) {
+        let current = catalog.entries[key.id]?.revision
+        guard current != revision else { return }
+        throw ControlError(
+            .conflict,
+            "the \(key.kind.rawValue) \"\(key.name)\" has been \(current == nil ? "deleted" : "changed") meanwhile\nNext: read it again"
+        )
+    }
+
     private static func notFound(_ key: ObjectKey) -> ControlError {
         ControlError(
             .notFound, "there is no \(key.kind.rawValue) \"\(key.type.isEmpty ? "" : key.type + ":")\(key.name)\"")
@@ -235,6 +256,8 @@ package enum RuleObjectOperations {
 }
 
 extension RuleObjectDocument {
+    /// What messages call it: a short form goes by its own name, not by that of its rule.
+    var label: String { kind == .webhook || kind == .archive ? "\(kind.rawValue):\(name)" : id }
     /// `http:alerts`.
     var typedName: String { "\(type):\(name)" }
     var isEnabled: Bool { value["enable"]?.boolean ?? true }

@@ -71,12 +71,36 @@ package enum RuleOperations {
         }
     }
 
-    static let all: [any AnyControlOperation] = [list, show, reload, apply, diff, export, history, rollBack]
+    package struct Selection: ControlMessage {
+        package var ids: [String]
+
+        package init(ids: [String]) {
+            self.ids = ids
+        }
+    }
+
+    package struct Counters: ControlMessage {
+        package var id: String
+        package var metrics: [String: Int]
+        /// Matches per second.
+        package var rate: Double
+    }
+
+    static let all: [any AnyControlOperation] = [list, counters, show, reload, apply, diff, export, history, rollBack]
 
     package static let list = ControlOperation<Empty, Listing>.query("rules.list") { plane, caller, _ in
         Listing(
             rules: plane.rules.ruleStatuses.map { RuleRecord($0, plane, caller) },
             missing: Dictionary(uniqueKeysWithValues: plane.rules.missingRules))
+    }
+
+    package static let counters = ControlOperation<Selection, [Counters]>.query("rules.counters") {
+        plane, caller, selection in
+        let ids = Set(selection.ids)
+        return plane.rules.ruleStatuses.filter { ids.contains($0.id) }.map {
+            let record = RuleRecord($0, plane, caller)
+            return Counters(id: record.id, metrics: record.metrics, rate: record.rates.current)
+        }
     }
 
     /// By id, or by the name of a short form.

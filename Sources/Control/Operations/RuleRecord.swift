@@ -1,4 +1,5 @@
 import Broker
+import RuleFiles
 
 /// A rule with one node's counters.
 package struct RuleRecord: ControlMessage {
@@ -23,6 +24,8 @@ package struct RuleRecord: ControlMessage {
     @Nullable package var deadLetters: Action?
     /// By option, the per-key state.
     package var remembers: [String: Memory]
+    /// The ids of its actions' sinks. Nil from a node of an earlier version.
+    package var sinks: [String]?
 
     package struct Action: ControlMessage {
         package var name: String
@@ -96,5 +99,8 @@ extension RuleRecord {
             lastError: lastError, deadLetters: rule.deadLetter.map(action),
             remembers: Dictionary(
                 uniqueKeysWithValues: rule.memory.map { ($0.option, Memory(keys: $0.keys, forgotten: $0.forgotten)) }))
+        sinks = (plane.rules.definitions.rule(rule.id)?.actions ?? []).reduce(into: [String]()) { ids, use in
+            if case .action(let id) = use.kind, !ids.contains(id) { ids.append(id) }
+        }
     }
 }

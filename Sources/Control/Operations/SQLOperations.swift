@@ -55,10 +55,7 @@ package enum SQLOperations {
     /// `getenv` sees no variables here.
     package static let test = ControlOperation<Statement, TestResult>.query("rules.test", .administer) {
         _, _, request in
-        let (compiled, findings) = try compile(request.sql)
-        guard let rule = compiled else {
-            throw ControlError(.rejected, findings.filter(\.isError).map(\.picture).joined(separator: "\n"))
-        }
+        let rule = try compileValid(request.sql)
         let outcome: TriedRule.Outcome
         do throws(TryRequest.Mistake) { outcome = try rule.run(event(request.context ?? [:])) } catch {
             throw ControlError(.rejected, "context: " + error.description.replacing(#/^--\w+: /#, with: ""))
@@ -71,8 +68,15 @@ package enum SQLOperations {
         }
     }
 
-    private static func compile(_ sql: String) throws(ControlError) -> (rule: TriedRule?, findings: [TriedRule.Finding])
-    {
+    static func compileValid(_ sql: String) throws(ControlError) -> TriedRule {
+        let (compiled, findings) = try compile(sql)
+        guard let compiled else {
+            throw ControlError(.rejected, findings.filter(\.isError).map(\.picture).joined(separator: "\n"))
+        }
+        return compiled
+    }
+
+    static func compile(_ sql: String) throws(ControlError) -> (rule: TriedRule?, findings: [TriedRule.Finding]) {
         guard sql.utf8.count <= maxStatementBytes else {
             throw ControlError(.tooLarge, "a statement has at most \(maxStatementBytes) bytes")
         }
@@ -80,7 +84,7 @@ package enum SQLOperations {
     }
 
     /// EMQX's example values apply to the columns that are left out.
-    private static func event(_ context: [String: JSONValue]) -> TryRequest {
+    static func event(_ context: [String: JSONValue]) -> TryRequest {
         var request = TryRequest(nowNanoseconds: WallClock.microseconds * 1000)
         var columns = context.filter { $0.value != .null }
         request.event = columns.removeValue(forKey: "event_type")?.string

@@ -28,18 +28,22 @@ struct APIRuleSet {
                 entry.owned.owner == RuleOwner.applied
                 ? "change that file and run sluice rules apply" : "change that file on \(entry.owned.owner)"
             throw ControlError(
-                .readOnly, "\(id) is defined in \(origin), so it is read-only\nNext: \(next)",
+                .readOnly, "\(entry.document.label) is defined in \(origin), so it is read-only\nNext: \(next)",
                 details: ["file": .string(entry.owned.object.file), "line": .integer(Int(entry.owned.object.line))])
         }
         return documents[id]
     }
 
-    mutating func put(_ document: RuleObjectDocument) throws(ControlError) {
+    static func checkName(of document: RuleObjectDocument) throws(ControlError) {
         guard document.hasValidName, !document.name.hasPrefix("x-") else {
             throw ControlError(
                 .rejected,
                 "a name has up to 255 letters, digits, - and _, and begins with a letter or digit but not with x-")
         }
+    }
+
+    mutating func put(_ document: RuleObjectDocument) throws(ControlError) {
+        try Self.checkName(of: document)
         guard
             [.action, .connector].contains(document.kind)
                 ? SinkRegistry.names.contains(document.type) : document.type.isEmpty
@@ -110,9 +114,13 @@ struct APIRuleSet {
     static func compile(_ draft: RuleObjectDocument, _ options: RuleFileLoader.LoadOptions) throws(ControlError)
         -> RuleSetDefinition
     {
-        let loaded = RuleFileLoader.load([file("<api>", [draft]).source], restricted(options))
+        let loaded = load(draft, options)
         guard loaded.isValid else { throw invalid(errors(in: loaded)) }
         return loaded.definition
+    }
+
+    static func load(_ draft: RuleObjectDocument, _ options: RuleFileLoader.LoadOptions) -> LoadedRules {
+        RuleFileLoader.load([file("<api>", [draft]).source], restricted(options))
     }
 
     private func errors(_ options: RuleFileLoader.LoadOptions) -> [String] {
@@ -123,10 +131,15 @@ struct APIRuleSet {
         return Self.errors(in: RuleFileLoader.load(files.map(\.source), options))
     }
 
-    /// Without their positions, which are in files that the caller has never seen.
-    private static func errors(in loaded: LoadedRules) -> [String] {
+    /// Without their positions, which are in files that the caller has never seen, and with webhooks by their own names.
+    static func errors(in loaded: LoadedRules) -> [String] {
         loaded.problems.filter { $0.severity == .error }.map {
-            "\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? "")
+            let text = "\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? "")
+            guard text.contains("_WH_D") else { return text }
+            return text.replacing(#/(?:connectors\.http|actions\.http|rules)\.([\w-]+)_WH_D(?:~1|\.actions\.1)?/#) {
+                "webhooks.\($0.1)"
+            }
+            .replacing(#/(?:http:)?([\w-]+)_WH_D~1/#) { $0.1 }
         }
     }
 

@@ -9,6 +9,9 @@ struct RuleCatalog: Sendable {
 
         /// `file:line`; nil for an object that was made through the API.
         var origin: String? { owned.owner == RuleOwner.api ? nil : owned.object.origin }
+
+        /// Changes with the definition. The hash of an API object covers its secrets, so it is not shown.
+        var revision: String { origin == nil ? "g\(owned.generation)" : metaHex(owned.object.hash) }
     }
 
     /// By id.

@@ -2,6 +2,7 @@ package import Broker
 package import Cluster
 package import ConfigSchema
 package import Logging
+import RuleFiles
 
 /// Decides which rules a node runs: those in its files, and those that were applied or made through the API.
 /// A rule set is checked, tested and activated as a whole or not at all.
@@ -60,6 +61,9 @@ package final class RuleDeployment: Sendable {
     }
 
     package var active: ActiveRules { installer.active }
+
+    /// The active rules and actions as they were compiled.
+    var definitions: RuleSetDefinition { installer.definitions }
 
     /// From here on, activates whatever the cluster commits.
     package func followCluster() { source.follow() }

@@ -111,6 +111,14 @@ package final class RuleEditor: Sendable {
         try APIRuleSet.compile(draft, compiler.loadOptions(in: source.state))
     }
 
+    /// The same, with its problems.
+    /// - Parameter actions: the ids of the existing actions that it may name.
+    func load(draft: RuleObjectDocument, actions: Set<String>) -> LoadedRules {
+        var options = compiler.loadOptions(in: source.state)
+        options.externalActions = actions
+        return APIRuleSet.load(draft, options)
+    }
+
     /// The active rule files; the API's objects are one file, without secrets. Files without `version: 1` come first,
     /// so that they mean the same when all are concatenated.
     package func exported() -> [(owner: String, file: RuleFileContent)] {

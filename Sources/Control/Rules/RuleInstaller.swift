@@ -14,6 +14,7 @@ final class RuleInstaller: Sendable {
         /// By rule, the generation that last changed it.
         var ruleGenerations: [String: Int] = [:]
         var incomplete = IncompleteRules()
+        var definitions = RuleSetDefinition()
     }
 
     let active: ActiveRules
@@ -30,6 +31,8 @@ final class RuleInstaller: Sendable {
     }
 
     var generation: Int { state.withLock { $0.generation } }
+
+    var definitions: RuleSetDefinition { state.withLock { $0.definitions } }
 
     var missingRules: [(id: String, reason: String)] {
         state.withLock { $0.incomplete.failures }.sorted { $0.key < $1.key }.filter { $0.key.hasPrefix("rule:") }
@@ -59,6 +62,7 @@ final class RuleInstaller: Sendable {
         let changes = try active.install(rules.loaded, mayFail: mayFail)
         compiler.remember(referencedFiles: rules.files)
         state.withLock { state in
+            state.definitions = rules.loaded.definition
             state.generation = generation.map { Int($0.number) } ?? state.generation + 1
             for id in changes.removed { state.ruleGenerations[id] = nil }
             for id in changes.added + changes.changed { state.ruleGenerations[id] = state.generation }

@@ -3,7 +3,7 @@ import JSONTree
 
 /// Masks the secrets in a rule, action or connector, and puts them back when a caller returns the mask.
 enum RuleSecrets {
-    private static let mask = "******"
+    static let mask = "******"
     private static let secretKeys: Set = ["password", "secret", "previous_secret", "client_secret", "bearer"]
     private static let urlKeys: Set = ["url", "path", "proxy", "token_url", "webhook", "http"]
     /// Mappings whose keys the user chooses.
@@ -36,8 +36,18 @@ enum RuleSecrets {
         }
     }
 
+    /// A header that is not named like a credential may still hold a URL with one.
+    static func masked(headerValue text: String) -> String {
+        masked(.string(text), key: "", isFree: true).string ?? text
+    }
+
+    static func masked(binaryBody bytes: [UInt8]) -> [UInt8] {
+        let latin1 = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
+        return masked(body: latin1).unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
+    }
+
     /// A template in JSON or form encoding.
-    private static func masked(body: String) -> String {
+    static func masked(body: String) -> String {
         [#/(")([\w-]+)("\s*:\s*")((?:[^"\\]|\\.)+)/#, #/(^|[&?])([\w-]+)(=)([^&"\s]+)/#].reduce(body) { text, pattern in
             text.replacing(pattern) { match in
                 let isSecret = CredentialName.isOne(String(match.2)) && !isReference(String(match.4), inTemplate: true)

@@ -20,10 +20,12 @@ enum ArchiveRoutes {
 
     private static let filters = [
         "archive", "since", "until", "client", "topic", "events", "id", "where", "select", "limit", "cursor", "follow",
+        "text", "order",
     ]
 
     static let all: [Route] = [
-        .raw(.post, "/archive/query", "Search the archives of all nodes, the oldest row first", .read) { request in
+        .raw(.post, "/archive/query", "Search the archives of all nodes, the oldest or the newest row first", .read) {
+            request in
             try request.rejectMembers(except: filters)
             return try rows(request.decode(ArchiveQuery.self), request)
         }.with(\.bodyType, ArchiveQuery.self).with(\.replyType, Rows.self),
@@ -55,7 +57,7 @@ enum ArchiveRoutes {
         },
         .raw(
             .get, "/clients/{clientid}/timeline", "List a client's archived events, also after it has gone", .read,
-            query: ["since", "until", "cursor", .init("event", .array), .init("limit", .integer)]
+            query: ["since", "until", "cursor", "order", .init("event", .array), .init("limit", .integer)]
         ) { request in
             var query = ArchiveQuery()
             (query.client, query.since, query.until) = (
@@ -65,6 +67,7 @@ enum ArchiveRoutes {
                 request.string("cursor"), request.strings("event"),
                 try request.integer("limit", in: 1...Window.maxLimit)
             )
+            query.order = try request.value("order", "oldest or newest", ArchiveOrder.init)
             return try rows(query, request)
         }.with(\.replyType, Rows.self),
     ].map { (route: Route) in route.with(\.isStrict, true) }

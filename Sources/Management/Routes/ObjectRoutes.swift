@@ -13,7 +13,7 @@ enum ObjectRoutes {
     private typealias Objects = RuleObjectOperations
 
     /// Members of responses that clients send back.
-    private static let derived = [
+    static let derived = [
         "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions",
     ]
 

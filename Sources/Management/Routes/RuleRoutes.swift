@@ -15,28 +15,30 @@ enum RuleRoutes {
     }
 
     /// Members of responses that clients send back.
-    private static let derived = ["id", "from", "origin", "problems", "created_at", "last_modified_at"]
+    private static let derived = [
+        "id", "from", "origin", "problems", "created_at", "last_modified_at", "kind", "object_name", "sinks",
+        "revision", "metrics", "rate", "last_error",
+    ]
 
-    static let all = rules + trials
+    static let all = rules + trials + editing.map { $0.with(\.isStrict, true) }
 
     private static let rules: [Route] = [
         .get(
             "/rules", "List the rules",
-            query: [.init("enable", .boolean), "from", "like_id", "like_from", "match_from", "like_description"]
+            query: [
+                .init("enable", .boolean), "from", "like_id", "like_from", "match_from", "like_description", "search",
+                .init("metrics", .boolean),
+            ]
                 + Route.Parameter.paging, handler: list),
         .send(.post, "/rules", "Create a rule", status: 201, body: JSONValue.self) { request, body -> JSONValue in
             let id = body["id"]?.string ?? String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)
             return try put(id, body.removing(derived), .create, request)
         }.with(\.duplicateStatus, 400).with(\.bodyType, Definition.self),
-        .get("/rules/{id}", "Show a rule") { request -> JSONValue in
-            let rule = try request.run(RuleOperations.show, Target(id: request["id"]))
-            return info(
-                rule, try request.run(RuleObjectOperations.list, .init(kinds: [.rule])).first { $0.id == rule.id })
-        },
+        .get("/rules/{id}", "Show a rule", handler: show),
         .send(.put, "/rules/{id}", "Change the given members of a rule, or create it", body: JSONValue.self) {
-            try put($0["id"], $1.removing(derived), .merge, $0)
+            try put($0["id"], $1.removing(derived), .merge, $0, revision: $0.string("revision"))
         }
-        .with(\.bodyType, Definition.self),
+        .with(\.bodyType, Definition.self).with(\.parameters, ["revision"]),
         .change(.delete, "/rules/{id}", "Delete a rule") {
             try $0.run(RuleObjectOperations.delete, .init(key: key($0["id"])))
         },
@@ -64,6 +66,29 @@ enum RuleRoutes {
         .with(\.isStrict, true),
     ]
 
+    private static let editing: [Route] = [
+        .get("/rule_events", "List the events with their columns and an example") { _ in SQLVocabulary.events },
+        .get("/rule_functions", "List the SQL functions") { _ in SQLVocabulary.functions },
+        .send(
+            .post, "/preview", "Show what a draft of a rule or webhook would do with one event",
+            body: PreviewOperations.Draft.self
+        ) { request, draft -> PreviewOperations.Preview in
+            try request.rejectMembers(except: ["kind", "name", "definition", "context"])
+            var draft = draft
+            draft.definition = draft.definition.removing(draft.kind == .rule ? derived : ObjectRoutes.derived)
+            return try request.run(PreviewOperations.preview, draft)
+        },
+        .send(
+            .post, "/rules_try_archive", "Evaluate a statement for the newest archived events",
+            body: ArchiveTrial.Request.self
+        ) { request, trial -> ArchiveTrial.Summary in
+            try request.rejectMembers(except: ["sql", "id", "limit"])
+            let summary = try request.run(ArchiveTrial.run, trial)
+            request.noteMissing(summary.missingNodes)
+            return summary
+        },
+    ]
+
     private static func key(_ id: String) -> ObjectKey { ObjectKey(kind: .rule, name: id) }
 
     private static func list(_ request: APIRequest) throws -> Listing<JSONValue> {
@@ -73,20 +98,49 @@ enum RuleRoutes {
             "like_description": { $0.description.contains($1) },
             "like_from": { rule, part in rule.from.contains { $0.contains(part) } },
             "match_from": { rule, topic in rule.from.contains { $0.matches(topic: topic) } },
+            "search": { $0.matches(search: $1) },
         ]
         let rules = try request.run(RuleOperations.list, Empty()).rules.filter { rule in
             (isEnabled ?? rule.enable) == rule.enable
                 && conditions.allSatisfy { name, holds in request.string(name).map { holds(rule, $0) } ?? true }
         }
-        let objects = Dictionary(try request.run(RuleObjectOperations.list, .init(kinds: [.rule])).map { ($0.id, $0) })
-        { $1 }
-        return try request.page(of: rules.map { info($0, objects[$0.id]) })
+        let window = try request.window()
+        let page = Array(rules.dropFirst(window.offset).prefix(window.limit))
+        var items = try described(page, request)
+        if try request.boolean("metrics") == true {
+            let answers = try request.gather(RuleOperations.counters, .init(ids: page.map(\.id)))
+            let counters = Dictionary(grouping: answers.flatMap(\.value), by: \.id)
+            items = zip(items, page).map { $0.adding(sum(counters[$1.id] ?? [])) }
+        }
+        return request.listing(items, count: rules.count, window)
+    }
+
+    private static func sum(_ nodes: [RuleOperations.Counters]) -> [String: JSONValue] {
+        let metrics = nodes.reduce(into: [String: Int]()) { $0.merge($1.metrics, uniquingKeysWith: +) }
+        return [
+            "metrics": .object(metrics.mapValues(JSONValue.integer)), "rate": .number(nodes.reduce(0) { $0 + $1.rate }),
+        ]
+    }
+
+    private static func show(_ request: APIRequest) throws -> JSONValue {
+        let rule = try request.run(RuleOperations.show, Target(id: request["id"]))
+        let errors = try request.gather(RuleOperations.show, Target(id: rule.id)).compactMap(\.value.lastError)
+        let newest = try errors.max { $0.at < $1.at }.map { try JSONValue(record: $0) }
+        return try described([rule], request)[0].adding(["last_error": newest ?? .null])
+    }
+
+    private static func described(_ rules: [RuleRecord], _ request: APIRequest) throws -> [JSONValue] {
+        let query = RuleObjectOperations.Query(kinds: [.rule, .webhook, .archive], rules: rules.map(\.id))
+        let objects = Dictionary(try request.run(RuleObjectOperations.list, query).map { ($0.id, $0) }) { $1 }
+        return rules.map { info($0, objects[$0.id]) }
     }
 
     private static func put(
-        _ id: String, _ definition: JSONValue, _ mode: RuleObjectOperations.Mode, _ request: APIRequest
+        _ id: String, _ definition: JSONValue, _ mode: RuleObjectOperations.Mode, _ request: APIRequest,
+        revision: String? = nil
     ) throws -> JSONValue {
-        let object = try request.run(RuleObjectOperations.put, .init(key: key(id), definition: definition, mode: mode))
+        let object = try request.run(
+            RuleObjectOperations.put, .init(key: key(id), definition: definition, mode: mode, revision: revision))
         return info(try request.run(RuleOperations.show, Target(id: object.id)), object)
     }
 
@@ -100,6 +154,8 @@ enum RuleRoutes {
         var info = running.adding(definition).adding([
             "id": .string(rule.id), "enable": .boolean(rule.enable), "from": .array(rule.from.map(JSONValue.string)),
             "origin": .string(rule.origin), "problems": .array(rule.problems.map(JSONValue.string)),
+            "kind": .string((object?.kind ?? .rule).rawValue), "object_name": .string(object?.name ?? rule.id),
+            "sinks": .array((rule.sinks ?? []).map(JSONValue.string)), "revision": .string(object?.revision ?? ""),
         ])
         for name in ["created_at", "last_modified_at"] {
             let time = definition["metadata"]?[name]?.integer.flatMap { (0..<1 << 45).contains($0) ? Int64($0) : nil }
@@ -110,6 +166,14 @@ enum RuleRoutes {
 }
 
 extension RuleRecord {
+    /// Whether the text is a part of what a list shows of the rule, in any case, or a topic that its FROM takes.
+    fileprivate func matches(search text: String) -> Bool {
+        let part = Array(text.lowercased().utf8)
+        let texts = [id, description] + from + actions.map(\.name) + (sinks ?? [])
+        return part.isEmpty || texts.contains { $0.lowercased().utf8.firstRange(of: part) != nil }
+            || from.contains { $0.matches(topic: text) }
+    }
+
     /// With EMQX's further names. No row fails because its sink is out of service: it waits.
     var emqxMetrics: [String: Int] {
         metrics.merging([

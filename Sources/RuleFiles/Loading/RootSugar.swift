@@ -26,12 +26,14 @@ enum RootSugar {
         let form = object.kind == .webhook ? "webhook" : object.node["path"] == nil ? "archive" : "file"
         let own = ["trigger", "topics", "enable", "description"] + (form == "archive" ? ["events", "deliveries"] : [])
         let options = object.kind == .webhook ? [] : ruleOptions
+        let condition = object.kind == .webhook ? object.node["when"] : nil
         let head = object.node.made(.mapping(entries.filter { own.contains($0.name) }), style: .block)
         let fields = FieldSet(
             object.kind == .webhook ? "webhooks" : "archive", [trigger, enable, description, events, deliveries])
         guard let values = fields.read(head, &context) else { return nil }
         var rest = object.node
         rest.content = .mapping(entries.filter { !own.contains($0.name) && !options.contains($0.name) })
+        if condition != nil { rest = rest.removing("when").0 }
         if form == "archive", rest["folder"] == nil {
             rest = rest.adding("folder", object.key.made(.scalar(object.name), style: .folded))
         }
@@ -44,7 +46,9 @@ enum RootSugar {
         var rule = object.node.made(.mapping([]), style: .block)
         let place = values.node(trigger) ?? object.key
         rule = rule.adding("sql", place.made(.scalar(sql), style: .folded))
-        rule = rule.adding("actions", place.made(.sequence([object.node.made(.mapping([])).adding(form, rest)])))
+        var action = object.node.made(.mapping([])).adding(form, rest)
+        if let condition, !condition.isNull { action = action.adding("when", condition) }
+        rule = rule.adding("actions", place.made(.sequence([action])))
         for field in ["enable", "description"] + options {
             if let value = object.node[field] { rule = rule.adding(field, value) }
         }

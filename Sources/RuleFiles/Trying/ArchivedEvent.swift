@@ -34,6 +34,12 @@ final class ArchivedEvent: EventColumns {
         return .undefined
     }
 
+    /// Empty unless the column has a text.
+    func text(of column: Column) -> String {
+        guard let index = present.firstIndex(of: column), values[index].isText else { return "" }
+        return String(decoding: values[index].bytes, as: UTF8.self)
+    }
+
     /// Becomes the event of a line, which must outlive it.
     func read(_ line: Bytes, in arena: Arena) throws(BadLine) {
         let root: Value

@@ -10,6 +10,9 @@ package struct TriedRule {
     /// Whether the statement is a FOREACH, which can give several rows.
     package var isForeach: Bool { rule.plan.steps.contains { $0.kind == .element } }
 
+    /// Whether FROM has a topic filter.
+    package var takesPublishes: Bool { rule.topics.contains { if case .filter = $0 { true } else { false } } }
+
     /// A finding about the statement, with its picture.
     package struct Finding: Sendable {
         package let isError: Bool
@@ -18,6 +21,7 @@ package struct TriedRule {
         package let hint: String?
         package let line: Int
         package let column: Int
+        package let utf16Span: Range<Int>
         /// Several lines: message, source line, caret, hint.
         package let picture: String
     }
@@ -27,11 +31,14 @@ package struct TriedRule {
         _ sql: String, environment: [String: String] = [:]
     ) -> (rule: TriedRule?, findings: [Finding]) {
         let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "try")
+        func offset(_ bytes: Int) -> Int { String(decoding: sql.utf8.prefix(bytes), as: UTF8.self).utf16.count }
         let findings = diagnostics.map { diagnostic in
             let (line, column) = Diagnostic.position(of: diagnostic.span.lowerBound, in: sql)
             return Finding(
                 isError: diagnostic.severity == .error, code: diagnostic.code.rawValue, message: diagnostic.message,
-                hint: diagnostic.hint, line: line, column: column, picture: diagnostic.rendered(in: sql))
+                hint: diagnostic.hint, line: line, column: column,
+                utf16Span: offset(diagnostic.span.lowerBound)..<offset(diagnostic.span.upperBound),
+                picture: diagnostic.rendered(in: sql))
         }
         return (compiled.map { TriedRule(rule: $0, environment: environment) }, findings)
     }
@@ -169,6 +176,11 @@ package struct TriedRule {
         }
         return .failed(name: error.name, explanation: error.explanation, picture: picture)
     }
+}
+
+extension TriedRule {
+    /// Without an environment.
+    package init(_ definition: RuleDefinition) { self.init(rule: definition.compiled, environment: [:]) }
 }
 
 /// Shows a place in a payload, which may be any bytes.

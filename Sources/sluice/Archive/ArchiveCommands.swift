@@ -20,6 +20,7 @@ struct ArchiveCommands: ParsableCommand {
             [String] = []
         @Option(help: "The columns to print, as after SELECT in a rule.") var select: String?
         @Option(help: "Stop after so many rows.") var limit: Int?
+        @Flag(help: "Begin with the newest row.") var newestFirst = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
         @OptionGroup var source: ArchiveSource
@@ -29,6 +30,7 @@ struct ArchiveCommands: ParsableCommand {
                 guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit is at least 1") }
                 var query = filter.query
                 (query.events, query.select, query.follow) = (event.isEmpty ? nil : event, select, follow)
+                query.order = newestFirst ? .newest : nil
                 var printer = RowPrinter(
                     format ?? (source.target.json || isatty(1) == 0 ? .jsonl : .table), hasSelection: select != nil)
                 try ArchivePager(search: search, limit: limit, allowsPartial: filter.allowPartial).run(query) {

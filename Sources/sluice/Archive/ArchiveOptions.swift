@@ -10,6 +10,7 @@ struct ArchiveFilterOptions: ParsableArguments {
     @Option(help: "Only this client's rows.") var client: String?
     @Option(help: "Only topics that this filter matches.") var topic: String?
     @Option(help: "Only the rows about this message.") var id: String?
+    @Option(help: "Only rows with this text in the payload, topic or client id.") var text: String?
     @Option(
         name: .customLong("where"),
         help: ArgumentHelp("A condition in rule SQL, such as 'payload.temp > 40'.", valueName: "sql")) var condition:
@@ -23,6 +24,7 @@ struct ArchiveFilterOptions: ParsableArguments {
         var query = ArchiveQuery()
         (query.since, query.until, query.client, query.topic) = (since, until, client, topic)
         (query.id, query.where, query.archive, query.cursor) = (id, condition, archive, cursor)
+        query.text = text
         return query
     }
 }

@@ -1,0 +1,131 @@
+import Archive
+import RuleFiles
+
+/// Evaluates a statement for the newest archived events of all nodes. Nothing is stored or sent.
+package enum ArchiveTrial {
+    package struct Request: ControlMessage {
+        package var sql: String
+        /// An existing rule to compare with.
+        package var id: String?
+        package var limit: Int?
+    }
+
+    package struct Change: ControlMessage {
+        package var id: String
+        package var topic: String
+        /// One JSON text per row.
+        package var before: [String]
+        package var after: [String]
+    }
+
+    /// read = passed + filtered + failed.
+    package struct Summary: ControlMessage {
+        package var read = 0
+        package var passed = 0
+        package var filtered = 0
+        package var failed = 0
+        package var rows = 0
+        @Nullable package var firstError: String? = nil
+        /// False if the time ran out, a node did not answer or a file is damaged.
+        package var complete = true
+        /// The events whose rows differ from those of the compared rule.
+        @Nullable package var changed: Int? = nil
+        package var changes: [Change] = []
+        package var missingNodes: [String] = []
+    }
+
+    private static let maxEvents = 10_000
+    private static let maxChanges = 20
+    /// Of the rows on each side of a change, unless the first is larger.
+    private static let maxChangeBytes = 64 * 1024
+    private static let timeLimit = Duration.seconds(5)
+
+    package static let run = ControlOperation<Request, Summary>.query("rules.try-archive", .administer) {
+        plane, caller, request in
+        guard (1...maxEvents).contains(request.limit ?? 1) else {
+            throw ControlError(.invalid, "limit must be a number from 1 to \(maxEvents)")
+        }
+        let comparison = StatementComparison(
+            try SQLOperations.compileValid(request.sql),
+            previous: try request.id.map { try statement(of: $0, plane, caller) })
+        guard try !plane.archive.sinks.isEmpty || hasFiles(plane, caller) else {
+            throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
+        }
+        var summary = Summary(changed: request.id == nil ? nil : 0)
+        try evaluate(comparison, limit: request.limit ?? 1000, into: &summary) {
+            try ArchiveOperations.search($0, plane, caller)
+        }
+        return summary
+    }.slow
+
+    private static func hasFiles(_ plane: ControlPlane, _ caller: Caller) throws(ControlError) -> Bool {
+        try plane.gather(ArchiveOperations.files, .init(), as: caller).values.contains { !$0.isEmpty }
+    }
+
+    private static func statement(of id: String, _ plane: ControlPlane, _ caller: Caller) throws -> TriedRule {
+        let id = try RuleOperations.show.body(plane, caller, Target(id: id)).id
+        guard let rule = plane.rules.definitions.rule(id), rule.writtenSQL == nil else {
+            throw ControlError(.rejected, "the SQL of \"\(id)\" refers to variables or files, so it cannot be compared")
+        }
+        return try SQLOperations.compileValid(rule.sql)
+    }
+
+    private static func evaluate(
+        _ comparison: StatementComparison, limit: Int, into summary: inout Summary,
+        search: (ArchiveOperations.Search) throws -> (pages: [ArchivePage], missing: [String])
+    ) throws {
+        let deadline = ContinuousClock.now + timeLimit
+        var request = ArchiveOperations.Search(filter: ArchiveFilter(), limit: limit, order: .newest)
+        request.filter.sources = .init(filters: comparison.filters, events: comparison.events)
+        // By the hash of a row, the archive that had it first: several may record the same event.
+        var archives: [Int: String] = [:]
+        repeat {
+            request.limit = min(limit - summary.read, Window.maxLimit)
+            let (pages, missing) = try search(request)
+            let page = ArchivePage(merging: pages, limit: request.limit, order: .newest)
+            summary.missingNodes = Set(summary.missingNodes + missing).sorted()
+            summary.complete = summary.complete && missing.isEmpty && page.damage.isEmpty
+            for match in page.matches {
+                guard .now < deadline else { return summary.complete = false }
+                let first = archives[match.json.hashValue] ?? match.position.archive
+                archives[match.json.hashValue] = first
+                guard first == match.position.archive else { continue }
+                if let outcome = comparison.run(match.json) {
+                    add(outcome, to: &summary)
+                } else {
+                    summary.complete = false
+                }
+            }
+            guard let next = page.next, summary.read < limit else { return }
+            request.after = next
+        } while .now < deadline
+        summary.complete = false
+    }
+
+    private static func add(_ outcome: StatementComparison.Outcome, to summary: inout Summary) {
+        summary.read += 1
+        summary.rows += outcome.rows.count
+        summary.firstError = summary.firstError ?? outcome.error
+        if outcome.error != nil {
+            summary.failed += 1
+        } else if outcome.rows.isEmpty {
+            summary.filtered += 1
+        } else {
+            summary.passed += 1
+        }
+        guard let before = outcome.previousRows, before != outcome.rows else { return }
+        summary.changed = (summary.changed ?? 0) + 1
+        guard summary.changes.count < maxChanges else { return }
+        summary.changes.append(
+            Change(id: outcome.id, topic: outcome.topic, before: bounded(before), after: bounded(outcome.rows)))
+    }
+
+    private static func bounded(_ rows: [String]) -> [String] {
+        var bytes = 0
+        return Array(
+            rows.prefix { row in
+                defer { bytes += row.utf8.count }
+                return bytes < maxChangeBytes
+            })
+    }
+}

@@ -1,0 +1,156 @@
+import Buffers
+import ConfigSchema
+import Foundation
+import JSONTree
+import RuleFiles
+import Sinks
+
+/// Checks a draft of a rule or webhook, and evaluates as much of it as is valid.
+struct DraftPreview {
+    private let request: PreviewOperations.Draft
+    private let rules: RuleDeployment
+    private let actions: [ActionDefinition]
+    private var document: RuleObjectDocument
+    private var result = PreviewOperations.Preview()
+
+    static func run(_ request: PreviewOperations.Draft, _ rules: RuleDeployment) throws(ControlError)
+        -> PreviewOperations.Preview
+    {
+        var preview = try DraftPreview(request, rules)
+        try preview.run()
+        return preview.result
+    }
+
+    private init(_ request: PreviewOperations.Draft, _ rules: RuleDeployment) throws(ControlError) {
+        guard let members = request.definition.members else {
+            throw ControlError(.rejected, "the definition must be a JSON object")
+        }
+        (self.request, self.rules, actions) = (request, rules, rules.definitions.actions.filter { $0.owner == nil })
+        let (kind, value): (RuleObjectDocument.Kind, JSONValue) = (
+            request.kind == .rule ? .rule : .webhook, .object(members.filter { $0.value != .null })
+        )
+        document = RuleObjectDocument(kind, name: request.name ?? "", value: value)
+        do { try APIRuleSet.checkName(of: document) } catch {
+            result.problems.append(error.message)
+            document = RuleObjectDocument(kind, name: "draft", value: value)
+        }
+    }
+
+    private mutating func run() throws(ControlError) {
+        var shown = document
+        shown.value = RuleSecrets.masked(document.value)
+        restoreSecrets()
+        let (statement, draft) = document.kind == .rule ? try compileRule() : compileWebhook()
+        let preview = statement.flatMap { evaluate($0, draft) }
+        if let preview { result.add(preview) }
+        result.yaml = PreviewFile.text(shown, preview: preview)
+    }
+
+    private mutating func restoreSecrets() {
+        let stored = rules.editor.catalog.entries[document.id].flatMap { $0.origin == nil ? $0.document : nil }
+        do { document.value = try RuleSecrets.restored(document.value, from: stored?.value) } catch {
+            result.problems.append(error.message)
+        }
+    }
+
+    private mutating func compileRule() throws(ControlError) -> (TriedRule?, RulePreview.Draft?) {
+        guard let sql = document.value["sql"]?.string else { return (nil, load(document)) }
+        let (statement, findings) = try SQLOperations.compile(sql)
+        result.diagnostics = findings.prefix(RulePreview.maxItems).map(PreviewOperations.Diagnostic.init)
+        guard let statement else {
+            // With a valid statement, only the problems in the rest of the rule remain.
+            var rest = document
+            rest.value["sql"] = "SELECT * FROM \"$events/client_ping\""
+            _ = load(rest)
+            return (nil, nil)
+        }
+        let draft = load(document)
+        return (draft?.statement ?? statement, draft)
+    }
+
+    private mutating func compileWebhook() -> (TriedRule?, RulePreview.Draft?) {
+        if let draft = load(document) { return (draft.statement, draft) }
+        var trigger = document
+        trigger.value = .object(document.value.members?.filter { ["trigger", "topics"].contains($0.key) } ?? [:])
+        return (rules.editor.load(draft: trigger, actions: []).definition.rules.first.map(TriedRule.init), nil)
+    }
+
+    private mutating func load(_ document: RuleObjectDocument) -> RulePreview.Draft? {
+        let loaded = rules.editor.load(draft: document, actions: Set(actions.map(\.id)))
+        result.problems += APIRuleSet.errors(in: loaded).prefix(20)
+        return RulePreview.Draft(loaded, isWebhook: document.kind == .webhook, existingActions: actions)
+    }
+
+    /// An invalid context is reported, and the example event takes its place.
+    private mutating func evaluate(_ statement: TriedRule, _ draft: RulePreview.Draft?) -> RulePreview? {
+        for context in [request.context ?? [:], [:]] {
+            do {
+                return try RulePreview(statement, draft: draft, Self.event(context, for: statement))
+            } catch {
+                result.problems.append("context: " + "\(error)".replacing(#/^--\w+: /#, with: ""))
+            }
+        }
+        return nil
+    }
+
+    private static func event(_ context: [String: JSONValue], for statement: TriedRule) throws(ControlError)
+        -> TryRequest
+    {
+        var context = context.filter { $0.value != .null }
+        let encoded = context.removeValue(forKey: "payload_base64")
+        if context["event_type"] == "message.publish" || context["event_type"] == nil && statement.takesPublishes {
+            context["event_type"] = "message_publish"
+        }
+        var request = SQLOperations.event(context)
+        // An inline test's clock has whole seconds.
+        request.nowNanoseconds -= request.nowNanoseconds % 1_000_000_000
+        guard let encoded else { return request }
+        guard let bytes = encoded.string.flatMap({ Data(base64Encoded: $0) }) else {
+            throw ControlError(.rejected, "payload_base64 is not Base64")
+        }
+        request.payload = Array(bytes)
+        request.settings.removeAll { $0.hasPrefix("payload=") }
+        return request
+    }
+}
+
+extension PreviewOperations.Preview {
+    fileprivate mutating func add(_ preview: RulePreview) {
+        func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
+        (rows, reason, message) = (preview.rows, preview.reason, preview.message)
+        row = rows.first.flatMap { JSONValue(Array($0.utf8)) }
+        requests = preview.requests.map(PreviewOperations.Request.init)
+        published = preview.published.map {
+            .init(topic: text($0.topic), payload: text($0.payload), qos: $0.qos, retain: $0.retain)
+        }
+        lines = preview.lines.map { .init(action: $0.action, path: $0.path, text: text($0.text)) }
+        unrendered = preview.unrendered.map { .init(action: $0.action, reason: $0.reason) }
+    }
+}
+
+extension PreviewOperations.Request {
+    /// Masks what is masked in a definition.
+    fileprivate init(_ request: RulePreview.Request) {
+        let text = request.body.flatMap { String(validating: $0, as: UTF8.self) }
+        let headers = request.headers.map { name, value in
+            let isCredential = CredentialName.isOne(name) && name.lowercased() != "idempotency-key"
+            return (name, isCredential ? RuleSecrets.mask : RuleSecrets.masked(headerValue: value))
+        }
+        self.init(
+            action: request.action, method: request.method,
+            url: RuleSecrets.masked(["url": .string(request.url)])["url"]?.string ?? "",
+            headers: Dictionary(headers) { first, _ in first },
+            body: text.map(RuleSecrets.masked(body:))
+                ?? request.body.map { Data(RuleSecrets.masked(binaryBody: $0)).base64EncodedString() },
+            bodyEncoding: text == nil && request.body != nil ? "base64" : "utf8")
+    }
+}
+
+extension PreviewOperations.Diagnostic {
+    fileprivate init(_ finding: TriedRule.Finding) {
+        self.init(
+            severity: finding.isError ? "error" : "warning", code: finding.code, message: finding.message,
+            hint: finding.hint, line: finding.line, column: finding.column, start: finding.utf16Span.lowerBound,
+            end: finding.utf16Span.upperBound)
+    }
+}
