@@ -18,6 +18,8 @@ OPEN_ROUTES = {
     ("GET", "/status"),
     ("GET", "/api/v5/status"),
     ("POST", "/api/v5/login"),
+    ("GET", "/api/v5/setup"),
+    ("POST", "/api/v5/setup"),
     ("GET", "/api/v5/load_rebalance/availability_check"),
     ("GET", "/api/v5/prometheus/stats"),
     ("GET", "/api/v5/prometheus/auth"),
@@ -74,7 +76,7 @@ def wait_for_status(nodes, authorization, status):
 
 def test_only_the_stated_routes_are_open(node, routes):
     assert {route for route, permission in routes.items() if permission == "anyone"} == OPEN_ROUTES
-    for method, path in OPEN_ROUTES - {("POST", "/api/v5/login")}:
+    for method, path in OPEN_ROUTES - {("POST", "/api/v5/login"), ("POST", "/api/v5/setup")}:
         node.api.using(None).expect(200, method, path)
 
 

@@ -8,7 +8,6 @@ enum DashboardFiles {
     private struct File {
         let contentType: String
         let bytes: [UInt8]
-        /// Nil if it is not smaller.
         let gzipped: [UInt8]?
         /// With its quotes.
         let tag: String
@@ -61,7 +60,7 @@ enum DashboardFiles {
         let suffix = String(cString: file.path).components(separatedBy: ".").last ?? ""
         return File(
             contentType: contentTypes[suffix] ?? "application/octet-stream", bytes: bytes,
-            gzipped: GzipEncoder.shrinking(bytes),
+            gzipped: GzipEncoder.compressing(bytes),
             tag: "\"\(Data(HashFunction.sha256.hash(bytes).prefix(18)).base64EncodedString())\"")
     }
 

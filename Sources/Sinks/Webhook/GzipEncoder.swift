@@ -19,12 +19,12 @@ package final class GzipEncoder {
         stream.deallocate()
     }
 
-    /// - Returns: the compressed bytes; nil if they are not fewer, or if zlib gets no memory.
-    package static func shrinking(_ bytes: [UInt8]) -> [UInt8]? {
+    /// - Returns: nil if zlib gets no memory.
+    package static func compressing(_ bytes: [UInt8]) -> [UInt8]? {
         guard let encoder = try? GzipEncoder() else { return nil }
         let output = OutputBuffer()
         bytes.withUnsafeBytes { encoder.compress($0, into: output) }
-        return output.count < bytes.count ? Array(output.bytes) : nil
+        return Array(output.bytes)
     }
 
     /// Replaces the output with the compressed bytes, which are fewer than 4 GiB.
