@@ -134,13 +134,15 @@ struct APIRuleSet {
     /// Without their positions, which are in files that the caller has never seen, and with webhooks by their own names.
     static func errors(in loaded: LoadedRules) -> [String] {
         loaded.problems.filter { $0.severity == .error }.map {
-            let text = "\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? "")
-            guard text.contains("_WH_D") else { return text }
-            return text.replacing(#/(?:connectors\.http|actions\.http|rules)\.([\w-]+)_WH_D(?:~1|\.actions\.1)?/#) {
-                "webhooks.\($0.1)"
-            }
-            .replacing(#/(?:http:)?([\w-]+)_WH_D~1/#) { $0.1 }
+            namingWebhooks("\($0.code): \($0.message)" + ($0.hint.map { "; \($0)" } ?? ""))
         }
+    }
+
+    /// Replaces the rule, action and connector that a webhook is made of with the webhook.
+    static func namingWebhooks(_ text: String) -> String {
+        guard text.contains("_WH_D") else { return text }
+        let path = #/(?:connectors|actions|rules)\.(?:http\.)?([\w-]+)_WH_D(?:~1|\.actions\.1)?/#
+        return text.replacing(path) { "webhooks.\($0.1)" }.replacing(#/(?:http:)?([\w-]+)_WH_D~1/#) { $0.1 }
     }
 
     private static func restricted(_ options: RuleFileLoader.LoadOptions) -> RuleFileLoader.LoadOptions {

@@ -60,7 +60,7 @@ struct DraftPreview {
         guard let statement else {
             // With a valid statement, only the problems in the rest of the rule remain.
             var rest = document
-            rest.value["sql"] = "SELECT * FROM \"$events/client_ping\""
+            rest.value["sql"] = "SELECT * FROM \"sluice/draft\""
             _ = load(rest)
             return (nil, nil)
         }
@@ -98,9 +98,8 @@ struct DraftPreview {
     {
         var context = context.filter { $0.value != .null }
         let encoded = context.removeValue(forKey: "payload_base64")
-        if context["event_type"] == "message.publish" || context["event_type"] == nil && statement.takesPublishes {
-            context["event_type"] = "message_publish"
-        }
+        let event = context["event_type"] ?? context["event"] ?? .string(statement.defaultEvent)
+        context["event_type"] = event == "message.publish" ? "message_publish" : event
         var request = SQLOperations.event(context)
         // An inline test's clock has whole seconds.
         request.nowNanoseconds -= request.nowNanoseconds % 1_000_000_000
@@ -124,7 +123,7 @@ extension PreviewOperations.Preview {
             .init(topic: text($0.topic), payload: text($0.payload), qos: $0.qos, retain: $0.retain)
         }
         lines = preview.lines.map { .init(action: $0.action, path: $0.path, text: text($0.text)) }
-        unrendered = preview.unrendered.map { .init(action: $0.action, reason: $0.reason) }
+        unrendered = preview.unrendered.map { .init(action: $0.action, reason: APIRuleSet.namingWebhooks($0.reason)) }
     }
 }
 

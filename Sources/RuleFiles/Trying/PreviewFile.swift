@@ -3,16 +3,44 @@ import JSONTree
 
 /// Writes a draft as a rule file.
 package enum PreviewFile {
-    /// - Parameter preview: becomes the inline test of a rule.
+    /// What the test has in place of each secret. It is also a valid signing secret.
+    private static let testSecret = "whsec_" + String(repeating: "A", count: 32)
+
+    /// - Parameters:
+    ///   - document: with its secrets masked. A rule file may hold none, so they become environment variables.
+    ///   - preview: becomes the inline test of a rule.
     package static func text(_ document: RuleObjectDocument, preview: RulePreview?) -> String {
+        var (document, variables) = (document, [String]())
+        let prefix = document.name.uppercased().replacing("-", with: "_")
+        document.value = replacingMasks(in: document.value) {
+            variables.append("SECRET_\(prefix)_\(variables.count + 1)")
+            return "${env:\(variables[variables.count - 1])}"
+        }
         guard document.kind == .rule, let preview else { return text(document, test: nil) }
         // The actions may be defined elsewhere, and do not change the rows.
         var bare = document
         (bare.value["actions"], bare.value["on_error"]) = (nil, nil)
-        let passing = tests(of: preview).first { test in
+        var passing = tests(of: preview).first { test in
             RuleTestRunner.run([SourceFile(name: "preview.yaml", text: text(bare, test: test))]).map(\.passed) == [true]
         }
+        if !variables.isEmpty {
+            passing?["env"] = .object(Dictionary(uniqueKeysWithValues: variables.map { ($0, .string(testSecret)) }))
+        }
         return text(document, test: passing)
+    }
+
+    private static func replacingMasks(in value: JSONValue, with reference: () -> String) -> JSONValue {
+        switch value {
+        case .string(let text): return .string(text.replacing(#/\*{6}/#) { _ in reference() })
+        case .array(let items): return .array(items.map { replacingMasks(in: $0, with: reference) })
+        case .object(var members):
+            // There, asterisks are ordinary text.
+            for key in members.keys.sorted() where !["sql", "when", "description"].contains(key) {
+                members[key] = members[key].map { replacingMasks(in: $0, with: reference) }
+            }
+            return .object(members)
+        default: return value
+        }
     }
 
     /// The most exact first. YAML cannot express every row, and `sample` may hold the event back.

@@ -10,8 +10,11 @@ package struct TriedRule {
     /// Whether the statement is a FOREACH, which can give several rows.
     package var isForeach: Bool { rule.plan.steps.contains { $0.kind == .element } }
 
-    /// Whether FROM has a topic filter.
-    package var takesPublishes: Bool { rule.topics.contains { if case .filter = $0 { true } else { false } } }
+    /// The name of an event that FROM takes: a publish if it has a topic filter, else its first event.
+    package var defaultEvent: String {
+        let events = rule.topics.map { if case .event(let event) = $0 { event } else { EventName.messagePublish } }
+        return (events.contains(.messagePublish) ? .messagePublish : events.first ?? .messagePublish).rawValue
+    }
 
     /// A finding about the statement, with its picture.
     package struct Finding: Sendable {
