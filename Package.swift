@@ -64,6 +64,9 @@ let package = Package(
         // A start that SIGHUP does not end. Nobody imports it.
         .target(name: "CHangUp"),
 
+        // The files of Dashboard/, embedded.
+        .target(name: "CDashboard"),
+
         // CRC32C by the processor's instruction where it has one.
         .target(name: "CCRC32C"),
 
@@ -152,6 +155,7 @@ let package = Package(
             name: "Management",
             dependencies: [
                 "Archive", "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
+                "CDashboard", "Cryptography", "Sinks",
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "HummingbirdTLS", package: "hummingbird"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),

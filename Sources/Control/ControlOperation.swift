@@ -42,8 +42,12 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
         (Request.self, Response.self)
     }
 
-    package func run(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8] {
-        try ControlJSON.encode(plane.run(self, ControlJSON.decode(Request.self, from: json), as: caller))
+    package func run(json: [UInt8], on plane: ControlPlane, node: String?, as caller: Caller) throws(ControlError)
+        -> [UInt8]
+    {
+        let request = try ControlJSON.decode(Request.self, from: json)
+        guard let node else { return try ControlJSON.encode(plane.run(self, request, as: caller)) }
+        return try ControlJSON.encode(plane.run(self, request, as: caller, on: node))
     }
 
     package func gather(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8] {
@@ -55,7 +59,8 @@ package protocol AnyControlOperation: Sendable {
     var name: String { get }
     var permission: Permission { get }
     var types: (request: any ControlMessage.Type, response: any ControlMessage.Type) { get }
-    func run(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8]
+    /// - Parameter node: a member's name; nil for this node.
+    func run(json: [UInt8], on plane: ControlPlane, node: String?, as caller: Caller) throws(ControlError) -> [UInt8]
     /// Runs it on all members; the result is a ``Gathered``.
     func gather(json: [UInt8], on plane: ControlPlane, as caller: Caller) throws(ControlError) -> [UInt8]
 }

@@ -51,7 +51,7 @@ struct PeerOperations: Sendable {
             guard let operation = ControlOperations.byName[header.operation] else {
                 return .failure(.refused("it runs a version without \(header.operation)"))
             }
-            return .success([1] + (try operation.run(json: Array(parts[1]), on: plane, as: header.caller)))
+            return .success([1] + (try operation.run(json: Array(parts[1]), on: plane, node: nil, as: header.caller)))
         } catch let failure {
             return Result { () throws(ControlError) in [0] + (try ControlJSON.encode(failure)) }.mapError {
                 .refused($0.message)

@@ -1,0 +1,73 @@
+// Starts the dashboard, and shows the screen that the URL's fragment names.
+
+import { session } from "./core/api.js";
+import { h } from "./core/dom.js";
+import { loadLanguage, t } from "./core/i18n.js";
+import { applyTheme } from "./core/preferences.js";
+import { currentRoute } from "./core/router.js";
+import { errorState } from "./components/states.js";
+import { createShell } from "./components/shell.js";
+
+/**
+ * By the first segment of the path: the navigation entry, the module, and the module for a path with an id.
+ * @type {Map<string, [string, string, string?]>}
+ */
+const SCREENS = new Map([
+  ["", ["", "overview"]],
+  ["rules", ["rules", "rules", "rule"]],
+  ["new-rule", ["rules", "rule"]],
+  ["webhooks", ["webhooks", "webhooks", "webhook"]],
+  ["new-webhook", ["webhooks", "webhook"]],
+  ["deliveries", ["deliveries", "deliveries", "sink"]],
+  ["messages", ["messages", "messages", "message"]],
+  ["clients", ["clients", "clients", "client"]],
+  ["search", ["search", "search"]],
+]);
+
+/** @type {ReturnType<typeof createShell> | null} */
+let shell = null;
+let visit = new AbortController();
+
+async function show() {
+  visit.abort();
+  visit = new AbortController();
+  const { signal } = visit;
+  const { name, id, query } = currentRoute();
+  const [section, list, detail] = SCREENS.get(name) ?? ["", "overview"];
+  const root = h("div", { class: "page" });
+  const isSignedIn = session.current !== null;
+  const isNavigation = shell !== null;
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  if (isSignedIn) {
+    shell ??= createShell(restart);
+    shell.show(section, root);
+  } else {
+    closeShell();
+    document.body.replaceChildren(h("main", { class: "sign-in" }, root));
+  }
+  try {
+    const screen = await import(`./screens/${isSignedIn ? (id && detail) || list : "sign-in"}.js`);
+    if (signal.aborted) return;
+    if (isNavigation) shell?.focus();
+    await screen.render({ root, id, query, signal });
+  } catch (error) {
+    if (!signal.aborted) root.replaceChildren(h("h1", {}, t("This page cannot be shown")), errorState(error, show));
+  }
+}
+
+function closeShell() {
+  shell?.close();
+  shell = null;
+}
+
+/** Renders everything again, after a sign-in or a changed preference. */
+async function restart() {
+  applyTheme();
+  await loadLanguage();
+  closeShell();
+  await show();
+}
+
+addEventListener("hashchange", show);
+session.onChange(restart);
+restart();

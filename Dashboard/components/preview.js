@@ -1,0 +1,58 @@
+// What a draft of a rule or webhook makes of one event.
+
+import { h } from "../core/dom.js";
+import { t } from "../core/i18n.js";
+import { highlightedJSON, preformatted } from "./code.js";
+import { requestView } from "./http.js";
+import { displayName } from "./links.js";
+import { badge, notice } from "./states.js";
+
+/** @param {Preview} preview */
+export function whyNoRow({ reason, message }) {
+  if (!reason) return null;
+  /** @type {Record<string, string>} */
+  const reasons = {
+    from: t("No row: FROM does not match this input."),
+    where: t("No row: the condition filtered it out."),
+    incase: t("No row: INCASE filtered out every element."),
+    foreach: t("No row: FOREACH found no element."),
+    error: t("The statement fails on this input."),
+  };
+  return notice(
+    reason === "error" ? "bad" : "neutral",
+    h("strong", {}, reasons[reason]),
+    h("p", { lang: "en" }, message),
+  );
+}
+
+/**
+ * @param {Child} title
+ * @param {Child} content
+ */
+function part(title, content) {
+  return h("div", { class: "stack tight" }, h("h3", {}, title), content);
+}
+
+/** @param {Preview} preview */
+export function previewView(preview) {
+  const { diagnostics, problems, rows, requests, published, lines, unrendered } = preview;
+  const hasEffects = requests.length + published.length + lines.length > 0;
+  return [
+    diagnostics.some(({ severity }) => severity === "error") &&
+      notice("neutral", t("Fix the errors in the SQL first.")),
+    whyNoRow(preview),
+    rows.length > 0 &&
+      part(
+        badge("good", t("{n} row|{n} rows", { n: rows.length })),
+        rows.map((row) => preformatted(highlightedJSON(row))),
+      ),
+    problems.map((problem) => notice("bad", problem)),
+    unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
+    requests.map((request) => part(t("Request"), requestView(request))),
+    published.map(({ topic, qos, payload }) =>
+      part(t("Republish"), preformatted([h("strong", {}, topic), `  QoS ${qos}\n\n`, highlightedJSON(payload)])),
+    ),
+    lines.map(({ path, text }) => part(t("File"), preformatted([h("strong", {}, path), `\n\n${text}`]))),
+    hasEffects && h("small", { class: "muted" }, t("This is a preview. Nothing is sent.")),
+  ];
+}

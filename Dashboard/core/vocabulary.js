@@ -1,0 +1,142 @@
+// The node's codes in words. A code without an entry is shown as it is.
+
+import { t } from "./i18n.js";
+
+/**
+ * @param {Record<string, string>} table
+ * @param {string} code
+ */
+function lookUp(table, code) {
+  return Object.keys(table).includes(code) ? table[code] : code;
+}
+
+export function events() {
+  return {
+    "message.publish": t("Published"),
+    "message.delivered": t("Delivered"),
+    "message.acked": t("Acknowledged"),
+    "message.dropped": t("Message dropped"),
+    "delivery.dropped": t("Delivery dropped"),
+    "client.connected": t("Connected"),
+    "client.disconnected": t("Disconnected"),
+    "client.connack": t("Connection refused"),
+    "client.check_authz_complete": t("Access denied"),
+    "session.subscribed": t("Subscribed"),
+    "session.unsubscribed": t("Unsubscribed"),
+  };
+}
+
+/**
+ * An archive with an explicit trigger also records accepted connections and allowed access.
+ * @param {ArchiveRow} row
+ * @returns {[Tone, string]}
+ */
+export function eventOf(row) {
+  if (row.event === "client.connack" && row.reason === "success") return ["neutral", t("Connection accepted")];
+  const isCheck = row.event === "client.check_authz_complete";
+  if (isCheck && row.reason !== "deny") return ["neutral", t("Access allowed")];
+  const name = lookUp(events(), row.event);
+  if (isCheck || row.event === "client.connack" || row.event === "delivery.dropped") return ["bad", name];
+  if (row.event === "message.dropped") return [row.reason === "no_subscribers" ? "neutral" : "bad", name];
+  if (row.event === "client.disconnected") return [row.reason === "normal" ? "neutral" : "warning", name];
+  return [row.event === "client.connected" ? "good" : "neutral", name];
+}
+
+/**
+ * Why a connection ended or was refused, or why a message was dropped.
+ * @param {string} code
+ */
+export function reason(code) {
+  return lookUp(
+    {
+      normal: t("the client disconnected normally"),
+      disconnect_with_will_message: t("the client disconnected and asked for its will"),
+      kicked: t("kicked by an operator"),
+      discarded: t("replaced by a connection with a clean start"),
+      takenover: t("taken over by another connection"),
+      keepalive_timeout: t("keep alive expired"),
+      tcp_closed: t("the connection closed without a DISCONNECT"),
+      server_shutdown: t("the node stopped"),
+      protocol_error: t("protocol error"),
+      internal_error: t("malformed or oversized packet"),
+      quota_exceeded: t("quota exceeded"),
+      use_another_server: t("sent to another node"),
+      bad_username_or_password: t("wrong user name or password"),
+      not_authorized: t("not authorized"),
+      client_identifier_not_valid: t("invalid client id"),
+      banned: t("the client is banned"),
+      deny: t("denied by authorization"),
+      no_subscribers: t("no subscribers"),
+      queue_full: t("the session's queue was full"),
+      expired: t("the message expired"),
+      no_local: t("the subscription has the No Local option"),
+      qos0_msg: t("QoS 0 messages are not queued"),
+      too_large: t("larger than the client's maximum packet size"),
+      session_expired: t("the session expired"),
+      session_ended: t("the session ended with its connection"),
+      clean_start: t("the client connected with a clean start"),
+      session_replaced: t("a newer session replaced this one"),
+      receive_maximum_exceeded: t("too many open QoS 2 messages"),
+      topic_refused: t("the topic was refused"),
+      delayed_full: t("too many delayed messages"),
+      deleted: t("deleted by an operator"),
+      node_down: t("the session's node was down"),
+      node_queue_full: t("the queue for a down node was full"),
+      node_removed: t("the session's node was removed"),
+    },
+    code,
+  );
+}
+
+/**
+ * Of a request, or of a step in a trace.
+ * @param {string} code
+ * @returns {[Tone, string]}
+ */
+export function outcome(code) {
+  /** @type {Record<string, [Tone, string]>} */
+  const outcomes = {
+    published: ["good", t("Published")],
+    delivered: ["good", t("Delivered")],
+    acknowledged: ["good", t("Acknowledged")],
+    passed: ["good", t("Passed")],
+    "selected nothing": ["neutral", t("Filtered out")],
+    "not recorded": ["neutral", t("Not recorded")],
+    queued: ["warning", t("Queued")],
+    "in flight": ["warning", t("In flight")],
+    retry: ["warning", t("Retried")],
+    refused: ["bad", t("Refused")],
+    failed: ["bad", t("Error")],
+    dropped: ["bad", t("Dropped")],
+    "dead letter": ["bad", t("Dead letter")],
+  };
+  return outcomes[code] ?? ["neutral", code];
+}
+
+/** @param {string} name such as `node_down:n3@host` */
+export function alarmTitle(name) {
+  const [kind] = name.split(":");
+  const title = lookUp(
+    {
+      action: t("Deliveries are failing"),
+      rows_lost: t("Rows were not delivered"),
+      publishers_held: t("A full buffer is pausing publishers"),
+      dead_letters_dropped: t("Dead letters were dropped"),
+      archive_disk_low: t("The archive's disk is low"),
+      archive_maintenance: t("Archive files cannot be maintained"),
+      disk_full: t("The disk is full"),
+      storage_damaged: t("The store is damaged"),
+      storage_failed: t("The disk has failed"),
+      rules_not_loaded: t("Rule files were refused"),
+      rules_drift: t("Rule files differ between nodes"),
+      rules_incomplete: t("A node cannot run some rules"),
+      node_down: t("A node is down"),
+      cluster_no_quorum: t("The cluster has no quorum"),
+      cluster_excluded: t("The node was removed from its cluster"),
+      authentication: t("An authenticator is unavailable"),
+      authorization: t("An authorization source is unavailable"),
+    },
+    kind,
+  );
+  return title === kind ? name : title;
+}

@@ -1,0 +1,178 @@
+// What happened to one message. A stage that was not recorded never looks like one that did not happen.
+
+import { get, orNull, post, session } from "../core/api.js";
+import { h, replace } from "../core/dom.js";
+import { timestamp } from "../core/format.js";
+import { t } from "../core/i18n.js";
+import { href } from "../core/router.js";
+import { outcome, reason } from "../core/vocabulary.js";
+import { payloadViewer } from "../components/code.js";
+import { button } from "../components/form.js";
+import { card, padded, pageHeader, properties } from "../components/layout.js";
+import { clientLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
+import { badge, emptyState, liveRegion, loadingState, missingNodes, notice } from "../components/states.js";
+import { confirmArchiveReplay } from "./messages/replay.js";
+
+const MAX_STEPS = 100;
+
+/** The notes of a trace that the stages express themselves. */
+const NOTES = {
+  noDeliveries: "Deliveries to subscribers are not recorded",
+  rules: "Rule results are not recorded",
+  noArchive: "No archive is running",
+  noPublish: "Its publishing is not in the archive",
+};
+
+/** @param {TraceStep} step */
+function detail({ stage, outcome: code, detail: text }) {
+  if (code === "dropped") return reason(text);
+  if (code === "not recorded") return t("It is no dead letter, and not among the sink's latest requests.");
+  if (code === "selected nothing") return "";
+  if (text === "the client is offline") return t("the client is offline");
+  const [, attempt, result] = (stage === "sink" && /^attempt (\d+), (.*)/s.exec(text)) || [];
+  return attempt
+    ? `${t("Attempt {n}", { n: Number(attempt) })} · ${result}`
+    : text.replace(/^qos/, "QoS").replace(/, number \d+$/, "");
+}
+
+/** @param {TraceStep} step */
+function stepView(step) {
+  const link = { rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink;
+  const [tone, text] = outcome(step.outcome);
+  return h(
+    "div",
+    { class: "step" },
+    h(
+      "div",
+      { class: "row" },
+      badge(step.detail === "no_subscribers" ? "warning" : tone, text),
+      step.subject && link(step.subject),
+      h("span", {}, detail(step)),
+    ),
+    h("small", { class: "muted" }, step.time && [timeLabel(step.time), " · "], step.node),
+  );
+}
+
+/** @param {string} howToRecord */
+function notRecorded(howToRecord) {
+  return h("div", { class: "row" }, badge("neutral", t("Not recorded")), h("span", { class: "muted" }, howToRecord));
+}
+
+/** @param {Trace} trace */
+function traceView({ steps, notes, topic = "#", missing_nodes: missing }) {
+  const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
+  const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
+  const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
+  const none = (/** @type {string} */ stage, /** @type {string} */ text) =>
+    !has(stage) && (unknown || h("p", { class: "muted" }, text));
+  /** @type {[string, string, Child][]} */
+  const stages = [
+    ["received", t("Received"), unknown && notRecorded(t("To record it, an archive's trigger must match its topic."))],
+    [
+      "rule",
+      t("Rules"),
+      none("rule", t("No active rule matches its topic.")) ||
+        h(
+          "small",
+          { class: "muted" },
+          t("Rule results are not recorded. These come from evaluating the active rules again."),
+        ),
+    ],
+    ["sink", t("Sinks"), none("sink", t("No active rule passes it to a sink."))],
+    [
+      "subscriber",
+      t("Subscribers"),
+      isNoted(NOTES.noDeliveries)
+        ? notRecorded(t('To record deliveries, give the archive deliveries: ["{topic}"].', { topic }))
+        : none("subscriber", t("No delivery is recorded so far.")),
+    ],
+  ];
+  return [
+    missingNodes(missing),
+    h(
+      "ol",
+      { class: "timeline" },
+      stages.map(([stage, title, note]) => {
+        const own = steps.filter((step) => step.stage === stage);
+        const tones = own.map((step) => (step.detail === "no_subscribers" ? "warning" : outcome(step.outcome)[0]));
+        return h(
+          "li",
+          { class: ["bad", "warning", "good"].find((tone) => tones.some((found) => found === tone)) },
+          h(
+            "div",
+            { class: "stack tight" },
+            h("h3", {}, title),
+            own.slice(0, MAX_STEPS).map(stepView),
+            own.length > MAX_STEPS && h("p", { class: "muted" }, t("and {n} more", { n: own.length - MAX_STEPS })),
+            note,
+          ),
+        );
+      }),
+    ),
+    notes
+      .filter((note) => !Object.values(NOTES).some((start) => note.startsWith(start)))
+      .map((note) => notice("neutral", note)),
+  ];
+}
+
+/** @param {ArchiveRow} row */
+function messageView(row) {
+  return card(
+    t("Message"),
+    null,
+    padded(
+      properties([
+        [t("Time"), timestamp(row.timestamp)],
+        [t("Topic"), topicLink(row.topic)],
+        [t("Client"), clientLink(row.clientid)],
+        ["QoS", row.qos],
+        [t("Retained"), row.retain ? t("Yes") : t("No")],
+        [t("Node"), row.node],
+      ]),
+      session.isAdministrator
+        ? payloadViewer(row.payload ?? "", row.payload_encoding)
+        : h("p", { class: "muted" }, t("Only administrators see payloads.")),
+    ),
+  );
+}
+
+/** @param {Page} page */
+export async function render({ root, id, signal }) {
+  replace(root, loadingState());
+  /** @type {ArchivePage} */
+  const {
+    data: [row],
+  } = await post("archive/query", { id, events: ["message.publish"], limit: 1 }, signal);
+  const trace = liveRegion(
+    signal,
+    (run) => get(`messages/${encodeURIComponent(id)}`, {}, run).catch(orNull),
+    (found) =>
+      found
+        ? traceView(found)
+        : emptyState(
+            "search",
+            t("Nothing is known of this message"),
+            t("No archive recorded it, or its retention has ended."),
+            h("a", { href: href("messages") }, t("Messages")),
+          ),
+    10000,
+  );
+  replace(
+    root,
+    pageHeader(t("Message trace"), {
+      parent: [t("Messages"), href("messages")],
+      summary: h("span", { class: "mono" }, id),
+      actions: row &&
+        session.isAdministrator && [
+          h("a", { class: "button", href: href("new-rule", "", { message: id }) }, t("Open in the playground")),
+          button(t("Replay"), () => confirmArchiveReplay({ id })),
+        ],
+    }),
+    h(
+      "div",
+      { class: row && "columns wide-left" },
+      card(t("What happened"), null, trace.element),
+      row && messageView(row),
+    ),
+  );
+}

@@ -1,0 +1,82 @@
+// Replays archived messages: counts them, asks, then shows the job's progress.
+
+import { get, post, request } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { sleep } from "../../core/tasks.js";
+import { confirm } from "../../components/dialog.js";
+import { field, input, select } from "../../components/form.js";
+import { withProgress } from "../../components/progress.js";
+import { notice } from "../../components/states.js";
+
+/**
+ * Runs a job to its end. Aborting the signal cancels it.
+ * @param {Record<string, unknown>} replay
+ * @param {(done: number) => void} report
+ * @param {AbortSignal} signal
+ */
+async function runJob(replay, report, signal) {
+  /** @type {Job} */
+  let job = await post("archive/replay", replay);
+  const path = `jobs/${encodeURIComponent(job.id)}`;
+  while (job.state === "running") {
+    if (signal.aborted) await request("DELETE", path);
+    await sleep(250, new AbortController().signal);
+    job = await get(path);
+    report(job.replayed);
+  }
+  if (job.state === "failed") throw new Error(job.error);
+  return job;
+}
+
+/**
+ * @param {Record<string, unknown>} replay
+ * @param {number} total
+ */
+function confirmCount(replay, total) {
+  const run = () =>
+    withProgress(t("Replay messages"), total, async (report, signal) => {
+      const { replayed, skipped } = await runJob({ ...replay, limit: total }, report, signal);
+      return [
+        notice("good", t("Replayed {n} message.|Replayed {n} messages.", { n: replayed })),
+        skipped > 0 && notice("warning", t("{n} skipped", { n: skipped })),
+      ];
+    });
+  confirm({
+    title: t("Replay messages"),
+    verb: t("Replay"),
+    action: () => void run(),
+    content: [
+      h("p", {}, t("{n} message will be replayed.|{n} messages will be replayed.", { n: total })),
+      "to_topic" in replay &&
+        notice("warning", t("Every subscriber receives them, including those that already have them.")),
+    ],
+  });
+}
+
+/** @param {Record<string, unknown>} query */
+export function confirmArchiveReplay(query) {
+  const target = input({ class: "mono", value: "${topic}", required: true });
+  const kind = select(
+    { to_topic: t("A topic"), to_action: t("A webhook or action"), to_rule: t("A rule") },
+    "to_topic",
+    { onchange: () => (target.value = kind.value === "to_topic" ? "${topic}" : "") },
+  );
+  const rate = input({ type: "number", min: 1, value: 1000, required: true });
+  const dialog = confirm({
+    title: t("Replay messages"),
+    verb: t("Count messages"),
+    content: [
+      field(t("Replay to"), kind),
+      field(t("Topic or name"), target, t("{template} is the original topic.", { template: "${topic}" })),
+      field(t("Messages per second"), rate),
+    ],
+    async action() {
+      const replay = { query: { ...query, events: undefined }, [kind.value]: target.value.trim() };
+      const { replayed } = await runJob({ ...replay, dry_run: true }, () => {}, dialog.signal);
+      if (dialog.signal.aborted) return;
+      if (!replayed) throw new Error(t("No archived message matches"));
+      confirmCount({ ...replay, rate: Number(rate.value) }, replayed);
+    },
+  });
+}

@@ -1,0 +1,25 @@
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { eventOf, reason } from "../../core/vocabulary.js";
+import { clientLink, messageLink, timeLabel, topicLink } from "../../components/links.js";
+import { badge } from "../../components/states.js";
+import { table } from "../../components/table.js";
+
+/** @param {ArchiveRow} row */
+function content({ reason: code, payload = "", payload_encoding: encoding }) {
+  if (code) return h("span", { class: "clip muted" }, reason(code));
+  if (encoding === "base64") return h("span", { class: "muted" }, t("Binary payload"));
+  return h("span", { class: "clip mono muted" }, payload.length > 200 ? `${payload.slice(0, 200)}…` : payload);
+}
+
+/** @param {ArchiveRow[]} rows */
+export function messageTable(rows) {
+  return table(t("Messages"), rows, [
+    [t("Time"), (row) => timeLabel(row.timestamp)],
+    [t("Event"), (row) => badge(...eventOf(row))],
+    [t("Message"), (row) => messageLink(row.id)],
+    [t("Client"), (row) => clientLink(row.clientid)],
+    [t("Topic"), (row) => topicLink(row.topic)],
+    [t("Payload or reason"), content, "fill"],
+  ]);
+}

@@ -1,0 +1,127 @@
+// What the state of the nodes means, and what to do about it.
+
+import { h, joined } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { button } from "../../components/form.js";
+import { icon } from "../../components/icon.js";
+
+/** @typedef {Member & { status?: NodeStatus }} ClusterNode */
+
+/**
+ * A member that did not answer this poll is not alive, even if the cluster has not declared it down yet.
+ * @param {Overview} overview
+ * @returns {ClusterNode[]}
+ */
+export function members({ cluster, nodes, node: self, version }) {
+  const lone = { role: "core", part: "none", leader: false, alive: true, state: "up", lag: null, address: "", version };
+  const known = cluster.nodes?.length
+    ? cluster.nodes
+    : [self, ...cluster.stopped_nodes].map((node) => ({
+        ...lone,
+        node,
+        self: node === self,
+        state: node === self ? "up" : "down",
+      }));
+  return known.map((member) => {
+    const status = nodes.find(({ node }) => node === member.node);
+    const state = status || member.state === "down" ? member.state : "silent";
+    return { ...member, status, state, alive: member.alive && !!status };
+  });
+}
+
+/**
+ * How many more cores may fail before the quorum is lost; negative if it is lost.
+ * @param {ClusterNode[]} nodes
+ * @param {number} voters
+ */
+export function tolerance(nodes, voters) {
+  const alive = nodes.filter(({ role, alive: isAlive }) => role === "core" && isAlive).length;
+  return Math.min(alive, voters) - (Math.floor(voters / 2) + 1);
+}
+
+/**
+ * @param {Overview} overview
+ * @returns {{ tone: Tone, title: string, text: string, next?: Child }}
+ */
+function assess(overview) {
+  const { cluster } = overview;
+  const nodes = members(overview);
+  if (nodes.length === 1 && cluster.quorum !== false) {
+    return {
+      tone: "good",
+      title: t("The node is running"),
+      text: t("A single node does not survive the loss of its machine."),
+    };
+  }
+  const [cores, replicants] = ["core", "replicant"].map((role) => nodes.filter((node) => node.role === role));
+  const alive = (/** @type {ClusterNode[]} */ group) => group.filter((node) => node.alive).length;
+  const counts = [
+    t("{alive} of {n} core node|{alive} of {n} core nodes", { alive: alive(cores), n: cores.length }),
+    replicants.length > 0 &&
+      t("{alive} of {n} replicant|{alive} of {n} replicants", { alive: alive(replicants), n: replicants.length }),
+  ]
+    .filter(Boolean)
+    .join(t(", "));
+  const spare = tolerance(nodes, cluster.voters || cores.length);
+  const down = nodes.filter((node) => !node.alive).map(({ node }) => node);
+  if (spare < 0) {
+    return {
+      tone: "bad",
+      title: t("The cluster has no quorum"),
+      text: t("{counts}. Messages still flow, but changes are refused.", { counts }),
+      next: [
+        t("Start the core nodes that are down. If most of them are lost for good, stop a survivor and run on it: "),
+        h("code", {}, "sluice ctl cluster recover --inspect"),
+      ],
+    };
+  }
+  if (down.length) {
+    return {
+      tone: spare ? "warning" : "bad",
+      title: t("{nodes} is down|{nodes} are down", { nodes: down.join(", "), n: down.length }),
+      text: t(
+        "{counts}; survives the loss of {n} more core node.|{counts}; survives the loss of {n} more core nodes.",
+        { counts, n: spare },
+      ),
+      next: t(
+        "Start it again. If it is lost for good, remove it in the node table and add another.|Start them again. If one is lost for good, remove it in the node table and add another.",
+        { n: down.length },
+      ),
+    };
+  }
+  const text = t("{counts}; survives the loss of {n} core node.|{counts}; survives the loss of {n} core nodes.", {
+    counts,
+    n: spare,
+  });
+  if (cluster.quorum === false) {
+    return {
+      tone: "bad",
+      title: t("The cluster has no quorum"),
+      text: t("The core nodes have no leader."),
+      next: cluster.advice,
+    };
+  }
+  return {
+    tone: "good",
+    title: t("All nodes are running"),
+    text,
+    next: !spare && t("Three core nodes survive the loss of one."),
+  };
+}
+
+/**
+ * @param {Overview} overview
+ * @param {() => void} showAlarms
+ */
+export function verdict(overview, showAlarms) {
+  const { tone, title, text, next } = assess(overview);
+  const alarms = new Set(overview.alarms.map(({ name }) => name)).size;
+  const shown = tone === "good" && alarms ? "warning" : tone;
+  return h(
+    "div",
+    { class: `verdict ${shown}`, role: "status" },
+    icon(shown),
+    h("div", {}, h("strong", {}, title), h("p", {}, joined([text, next], " "))),
+    alarms > 0 && button(t("{n} alarm|{n} alarms", { n: alarms }), showAlarms),
+  );
+}

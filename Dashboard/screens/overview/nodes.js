@@ -1,0 +1,144 @@
+// The node table, and draining, removing and adding nodes.
+
+import { post, request, session } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { NONE, bytes, duration, number, shellWord } from "../../core/format.js";
+import { t } from "../../core/i18n.js";
+import { queryString } from "../../core/router.js";
+import { status } from "../../core/status.js";
+import { codeBlock } from "../../components/code.js";
+import { confirm, openDialog } from "../../components/dialog.js";
+import { button, field, input } from "../../components/form.js";
+import { badge, notice } from "../../components/states.js";
+import { table } from "../../components/table.js";
+import { members, tolerance } from "./health.js";
+
+/** @typedef {import("./health.js").ClusterNode} ClusterNode */
+
+/** @param {ClusterNode} node */
+function isDraining(node) {
+  return !!node.status && node.status.drain.state !== "disabled";
+}
+
+/** @param {ClusterNode} node */
+function state(node) {
+  if (!node.status) return badge("bad", node.state === "down" ? t("Down") : t("Not answering"));
+  if (node.state === "failed") return badge("bad", t("Failed"));
+  const { state: phase, sessions, moved } = node.status.drain;
+  if (phase === "prohibiting") return badge("warning", t("Drained"));
+  if (!isDraining(node)) return badge("good", t("Running"));
+  return h(
+    "span",
+    { class: "row" },
+    badge("warning", t("Draining")),
+    h("progress", { max: moved + sessions || 1, value: moved, "aria-label": t("Draining") }),
+    h("small", { class: "muted" }, t("{n} left", { n: sessions })),
+  );
+}
+
+/**
+ * @param {string} operation
+ * @param {ClusterNode} node
+ */
+async function runOn(operation, { node }) {
+  await post(`operations/${operation}${queryString({ node })}`);
+  status.refresh();
+}
+
+/** @param {ClusterNode} node */
+function drain(node) {
+  confirm({
+    title: t("Drain {node}", { node: node.node }),
+    verb: t("Drain"),
+    action: () => runOn("node.drain", node),
+    content: h(
+      "p",
+      {},
+      t("Its clients and their sessions move to the other nodes. It accepts no clients until you end the drain."),
+    ),
+  });
+}
+
+/**
+ * @param {ClusterNode} node
+ * @param {ClusterNode[]} nodes
+ */
+function remove(node, nodes) {
+  const rest = nodes.filter((other) => other !== node);
+  const cores = rest.filter(({ role }) => role === "core").length;
+  const spare = Math.max(0, tolerance(rest, cores));
+  const name = input({ required: true });
+  confirm({
+    title: t("Remove {node}", { node: node.node }),
+    verb: t("Remove"),
+    isDestructive: true,
+    content: [
+      notice(
+        "warning",
+        t("Its sessions and queued messages are lost."),
+        " ",
+        node.role === "core"
+          ? t("Core nodes left: {cores}. The cluster will survive the loss of {spare} of them.", { cores, spare })
+          : t("The quorum is not affected."),
+      ),
+      field(t("Type the node's name to confirm"), name),
+    ],
+    async action() {
+      if (name.value.trim() !== node.node) throw new Error(t("The name is {node}.", { node: node.node }));
+      await request("DELETE", `cluster/${encodeURIComponent(node.node)}/force_leave${node.alive ? "?live=true" : ""}`);
+      status.refresh();
+    },
+  });
+}
+
+/** @param {Overview} overview */
+export function showJoinCommand(overview) {
+  const core = overview.cluster.nodes?.find(({ role, alive }) => role === "core" && alive);
+  openDialog(t("Add a node"), [
+    !core &&
+      notice("neutral", t("This node is standalone. First give it node.cookie and a cluster section, and restart it.")),
+    h(
+      "p",
+      {},
+      t(
+        "Start the new node with the same node.cookie and cluster.name, and with node.role set to core or replicant. Then run on it:",
+      ),
+    ),
+    codeBlock(`sluice ctl cluster join ${shellWord(core?.address ?? overview.node)}`),
+  ]);
+}
+
+/** @param {Overview} overview */
+export function nodeTable(overview) {
+  const nodes = members(overview);
+  const actions = (/** @type {ClusterNode} */ node) =>
+    session.isAdministrator &&
+    nodes.length > 1 && [
+      node.alive &&
+        (isDraining(node)
+          ? button(t("End drain"), () => runOn("node.undrain", node), { class: "plain" })
+          : button(t("Drain"), () => drain(node), { class: "plain" })),
+      (!node.alive || isDraining(node)) &&
+        !node.self &&
+        button(t("Remove"), () => remove(node, nodes), { class: "plain" }),
+    ];
+  return table(t("Nodes"), nodes, [
+    [t("Node"), (node) => h("strong", {}, node.node)],
+    [t("State"), state],
+    [
+      t("Role"),
+      (node) => [
+        node.role === "core" ? t("Core") : t("Replicant"),
+        node.leader && node.alive && h("span", { class: "muted" }, ` · ${t("Leader")}`),
+      ],
+    ],
+    [t("Version"), (node) => node.version, "wide"],
+    [t("Uptime"), (node) => duration(node.status?.uptime_ms), "number wide"],
+    [t("Connections"), (node) => number(node.status?.connections), "number"],
+    ["CPU", (node) => (node.status?.cpu_percent == null ? NONE : `${Math.round(node.status.cpu_percent)} %`), "number"],
+    [t("Memory"), (node) => bytes(node.status?.memory), "number"],
+    [t("Free disk"), (node) => bytes(node.status?.disk_free), "number"],
+    [t("Lag"), (node) => number(node.alive ? node.lag : null), "number"],
+    [t("Operations"), actions, "actions"],
+  ]);
+}

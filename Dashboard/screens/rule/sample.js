@@ -1,0 +1,167 @@
+// The playground's input: typed, an event's example, the next live message, or an archived one.
+
+import { nextMessage, post, session } from "../../core/api.js";
+import { h, replace } from "../../core/dom.js";
+import { exampleTopic, indentJSON } from "../../core/format.js";
+import { t } from "../../core/i18n.js";
+import { latestOnly } from "../../core/tasks.js";
+import { openDialog } from "../../components/dialog.js";
+import { button, field, input, onEdit, select, textArea } from "../../components/form.js";
+import { card, padded } from "../../components/layout.js";
+import { timeLabel } from "../../components/links.js";
+import { emptyState, notice } from "../../components/states.js";
+import { table } from "../../components/table.js";
+import { eventsOf, firstFilter } from "./statement.js";
+
+const MESSAGE = "message.publish";
+
+/**
+ * @param {LiveMessage | ArchiveRow} message
+ * @returns {Sample}
+ */
+function sampleOf(message) {
+  const { topic, qos, payload, payload_encoding: encoding } = message;
+  const client = "clientid" in message && { clientid: message.clientid, username: message.username || undefined };
+  return {
+    event_type: MESSAGE,
+    topic,
+    qos,
+    ...client,
+    [encoding === "base64" ? "payload_base64" : "payload"]: payload,
+  };
+}
+
+/**
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+export async function archivedSample(id, signal) {
+  /** @type {ArchivePage} */
+  const { data } = await post("archive/query", { id, events: [MESSAGE], limit: 1 }, signal);
+  if (!data.length) throw new Error(t("The message is not in the archive."));
+  return sampleOf(data[0]);
+}
+
+/**
+ * @param {string | undefined} filter
+ * @param {(sample: Sample) => void} use
+ */
+async function pickFromArchive(filter, use) {
+  /** @type {ArchivePage} */
+  const { data } = await post("archive/query", { topic: filter, events: [MESSAGE], order: "newest", limit: 30 });
+  const pick = (/** @type {ArchiveRow} */ row) => () => {
+    dialog.close();
+    use(sampleOf(row));
+  };
+  const dialog = openDialog(
+    t("From the archive"),
+    data.length
+      ? table(t("Messages"), data, [
+          [t("Time"), (row) => timeLabel(row.timestamp)],
+          [t("Topic"), (row) => h("span", { class: "clip mono" }, row.topic)],
+          [t("Payload"), (row) => h("span", { class: "clip mono muted" }, row.payload?.slice(0, 200)), "fill wide"],
+          [t("Operations"), (row) => button(t("Use"), pick(row), { class: "plain" }), "actions"],
+        ])
+      : emptyState("messages", t("No archived message matches"), filter ?? ""),
+    "drawer",
+  );
+}
+
+/**
+ * Fields for a message. The sample's other columns stay as they are.
+ * @param {Sample} sample
+ */
+function messageFields(sample) {
+  const key = "payload_base64" in sample ? "payload_base64" : "payload";
+  const bound = (/** @type {HTMLInputElement | HTMLTextAreaElement} */ control, /** @type {string} */ column) => {
+    control.value = String(sample[column] ?? "");
+    control.oninput = () => Object.assign(sample, { [column]: control.value || (column === key ? "" : undefined) });
+    return control;
+  };
+  return [
+    h(
+      "div",
+      { class: "fields" },
+      field(t("Topic"), bound(input({ class: "mono", placeholder: t("One that FROM matches") }), "topic")),
+      field(t("Client id"), bound(input({ class: "mono" }), "clientid")),
+    ),
+    field(key === "payload" ? t("Payload") : t("Payload (base64)"), bound(textArea("", { rows: 4 }), key)),
+  ];
+}
+
+/** @param {Sample} sample */
+function eventFields(sample) {
+  const { event_type: event, ...columns } = sample;
+  const text = textArea(JSON.stringify(columns, null, 2), { rows: 10 });
+  const problem = h("div");
+  text.oninput = () => {
+    const parsed = indentJSON(text.value)?.startsWith("{") && JSON.parse(text.value);
+    replace(problem, !parsed && notice("warning", t("This is not a JSON object, so the previous input is used.")));
+    if (!parsed) return;
+    for (const column of Object.keys(sample)) delete sample[column];
+    Object.assign(sample, parsed, { event_type: event });
+  };
+  return [field(t("Columns"), text), problem];
+}
+
+/**
+ * @param {object} options
+ * @param {RuleEvent[]} options.events
+ * @param {Sample | null} options.given
+ * @param {() => string} options.sql
+ * @param {() => void} options.onChange
+ * @param {AbortSignal} options.signal
+ */
+export function sampleEditor({ events, given, sql, onChange, signal }) {
+  const example = (/** @type {string} */ name) =>
+    name === MESSAGE
+      ? { event_type: name, clientid: "device-1", payload: '{"temp": 41.5}' }
+      : { ...events.find(({ event }) => event === name)?.example, event_type: name };
+  /** @type {Sample} */
+  let sample = given ?? example(eventsOf(sql(), events)[0]?.event ?? MESSAGE);
+  const [fields, waiting] = [h("div", { class: "stack" }), h("div")];
+  const kind = select(
+    events.map(({ event }) => [event, event]),
+    null,
+    { onchange: () => use(example(kind.value)) },
+  );
+  const nextWait = latestOnly(signal);
+
+  function draw() {
+    kind.value = String(sample.event_type);
+    replace(fields, sample.event_type === MESSAGE ? messageFields(sample) : eventFields(sample));
+  }
+
+  /** @param {Sample} next */
+  function use(next) {
+    sample = next;
+    draw();
+    onChange();
+  }
+
+  async function awaitMessage() {
+    const filter = firstFilter(sql());
+    if (!filter) throw new Error(t("FROM names no topic filter."));
+    replace(
+      waiting,
+      notice(
+        "neutral",
+        h(
+          "div",
+          { class: "row between" },
+          t("Waiting for a message on {filter}, such as {topic}…", { filter, topic: exampleTopic(filter) }),
+          button(t("Cancel"), nextWait, { class: "plain" }),
+        ),
+      ),
+    );
+    use(sampleOf(await nextMessage(filter, nextWait()).finally(() => replace(waiting))));
+  }
+
+  draw();
+  onEdit(fields, onChange);
+  const pickers = session.isAdministrator && [
+    button(t("Next live message"), awaitMessage, { class: "plain" }),
+    button(t("From the archive"), () => pickFromArchive(firstFilter(sql()), use), { class: "plain" }),
+  ];
+  return { element: card(t("Input"), pickers, padded(waiting, field(t("Event"), kind), fields)), value: () => sample };
+}

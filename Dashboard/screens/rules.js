@@ -1,0 +1,113 @@
+// The list of rules.
+
+import { get, post, session } from "../core/api.js";
+import { h, joined, replace } from "../core/dom.js";
+import { NONE, number } from "../core/format.js";
+import { t } from "../core/i18n.js";
+import { href } from "../core/router.js";
+import { saveObstacle } from "../core/status.js";
+import { shareBar } from "../components/chart.js";
+import { button, filterBar, searchInput } from "../components/form.js";
+import { icon } from "../components/icon.js";
+import { card, pageHeader } from "../components/layout.js";
+import { failureCount, originLabel, ruleLink, sinkLink, topicList } from "../components/links.js";
+import { badge, emptyState, liveRegion, missingNodes } from "../components/states.js";
+import { pager, paging, table } from "../components/table.js";
+import { showHistory } from "./rule/history.js";
+
+/** @param {Rule} rule */
+function results({ metrics }) {
+  return shareBar([
+    [t("Passed"), metrics.passed ?? 0, "first"],
+    [t("Filtered out"), metrics["failed.no_result"] ?? 0, "faint"],
+    [t("Error"), metrics["failed.exception"] ?? 0, "failing"],
+  ]);
+}
+
+/** @param {Rule} rule */
+function actions({ kind, sinks, actions: written }) {
+  if (kind === "archive") return h("a", { href: href("messages") }, t("Archive"));
+  const republishes = JSON.stringify(written).includes('"republish"') && t("Republish");
+  const all = joined([...sinks.slice(0, 2).map((id) => sinkLink(id)), sinks.length > 2 && "…", republishes], ", ");
+  return all.length ? all : NONE;
+}
+
+/**
+ * @param {Rule} rule
+ * @param {() => void} refresh
+ */
+function enableSwitch(rule, refresh) {
+  const obstacle = rule.origin === "API" ? saveObstacle() : t("Defined in {origin}", { origin: rule.origin });
+  const toggle = () =>
+    post("operations/objects.enable", { key: { kind: "rule", type: "", name: rule.id }, enable: !rule.enable }).then(
+      refresh,
+    );
+  return button(null, toggle, {
+    class: "switch",
+    role: "switch",
+    "aria-checked": String(rule.enable),
+    disabled: !!obstacle,
+    title: obstacle || null,
+    "aria-label": t("Enable {name}", { name: rule.object_name }),
+  });
+}
+
+/**
+ * @param {Rule[]} rules
+ * @param {() => void} refresh
+ */
+function ruleTable(rules, refresh) {
+  return table(t("Rules"), rules, [
+    [
+      t("Rule"),
+      (rule) => [
+        h("strong", {}, ruleLink(rule.id)),
+        rule.problems.length > 0 && [" ", badge("bad", t("Cannot run"))],
+        rule.description && h("small", { class: "clip muted below" }, rule.description),
+      ],
+    ],
+    [t("Topics"), (rule) => topicList(rule.from), "wide"],
+    [t("Actions"), actions, "wide"],
+    [t("Matched/s"), (rule) => number(rule.rate), "number"],
+    [t("Passed / filtered out / error"), results, "wide"],
+    [t("Errors"), (rule) => failureCount(rule.metrics["failed.exception"], href("rules", rule.id)), "number"],
+    [t("Origin"), (rule) => originLabel(rule.origin), "wide"],
+    [t("Enabled"), (rule) => enableSwitch(rule, refresh)],
+  ]);
+}
+
+/** @param {Page} page */
+export function render(page) {
+  const create = () =>
+    session.isAdministrator && h("a", { class: "button primary", href: href("new-rule") }, icon("add"), t("New rule"));
+  /** @param {Listing<Rule>} rules */
+  const view = (rules) => {
+    if (rules.data.length || paging(page).page > 1) {
+      return [missingNodes(rules.meta.missing_nodes), ruleTable(rules.data, refresh), pager(page, rules, refresh)];
+    }
+    return page.query.has("search")
+      ? emptyState("search", t("No rule matches"), t("Search for a part of an id, a description or a topic."))
+      : emptyState(
+          "rules",
+          t("No rules yet"),
+          t("A rule selects messages with SQL and passes them to actions."),
+          create(),
+        );
+  };
+  const list = liveRegion(
+    page.signal,
+    (signal) => get("rules", { ...paging(page), search: page.query.get("search"), metrics: true }, signal),
+    view,
+  );
+  const refresh = () => list.refresh();
+  replace(
+    page.root,
+    pageHeader(t("Rules"), { actions: [button(t("History"), () => showHistory(null, refresh)), create()] }),
+    card(
+      "",
+      null,
+      filterBar(page, refresh, searchInput("search", t("Search by id, description or topic"))),
+      list.element,
+    ),
+  );
+}

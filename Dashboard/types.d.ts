@@ -1,0 +1,312 @@
+// The parts of the REST API's responses that the dashboard reads. Times are milliseconds since 1970.
+
+type Child = Node | string | number | null | undefined | false | Child[];
+type Query = Record<string, string | number | boolean | null | undefined>;
+type Tone = "good" | "warning" | "bad" | "neutral";
+/** A rule, action or webhook, with the keys that it has in a rule file. */
+type Definition = Record<string, any>;
+/** An event's columns, and `event_type`. */
+type Sample = Record<string, unknown>;
+
+interface Page {
+  root: HTMLElement;
+  /** The path's segment after the screen's name. */
+  id: string;
+  query: URLSearchParams;
+  /** Aborted when the user leaves. */
+  signal: AbortSignal;
+}
+
+interface Listing<Item> {
+  data: Item[];
+  meta: { page?: number; limit?: number; count?: number; hasnext: boolean; cursor?: string; missing_nodes?: string[] };
+}
+
+interface Login {
+  token: string;
+  role: string;
+  username: string;
+}
+
+interface Member {
+  node: string;
+  role: string;
+  part: string;
+  leader: boolean;
+  alive: boolean;
+  self: boolean;
+  state: string;
+  lag: number | null;
+  address: string;
+  version: string;
+}
+interface NodeStatus {
+  node: string;
+  role: string;
+  version: string;
+  uptime_ms: number;
+  connections: number;
+  cpu_percent?: number | null;
+  memory?: number | null;
+  disk_free?: number | null;
+  drain: { state: string; clients: number; sessions: number; moved: number };
+}
+interface Alarm {
+  node: string;
+  name: string;
+  message: string;
+  activate_at: string;
+}
+interface Overview {
+  node: string;
+  version: string;
+  missing_nodes?: string[];
+  cluster: {
+    name?: string;
+    quorum?: boolean;
+    voters?: number;
+    nodes?: Member[];
+    advice?: string;
+    stopped_nodes: string[];
+  };
+  rates: Record<string, number>;
+  connections: number;
+  queued: number;
+  oldest_age_ms?: number | null;
+  dead_letters: number;
+  archives: { name: string; retention: string }[];
+  alarms: Alarm[];
+  nodes: NodeStatus[];
+}
+type MonitorSample = Record<string, number>;
+
+interface Rule {
+  id: string;
+  kind: string;
+  object_name: string;
+  description: string;
+  sql: string;
+  from: string[];
+  enable: boolean;
+  actions: (string | Definition)[];
+  sinks: string[];
+  origin: string;
+  problems: string[];
+  revision: string;
+  metrics: Record<string, number>;
+  rate: number;
+  last_error?: { at: number; error: string; message: string } | null;
+}
+interface RuleEvent {
+  event: string;
+  topic: string | null;
+  columns: string[];
+  example: Sample;
+}
+interface RuleFunction {
+  name: string;
+  signature: string;
+  doc: string;
+}
+interface Generation {
+  generation: number;
+  time: number;
+  by: string;
+  added: string[];
+  changed: string[];
+  removed: string[];
+}
+interface Diagnostic {
+  severity: string;
+  code: string;
+  message: string;
+  hint?: string | null;
+  line: number;
+  column: number;
+  start: number;
+  end: number;
+}
+interface HTTPRequest {
+  action?: string;
+  method: string;
+  url: string;
+  headers: Record<string, string>;
+  body: string | null;
+  body_encoding: string;
+}
+interface Preview {
+  diagnostics: Diagnostic[];
+  problems: string[];
+  rows: string[];
+  reason?: string | null;
+  message?: string | null;
+  row?: unknown;
+  requests: HTTPRequest[];
+  published: { topic: string; payload: string; qos: number; retain: boolean }[];
+  lines: { action: string; path: string; text: string }[];
+  unrendered: { action: string; reason: string }[];
+  yaml: string;
+}
+interface ArchiveTrial {
+  read: number;
+  passed: number;
+  filtered: number;
+  failed: number;
+  first_error?: string | null;
+  complete: boolean;
+  changed?: number | null;
+  changes: { id: string; topic: string; before: string[]; after: string[] }[];
+  missing_nodes?: string[];
+}
+
+interface Sink {
+  id: string;
+  type: string;
+  name: string;
+  webhook?: string | null;
+  origin: string;
+  url?: string | null;
+  rules: string[];
+  topics: string[];
+  status: string;
+  status_reason?: string | null;
+  paused: boolean;
+  problems: string[];
+  queued: number;
+  oldest_age_ms?: number | null;
+  next_attempt_ms?: number | null;
+  success: number;
+  failed: number;
+  dropped: number;
+  rate: number;
+  p50_ms?: number | null;
+  p99_ms?: number | null;
+  dead_letters: number;
+}
+interface Attempt {
+  at: number;
+  id: string;
+  message_id: string | null;
+  node: string;
+  topic?: string | null;
+  clientid?: string | null;
+  rows: number;
+  attempt: number;
+  status: number | null;
+  outcome: string;
+  error: string | null;
+  location: string | null;
+  response: string;
+  timings_ms: Record<string, number>;
+  request?: HTTPRequest | null;
+  request_truncated?: boolean;
+}
+interface DeadLetterGroup {
+  sink: string;
+  sink_name: string;
+  cause: string;
+  count: number;
+  first_at: number;
+  last_at: number;
+  error: string;
+  response: string;
+}
+interface DeadLetter {
+  number: number;
+  node: string;
+  id: string;
+  message_id: string | null;
+  at: number;
+  sink: string;
+  cause: string;
+  error: string;
+  attempts: number;
+  status: number | null;
+  response: string;
+  request: HTTPRequest;
+}
+
+interface ArchiveRow {
+  timestamp: number;
+  id: string;
+  event: string;
+  clientid: string;
+  username: string;
+  peerhost: string;
+  topic: string;
+  qos: number;
+  retain: boolean;
+  payload?: string;
+  payload_encoding?: string;
+  reason: string;
+  detail?: string;
+  node: string;
+}
+interface ArchivePage {
+  data: ArchiveRow[];
+  meta: {
+    hasnext: boolean;
+    cursor?: string;
+    damage: string[];
+    warnings: string[];
+    missing_nodes: string[];
+    statistics: { files?: number; files_done?: number };
+  };
+}
+interface LiveMessage {
+  id: string;
+  topic: string;
+  qos: number;
+  payload: string;
+  payload_encoding: string;
+}
+interface Job {
+  id: string;
+  state: string;
+  replayed: number;
+  skipped: number;
+  error?: string;
+}
+interface TraceStep {
+  stage: string;
+  time?: number;
+  node: string;
+  subject: string;
+  outcome: string;
+  detail: string;
+}
+interface Trace {
+  id: string;
+  topic?: string;
+  steps: TraceStep[];
+  notes: string[];
+  missing_nodes: string[];
+}
+
+interface MQTTClient {
+  clientid: string;
+  username: string | null;
+  node: string;
+  connected: boolean;
+  ip_address: string;
+  port: number;
+  listener: string | null;
+  proto_ver: number;
+  keepalive: number;
+  clean_start: boolean;
+  expiry_interval: number;
+  connected_at: string;
+  subscriptions_cnt: number;
+  inflight_cnt: number;
+  mqueue_len: number;
+  mqueue_dropped: number;
+  recv_msg: number;
+  send_msg: number;
+  recv_oct: number;
+  send_oct: number;
+  "send_msg.dropped": number;
+}
+interface Subscription {
+  topic: string;
+  qos: number;
+}
