@@ -2,7 +2,6 @@
 
 import { h } from "../core/dom.js";
 import { NONE, number, time, timestamp } from "../core/format.js";
-import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { icon } from "./icon.js";
 
@@ -39,7 +38,7 @@ export function messageLink(id) {
  * @param {string} id
  */
 export function displayName(id) {
-  return id.replace(/^(?:\w+:)?(.*)_(?:WH|AR)_D(?:~1)?$/, "$1");
+  return id.replace(/^(?:\w+:)?(.*)_(?:WH|AR)_D(?:~1)?$/, "$1").replace(/^\w+:(.*)~(\d+)$/, "$1 #$2");
 }
 
 /** @param {string} id */
@@ -63,19 +62,19 @@ export function failureCount(count, url) {
 
 /** @param {string[]} filters */
 export function topicList(filters) {
-  const more = filters.length - 2;
+  const more = filters.length - 1;
   return h(
     "span",
     { class: "tags", title: filters.join("\n") },
-    filters.slice(0, 2).map((filter) => h("code", { class: "clip" }, filter)),
+    filters.length > 0 && h("code", { class: "clip" }, filters[0]),
     more > 0 && h("span", { class: "muted" }, `+${more}`),
   );
 }
 
 /** @param {string} origin `API`, or `file:line` */
 export function originLabel(origin) {
-  if (origin === "API") return h("span", { class: "muted" }, t("Dashboard or API"));
-  return h("span", { class: "origin muted", title: origin }, icon("file"), origin.split("/").slice(-2).join("/"));
+  if (origin === "API") return h("span", { class: "muted" }, origin);
+  return h("span", { class: "origin muted", title: origin }, icon("file"), origin.split("/").pop());
 }
 
 /** @param {number} milliseconds */

@@ -49,9 +49,11 @@ function results(page) {
       rows = [...kept, ...found.rows];
       const { files = 0, files_done: done = 0 } = found.meta?.statistics ?? {};
       const next = found.meta ? found.meta.cursor : cursor;
+      const scanned =
+        (isRunning || done > 0) && t("scanned {done} of {n} file|scanned {done} of {n} files", { done, n: files });
       const stop = () => (nextRun(), show(false));
       draw(
-        `${t("{n} row|{n} rows", { n: rows.length })} · ${t("scanned {done} of {n} file|scanned {done} of {n} files", { done, n: files })}`,
+        [t("{n} row|{n} rows", { n: rows.length }), scanned].filter(Boolean).join(" · "),
         isRunning ? button(t("Stop"), stop) : next && button(t("Load older rows"), () => void search(next)),
         found.meta && searchWarnings(found.meta),
         isRunning

@@ -19,7 +19,7 @@ import { actionsEditor } from "./rule/actions.js";
 import { tryOnArchive } from "./rule/archive-trial.js";
 import { completions } from "./rule/completions.js";
 import { showHistory } from "./rule/history.js";
-import { archivedSample, sampleEditor } from "./rule/sample.js";
+import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
 
 /** What the API adds to a rule's definition. */
 const DERIVED = [
@@ -153,12 +153,13 @@ export async function render({ root, id, query, signal }) {
   replace(root, loadingState());
   const messageId = query.get("message");
   /** @type {[Rule | null, RuleEvent[], RuleFunction[], Sample | null]} */
-  const [rule, events, functions, given] = await Promise.all([
+  const [rule, events, functions, linked] = await Promise.all([
     id ? get(`rules/${encodeURIComponent(id)}`, {}, signal) : null,
     get("rule_events", {}, signal),
     get("rule_functions", {}, signal),
     messageId ? archivedSample(messageId, signal) : null,
   ]);
+  const given = linked ?? (rule && session.isAdministrator ? await recentSample(rule.sql, signal) : null);
   const isEditable = !rule || (rule.origin === "API" && rule.kind === "rule");
   const name = input({ value: rule?.id ?? `rule-${Date.now().toString(36).slice(-5)}`, readonly: !!rule });
   const description = input({ value: rule?.description });

@@ -192,11 +192,11 @@ export async function render({ root, id, signal }) {
       { class: "columns" },
       card("", null, padded(fields)),
       card(
-        t("Request for an example message"),
+        t("Preview with an example message"),
         null,
         padded(
-          preview,
           h("div", { role: "status" }, response),
+          preview,
           session.isAdministrator && fold(t("YAML and curl"), exports),
         ),
       ),

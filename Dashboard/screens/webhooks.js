@@ -49,7 +49,7 @@ export function render(page) {
           [t("Trigger"), (sink) => topicList(sink.topics), "wide"],
           [t("State"), sinkState],
           [t("Rows/s"), (sink) => number(sink.rate), "number wide"],
-          [t("Dead letters"), (sink) => failureCount(sink.dead_letters, href("deliveries", sink.id)), "number"],
+          [t("Dead letters"), (sink) => failureCount(sink.dead_letters, href("deliveries", sink.id)), "number wide"],
           [t("Origin"), (sink) => originLabel(sink.origin), "wide"],
           [t("Operations"), editLink, "actions"],
         ],

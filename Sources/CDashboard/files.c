@@ -189,14 +189,29 @@ static const unsigned char screens_webhooks_js[] = {
 static const unsigned char styles_base_css[] = {
 #embed "../../Dashboard/styles/base.css"
 };
-static const unsigned char styles_components_css[] = {
-#embed "../../Dashboard/styles/components.css"
+static const unsigned char styles_charts_css[] = {
+#embed "../../Dashboard/styles/charts.css"
+};
+static const unsigned char styles_controls_css[] = {
+#embed "../../Dashboard/styles/controls.css"
+};
+static const unsigned char styles_data_css[] = {
+#embed "../../Dashboard/styles/data.css"
+};
+static const unsigned char styles_dialog_css[] = {
+#embed "../../Dashboard/styles/dialog.css"
 };
 static const unsigned char styles_layout_css[] = {
 #embed "../../Dashboard/styles/layout.css"
 };
 static const unsigned char styles_screens_css[] = {
 #embed "../../Dashboard/styles/screens.css"
+};
+static const unsigned char styles_sql_editor_css[] = {
+#embed "../../Dashboard/styles/sql-editor.css"
+};
+static const unsigned char styles_states_css[] = {
+#embed "../../Dashboard/styles/states.css"
 };
 
 static const sluice_dashboard_file files[] = {
@@ -262,9 +277,14 @@ static const sluice_dashboard_file files[] = {
     {"screens/webhook/trigger.js", screens_webhook_trigger_js, sizeof screens_webhook_trigger_js},
     {"screens/webhooks.js", screens_webhooks_js, sizeof screens_webhooks_js},
     {"styles/base.css", styles_base_css, sizeof styles_base_css},
-    {"styles/components.css", styles_components_css, sizeof styles_components_css},
+    {"styles/charts.css", styles_charts_css, sizeof styles_charts_css},
+    {"styles/controls.css", styles_controls_css, sizeof styles_controls_css},
+    {"styles/data.css", styles_data_css, sizeof styles_data_css},
+    {"styles/dialog.css", styles_dialog_css, sizeof styles_dialog_css},
     {"styles/layout.css", styles_layout_css, sizeof styles_layout_css},
     {"styles/screens.css", styles_screens_css, sizeof styles_screens_css},
+    {"styles/sql-editor.css", styles_sql_editor_css, sizeof styles_sql_editor_css},
+    {"styles/states.css", styles_states_css, sizeof styles_states_css},
 };
 
 const size_t sluice_dashboard_file_count = sizeof files / sizeof *files;

@@ -59,9 +59,11 @@ function explanation(row, rows) {
 /**
  * @param {ArchiveRow[]} run
  * @param {ArchiveRow[]} rows
+ * @param {boolean} isCut whether it goes on beyond the rows that were loaded
  */
-function entry(run, rows) {
+function entry(run, rows, isCut) {
   const [row] = run;
+  const n = run.length;
   const oldest = run[run.length - 1].timestamp;
   const [tone, title] = eventOf(row);
   const topics = [...new Set(run.map(({ topic }) => topic).filter(Boolean))];
@@ -83,7 +85,7 @@ function entry(run, rows) {
         { class: "row" },
         h("strong", {}, title),
         run.length > 1
-          ? h("a", { href: all }, t("{n} message|{n} messages", { n: run.length }))
+          ? h("a", { href: all }, isCut ? t("at least {n} messages", { n }) : t("{n} message|{n} messages", { n }))
           : row.id && messageLink(row.id),
         topics.slice(0, 2).map(topicLink),
         topics.length > 2 && `+${topics.length - 2}`,
@@ -119,9 +121,8 @@ export function clientTimeline(page) {
     load,
     ([session, messages]) => {
       // "No subscribers" follows most publishes of a device, and would break up every run.
-      const rows = [...session.rows, ...messages.rows.filter((row) => row.reason !== "no_subscribers")].sort(
-        (a, b) => b.timestamp - a.timestamp,
-      );
+      const published = messages.rows.filter((row) => row.reason !== "no_subscribers");
+      const rows = [...session.rows, ...published].sort((a, b) => b.timestamp - a.timestamp);
       if (!rows.length && status.overview?.archives.length === 0) return createArchivePrompt();
       const cut = (/** @type {typeof session} */ found) =>
         found.meta.cursor && time(found.rows[found.rows.length - 1].timestamp);
@@ -132,7 +133,7 @@ export function clientTimeline(page) {
           ? h(
               "ol",
               { class: "timeline" },
-              runs(rows).map((run) => entry(run, rows)),
+              runs(rows).map((run) => entry(run, rows, !!messagesCut && run.includes(published[published.length - 1]))),
             )
           : emptyState("clients", t("No events in this period"), t("Check the client id, or choose a longer period.")),
         (eventsCut || messagesCut) &&

@@ -43,6 +43,23 @@ export async function archivedSample(id, signal) {
 }
 
 /**
+ * A real message says more about a saved rule than an invented one.
+ * @param {string} sql
+ * @param {AbortSignal} signal
+ */
+export async function recentSample(sql, signal) {
+  const topic = firstFilter(sql);
+  if (!topic) return null;
+  /** @type {ArchivePage} */
+  const { data } = await post(
+    "archive/query",
+    { topic, events: [MESSAGE], since: "1h", order: "newest", limit: 1 },
+    signal,
+  );
+  return data.length ? sampleOf(data[0]) : null;
+}
+
+/**
  * @param {string | undefined} filter
  * @param {(sample: Sample) => void} use
  */
