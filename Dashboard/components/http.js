@@ -39,8 +39,14 @@ export function apiCommand(method, path, body) {
   return curlCommand(request).replace("curl -g", () => 'curl -u "$API_KEY:$API_SECRET"');
 }
 
-/** @param {Attempt} attempt */
-export function responseView({ status, outcome: code, error, location, response, timings_ms: timings }) {
+/**
+ * @param {Attempt} attempt
+ * @param {boolean} isTest a test request is not retried
+ */
+export function responseView(
+  { status, outcome: code, error, location, response, timings_ms: timings },
+  isTest = false,
+) {
   const phases = { resolved: "DNS", connected: "TCP", tls: "TLS", first_byte: t("First byte"), total: t("Total") };
   return h(
     "div",
@@ -48,7 +54,7 @@ export function responseView({ status, outcome: code, error, location, response,
     h(
       "div",
       { class: "row" },
-      badge(...outcome(code)),
+      isTest && code === "retry" ? badge("bad", t("Failed")) : badge(...outcome(code)),
       h("strong", {}, status ? `HTTP ${status}` : t("No response")),
       Object.entries(phases)
         .filter(([phase]) => timings[phase] > 0)

@@ -42,7 +42,7 @@ function actions(sink, refresh) {
   const filter = sink.topics.find((topic) => !topic.startsWith("$events/"));
   const toggle = () => post(`actions/${encodeURIComponent(sink.id)}/${sink.paused ? "resume" : "pause"}`).then(refresh);
   const test = async () =>
-    openDialog(t("Response"), responseView((await post("operations/sinks.test", { id: sink.id })).response));
+    openDialog(t("Response"), responseView((await post("operations/sinks.test", { id: sink.id })).response, true));
   return [
     sink.webhook && h("a", { class: "button", href: href("webhooks", sink.webhook) }, t("Settings")),
     session.isAdministrator && [

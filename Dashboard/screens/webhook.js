@@ -81,7 +81,7 @@ async function sendTest(name, definition, preview) {
     row: preview.row ?? undefined,
   });
   const why = explanation(definition.url, response);
-  return [h("h3", {}, t("Response")), responseView(response), why && notice("warning", why)];
+  return [h("h3", {}, t("Response")), responseView(response, true), why && notice("warning", why)];
 }
 
 /** @param {string} name */

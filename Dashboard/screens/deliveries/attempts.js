@@ -50,11 +50,11 @@ function showDelivery(page, attempts) {
         [t("Rows"), last.rows],
         [t("Node"), last.node],
       ]),
-      last.request && requestDetails(last.request, last.request_truncated),
       attempts.map((attempt) => [
         h("h3", {}, t("Attempt {n}", { n: attempt.attempt }), " · ", timeLabel(attempt.at)),
         responseView(attempt),
       ]),
+      last.request && requestDetails(last.request, last.request_truncated),
     ],
     "drawer",
   );
