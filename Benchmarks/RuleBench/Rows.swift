@@ -99,7 +99,7 @@ struct Bench {
 
     private func filters(_ count: Int) -> () -> Void {
         let sql = Query.all[1].sql
-        var index = TopicIndex<Evaluation>()
+        let index = TopicIndex<Evaluation>()
         for number in 0..<count {
             var filter = "plant/line-\(number)/+/state"
             let topic = "plant/line-\(number)/cell-7/state"
@@ -108,7 +108,7 @@ struct Bench {
             filter.withUTF8 { index.insert(evaluation, filter: Bytes($0)) }
         }
         let topic = Array("plant/line-\(count / 2)/cell-7/state".utf8)
-        return { topic.withUnsafeBytes { index.match($0) { $0.run() } } }
+        return { topic.withUnsafeBytes { index.match($0) { $0.pointee.run() } } }
     }
 
     /// A hundred rules on one topic: how often they read the payload, and what one more of them costs.

@@ -1,274 +1,186 @@
-package import Buffers
+public import Buffers
 
-/// Topic filters → elements, matched level by level.
+/// Maps topic filters to elements, and finds the elements whose filter matches a topic.
 ///
-/// A trie whose edges lie in one open-addressing table keyed by (parent, hash of the level), so that a match of a topic
-/// with n levels makes about n probes for each branch that wildcards open, and no allocation. Not synchronised: the
-/// owner guards it.
-package struct TopicIndex<Element> {
-    private struct Node {
-        var parent: Int32
-        /// The level's text, to tell levels of equal hash apart; empty for the root and for wildcards.
-        var level: [UInt8]
-        var hash: UInt64
-        var singleLevel: Int32 = -1
-        var children: Int32 = 0
-        /// Elements whose filter ends here.
-        var elements: [Element] = []
-        /// Elements whose filter ends here with `/#`, which match this level too. [MQTT-4.7.1-2]
-        var multiLevel: [Element] = []
+/// It is a trie over levels in which a run of levels without branches is one node. A filter per device, such as
+/// `device/17/+/temp`, therefore costs one allocation, and matching it reads one table slot and one node, however many
+/// there are. Matching allocates nothing, counts no references and writes no memory, so several threads may match at
+/// once. The owner excludes them while it inserts or removes.
+@usableFromInline
+package final class TopicIndex<Element> {
+    @usableFromInline typealias Node = UnsafeMutablePointer<FilterNode<Element>>
 
-        var isBare: Bool { children == 0 && singleLevel < 0 && elements.isEmpty && multiLevel.isEmpty }
-    }
-
-    private static var root: Int32 { 0 }
-    private static var empty: Int32 { -1 }
-    private static var removed: Int32 { -2 }
-
-    private var nodes: [Node] = [Node(parent: -1, level: [], hash: 0)]
-    private var freeNodes: [Int32] = []
-    /// Node numbers; `empty` and `removed` are marks.
-    private var table: [Int32]
-    private var occupied = 0
-    /// Of the hashes: who chooses filters must not know which of them fall together.
-    private let secrets = (UInt64.random(in: .min ... .max), UInt64.random(in: .min ... .max) | 1)
-    /// Elements in the index.
+    @usableFromInline let root = FilterNode<Element>.make(parent: nil, label: Bytes(start: nil, count: 0))
+    /// The children whose first level is not a wildcard.
+    @usableFromInline var edges = EdgeTable<Element>()
+    /// The number of elements.
     package private(set) var count = 0
-    /// Filters that have elements.
+    /// The number of filters that have elements.
     package private(set) var filterCount = 0
 
-    package init() { table = Array(repeating: Self.empty, count: 64) }
+    package init() {}
+
+    deinit {
+        for node in nodes { FilterNode.destroy(node) }
+        edges.deallocate()
+    }
+
+    // MARK: Matching
+
+    /// Calls `body` with each element whose filter matches the topic name. [MQTT-3.3.2-3] [MQTT3-3.3.2-3]
+    ///
+    /// - Parameter body: gets a pointer, so that it can read a part of the element without copying the rest.
+    @inlinable
+    package func match(_ topic: Bytes, _ body: (UnsafePointer<Element>) -> Void) {
+        // A leading wildcard does not match a topic that begins with `$`. [MQTT-4.7.2-1] [MQTT3-4.7.2-1]
+        matchChildren(of: root, topic, from: 0, allowsWildcards: topic.first != UInt8(ascii: "$"), body)
+    }
+
+    /// - Parameter start: where the next level of the topic begins.
+    @inlinable
+    func matchChildren(
+        of parent: Node, _ topic: Bytes, from start: Int, allowsWildcards: Bool,
+        _ body: (UnsafePointer<Element>) -> Void
+    ) {
+        if allowsWildcards { parent.pointee.multiLevel?.pointee.forEachElement(body) }
+        if parent.pointee.literalChildren > 0,
+            let child = edges.child(of: parent, level: FilterLabel.level(of: topic, from: start))
+        {
+            match(child, topic, from: start, body)
+        }
+        if allowsWildcards, let child = parent.pointee.singleLevel { match(child, topic, from: start, body) }
+    }
+
+    @inlinable @inline(__always)
+    func match(_ node: Node, _ topic: Bytes, from start: Int, _ body: (UnsafePointer<Element>) -> Void) {
+        guard let end = FilterLabel.match(node.pointee.label, topic, from: start) else { return }
+        guard end == topic.count else {
+            return matchChildren(of: node, topic, from: end + 1, allowsWildcards: true, body)
+        }
+        // `a/#` matches `a` too. [MQTT-4.7.1-2]
+        node.pointee.multiLevel?.pointee.forEachElement(body)
+        node.pointee.forEachElement(body)
+    }
+
+    // MARK: Filters
 
     /// Adds an element under a valid filter.
-    package mutating func insert(_ element: Element, filter: Bytes) {
-        let (node, isMultiLevel) = makeNode(filter)
-        if (isMultiLevel ? nodes[Int(node)].multiLevel : nodes[Int(node)].elements).isEmpty { filterCount += 1 }
-        if isMultiLevel {
-            nodes[Int(node)].multiLevel.append(element)
-        } else {
-            nodes[Int(node)].elements.append(element)
-        }
+    package func insert(_ element: Element, filter: Bytes) {
+        let node = makeNode(filter)
+        if node.pointee.elements.isEmpty { filterCount += 1 }
+        node.pointee.append(element)
         count += 1
     }
 
-    /// Removes the elements under this filter that `isGone` picks.
-    /// - Returns: how many were removed.
+    /// - Returns: how many elements of this filter were removed.
     @discardableResult
-    package mutating func remove(filter: Bytes, where isGone: (Element) -> Bool) -> Int {
-        guard let (node, isMultiLevel) = findNode(filter) else { return 0 }
-        let before = isMultiLevel ? nodes[Int(node)].multiLevel.count : nodes[Int(node)].elements.count
-        if isMultiLevel {
-            nodes[Int(node)].multiLevel.removeAll(where: isGone)
-        } else {
-            nodes[Int(node)].elements.removeAll(where: isGone)
-        }
-        let after = isMultiLevel ? nodes[Int(node)].multiLevel.count : nodes[Int(node)].elements.count
-        count -= before - after
-        if before > 0, after == 0 { filterCount -= 1 }
+    package func remove(filter: Bytes, where isRemoved: (Element) -> Bool) -> Int {
+        guard let node = findNode(filter) else { return 0 }
+        let removed = node.pointee.removeAll(where: isRemoved)
+        count -= removed
+        if removed > 0, node.pointee.elements.isEmpty { filterCount -= 1 }
         prune(node)
-        return before - after
+        return removed
     }
 
     /// The elements under exactly this filter.
-    package func elements(filter: Bytes) -> [Element] {
-        guard let (node, isMultiLevel) = findNode(filter) else { return [] }
-        return isMultiLevel ? nodes[Int(node)].multiLevel : nodes[Int(node)].elements
-    }
+    package func elements(filter: Bytes) -> [Element] { findNode(filter).map { Array($0.pointee.elements) } ?? [] }
 
-    /// Calls `body` with each element whose filter matches the topic name. [MQTT-3.3.2-3] [MQTT-4.7.2-1]
-    /// [MQTT3-3.3.2-3] [MQTT3-4.7.2-1]
-    package func match(_ topic: Bytes, _ body: (Element) -> Void) {
-        let isSystem = topic.first == UInt8(ascii: "$")
-        match(topic, from: 0, at: Self.root, wildcards: !isSystem, body)
-    }
-
-    private func match(_ topic: Bytes, from start: Int, at node: Int32, wildcards: Bool, _ body: (Element) -> Void) {
-        let here = nodes[Int(node)]
-        if wildcards { for element in here.multiLevel { body(element) } }
-        guard start <= topic.count else {
-            for element in here.elements { body(element) }
-            return
-        }
-        var end = start
-        while end < topic.count, topic[end] != UInt8(ascii: "/") { end += 1 }
-        if here.children > 0 {
-            let level = Bytes(rebasing: topic[start..<end])
-            let child = find(parent: node, level: level, hash: hash(parent: node, level))
-            if child >= 0 { match(topic, from: end + 1, at: child, wildcards: true, body) }
-        }
-        if wildcards, here.singleLevel >= 0 {
-            match(topic, from: end + 1, at: here.singleLevel, wildcards: true, body)
-        }
-    }
+    package func count(filter: Bytes) -> Int { findNode(filter)?.pointee.elements.count ?? 0 }
 
     /// Calls `body` for each filter that has elements, in no order.
     package func forEach(_ body: (_ filter: [UInt8], _ elements: [Element]) -> Void) {
-        for (index, node) in nodes.enumerated() where !node.elements.isEmpty || !node.multiLevel.isEmpty {
-            let filter = self.filter(of: Int32(index))
-            if !node.elements.isEmpty { body(filter, node.elements) }
-            if !node.multiLevel.isEmpty {
-                body(Int32(index) == Self.root ? [UInt8(ascii: "#")] : filter + "/#".utf8, node.multiLevel)
-            }
+        for node in nodes where !node.pointee.elements.isEmpty {
+            let labels = sequence(first: node, next: \.pointee.parent).dropLast().reversed().map(\.pointee.label)
+            body(Array(labels.joined(separator: [FilterLabel.separator])), Array(node.pointee.elements))
         }
-    }
-
-    private func filter(of node: Int32) -> [UInt8] {
-        var levels: [[UInt8]] = []
-        var node = node
-        while node != Self.root {
-            let parent = nodes[Int(node)].parent
-            levels.append(nodes[Int(parent)].singleLevel == node ? [UInt8(ascii: "+")] : nodes[Int(node)].level)
-            node = parent
-        }
-        return Array(levels.reversed().joined(separator: [UInt8(ascii: "/")]))
     }
 
     // MARK: Nodes
 
-    private mutating func makeNode(_ filter: Bytes) -> (node: Int32, isMultiLevel: Bool) {
-        var node = Self.root
-        var start = 0
-        while start <= filter.count {
-            let (level, next) = Self.level(of: filter, from: start)
-            start = next
-            if level.count == 1, level[0] == UInt8(ascii: "#"), start > filter.count { return (node, true) }
-            if level.count == 1, level[0] == UInt8(ascii: "+") {
-                if nodes[Int(node)].singleLevel < 0 {
-                    let child = newNode(parent: node, level: [], hash: 0)
-                    nodes[Int(node)].singleLevel = child
-                }
-                node = nodes[Int(node)].singleLevel
-                continue
-            }
-            let hash = self.hash(parent: node, level)
-            var child = find(parent: node, level: level, hash: hash)
-            if child < 0 {
-                child = newNode(parent: node, level: Array(level), hash: hash)
-                nodes[Int(node)].children += 1
-                link(child)
-            }
-            node = child
+    private var nodes: [Node] {
+        var nodes = [root] + edges.nodes
+        var position = 0
+        while position < nodes.count {
+            if let child = nodes[position].pointee.singleLevel { nodes.append(child) }
+            if let child = nodes[position].pointee.multiLevel { nodes.append(child) }
+            position += 1
         }
-        return (node, false)
+        return nodes
     }
 
-    private func findNode(_ filter: Bytes) -> (node: Int32, isMultiLevel: Bool)? {
-        var node = Self.root
-        var start = 0
-        while start <= filter.count {
-            let (level, next) = Self.level(of: filter, from: start)
-            start = next
-            if level.count == 1, level[0] == UInt8(ascii: "#"), start > filter.count { return (node, true) }
-            if level.count == 1, level[0] == UInt8(ascii: "+") {
-                node = nodes[Int(node)].singleLevel
-            } else {
-                node = find(parent: node, level: level, hash: hash(parent: node, level))
-            }
-            if node < 0 { return nil }
+    private func findNode(_ filter: Bytes) -> Node? {
+        var (node, rest) = (root, filter)
+        while let child = child(of: node, startingLike: rest) {
+            let shared = FilterLabel.commonLevels(child.pointee.label, rest)
+            guard shared == child.pointee.label.count else { return nil }
+            guard shared < rest.count else { return child }
+            (node, rest) = (child, Bytes(rebasing: rest[(shared + 1)...]))
         }
-        return (node, false)
+        return nil
     }
 
-    private static func level(of filter: Bytes, from start: Int) -> (level: Bytes, next: Int) {
-        var end = start
-        while end < filter.count, filter[end] != UInt8(ascii: "/") { end += 1 }
-        return (Bytes(rebasing: filter[start..<end]), end + 1)
-    }
-
-    private mutating func newNode(parent: Int32, level: [UInt8], hash: UInt64) -> Int32 {
-        let node = Node(parent: parent, level: level, hash: hash)
-        if let free = freeNodes.popLast() {
-            nodes[Int(free)] = node
-            return free
+    private func makeNode(_ filter: Bytes) -> Node {
+        var (node, rest) = (root, filter)
+        while var child = child(of: node, startingLike: rest) {
+            let shared = FilterLabel.commonLevels(child.pointee.label, rest)
+            if shared < child.pointee.label.count { child = split(child, below: node, at: shared) }
+            guard shared < rest.count else { return child }
+            (node, rest) = (child, Bytes(rebasing: rest[(shared + 1)...]))
         }
-        nodes.append(node)
-        return Int32(nodes.count - 1)
+        let leaf = FilterNode.make(parent: node, label: rest)
+        link(leaf, to: node)
+        return leaf
     }
 
-    /// Removes a node that carries nothing, and its parents likewise.
-    private mutating func prune(_ start: Int32) {
+    /// Moves the first `length` bytes of a node's label into a new parent, and returns that. The node keeps its
+    /// address, which is the key of its children.
+    private func split(_ node: Node, below parent: Node, at length: Int) -> Node {
+        let upper = FilterNode.make(parent: parent, label: Bytes(rebasing: node.pointee.label[..<length]))
+        unlink(node, from: parent)
+        link(upper, to: parent)
+        node.pointee.dropFromLabel(length + 1)
+        node.pointee.parent = upper
+        link(node, to: upper)
+        return upper
+    }
+
+    /// Removes a node that has neither elements nor children, and its parents likewise.
+    private func prune(_ start: Node) {
         var node = start
-        while node != Self.root, nodes[Int(node)].isBare {
-            let parent = nodes[Int(node)].parent
-            if nodes[Int(parent)].singleLevel == node {
-                nodes[Int(parent)].singleLevel = -1
-            } else {
-                unlink(node)
-                nodes[Int(parent)].children -= 1
-            }
-            nodes[Int(node)].level = []
-            freeNodes.append(node)
+        while let parent = node.pointee.parent, node.pointee.isBare {
+            unlink(node, from: parent)
+            FilterNode.destroy(node)
             node = parent
         }
     }
 
-    // MARK: Edges
-
-    /// Of the level below its parent: words folded by multiplication with what only this index knows. [wyhash]
-    private func hash(parent: Int32, _ level: Bytes) -> UInt64 {
-        var hash = secrets.0 ^ UInt64(UInt32(bitPattern: parent)) &* 0x9E37_79B9_7F4A_7C15
-        var rest = level
-        while rest.count >= 8 {
-            hash = fold(hash ^ UInt64(littleEndian: rest.loadUnaligned(as: UInt64.self)))
-            rest = Bytes(rebasing: rest[8...])
+    /// The child whose label has the same first level as `levels`.
+    private func child(of parent: Node, startingLike levels: Bytes) -> Node? {
+        switch FilterLabel.firstLevel(of: levels) {
+        case .singleLevel: parent.pointee.singleLevel
+        case .multiLevel: parent.pointee.multiLevel
+        case .literal(let level): edges.child(of: parent, level: level)
         }
-        // The length makes the last word another one than that of a longer level.
-        var last = UInt64(truncatingIfNeeded: level.count) << 56
-        for (position, byte) in rest.enumerated() { last |= UInt64(byte) << UInt64(8 * position) }
-        return fold(fold(hash ^ last))
     }
 
-    @inline(__always)
-    private func fold(_ word: UInt64) -> UInt64 {
-        let product = word.multipliedFullWidth(by: secrets.1)
-        return product.high ^ product.low
-    }
-
-    private func find(parent: Int32, level: Bytes, hash: UInt64) -> Int32 {
-        let mask = table.count - 1
-        var slot = Int(truncatingIfNeeded: hash) & mask
-        while table[slot] != Self.empty {
-            let number = table[slot]
-            if number >= 0 {
-                let candidate = nodes[Int(number)]
-                if candidate.hash == hash, candidate.parent == parent, candidate.level.count == level.count,
-                    candidate.level.withUnsafeBytes({ compareBytes($0, level) == 0 })
-                {
-                    return number
-                }
-            }
-            slot = (slot + 1) & mask
+    private func link(_ node: Node, to parent: Node) {
+        switch FilterLabel.firstLevel(of: node.pointee.label) {
+        case .singleLevel: parent.pointee.singleLevel = node
+        case .multiLevel: parent.pointee.multiLevel = node
+        case .literal(let level):
+            edges.insert(node, below: parent, level: level)
+            parent.pointee.literalChildren += 1
         }
-        return -1
     }
 
-    private mutating func link(_ node: Int32) {
-        if (occupied + 1) * 4 > table.count * 3 { rebuild() }
-        let mask = table.count - 1
-        var slot = Int(truncatingIfNeeded: nodes[Int(node)].hash) & mask
-        while table[slot] >= 0 { slot = (slot + 1) & mask }
-        if table[slot] == Self.empty { occupied += 1 }
-        table[slot] = node
-    }
-
-    private mutating func unlink(_ node: Int32) {
-        let mask = table.count - 1
-        var slot = Int(truncatingIfNeeded: nodes[Int(node)].hash) & mask
-        while table[slot] != node { slot = (slot + 1) & mask }
-        table[slot] = Self.removed
-    }
-
-    private mutating func rebuild() {
-        let live = table.filter { $0 >= 0 }
-        var size = 64
-        while size < live.count * 2 + 2 { size *= 2 }
-        table = Array(repeating: Self.empty, count: max(size, 64))
-        occupied = live.count
-        let mask = table.count - 1
-        for node in live {
-            var slot = Int(truncatingIfNeeded: nodes[Int(node)].hash) & mask
-            while table[slot] >= 0 { slot = (slot + 1) & mask }
-            table[slot] = node
+    private func unlink(_ node: Node, from parent: Node) {
+        switch FilterLabel.firstLevel(of: node.pointee.label) {
+        case .singleLevel: parent.pointee.singleLevel = nil
+        case .multiLevel: parent.pointee.multiLevel = nil
+        case .literal(let level):
+            edges.remove(node, below: parent, level: level)
+            parent.pointee.literalChildren -= 1
         }
     }
 }

@@ -10,7 +10,7 @@ private func bytes<R>(_ text: String, _ body: (Bytes) -> R) -> R {
 struct TopicIndexTests {
     private func matches(_ index: TopicIndex<Int>, _ topic: String) -> [Int] {
         var found: [Int] = []
-        bytes(topic) { index.match($0) { found.append($0) } }
+        bytes(topic) { index.match($0) { found.append($0.pointee) } }
         return found.sorted()
     }
 
@@ -27,7 +27,7 @@ struct TopicIndexTests {
             "/+",
             "/#", "b", "a/b/c", "+/x",
         ]
-        var index = TopicIndex<Int>()
+        let index = TopicIndex<Int>()
         for (number, filter) in all.enumerated() { bytes(filter) { index.insert(number, filter: $0) } }
         let expected = all.enumerated().filter { _, filter in
             bytes(filter) { filter in bytes(topic) { TopicSyntax.matches(filter: filter, topic: $0) } }
@@ -39,8 +39,8 @@ struct TopicIndexTests {
     @Test func `inserting and removing at random agrees with matching every filter by itself`() {
         let seed = UInt64.random(in: .min ... .max)
         var random = SplitMix64(seed: seed)
-        let levels = ["a", "b", "c", "", "+", "device", "$x", "长"]
-        var index = TopicIndex<Int>()
+        let levels = ["a", "ab", "b", "", "+", "device", "device-with-a-long-name", "$x", "长"]
+        let index = TopicIndex<Int>()
         var filters: [Int: String] = [:]
         for step in 0..<6000 {
             if Int.random(in: 0..<3, using: &random) > 0 || filters.isEmpty {
@@ -65,6 +65,42 @@ struct TopicIndexTests {
             #expect(matches(index, topic) == expected.keys.sorted(), "seed \(seed), topic \(topic)")
             #expect(index.count == filters.count, "seed \(seed)")
         }
+        var listed: [Int: String] = [:]
+        index.forEach { filter, numbers in
+            for number in numbers { listed[number] = String(decoding: filter, as: UTF8.self) }
+        }
+        #expect(listed == filters, "seed \(seed)")
+        #expect(index.filterCount == Set(filters.values).count, "seed \(seed)")
+    }
+
+    @Test func `a filter per device is found while the index grows and shrinks`() {
+        let index = TopicIndex<Int>()
+        let devices = 0..<5000
+        for device in devices { bytes("device/\(device)/+/temp") { index.insert(device, filter: $0) } }
+        for device in devices where device % 50 != 0 {
+            #expect(bytes("device/\(device)/+/temp") { index.remove(filter: $0) { _ in true } } == 1)
+        }
+        for device in devices {
+            #expect(matches(index, "device/\(device)/a/temp") == (device % 50 == 0 ? [device] : []))
+        }
+        for topic in ["device/50", "device/50/a", "device/50/a/te", "device/50/a/temps", "device/50/a/temp/x"] {
+            #expect(matches(index, topic).isEmpty, "\(topic)")
+        }
+        #expect(bytes("device/50/+") { index.elements(filter: $0) }.isEmpty)
+    }
+
+    @Test func `the index releases its elements`() {
+        final class Element {}
+        var elements = (0..<20).map { _ in Element() }
+        do {
+            let index = TopicIndex<Element>()
+            for (number, element) in elements.enumerated() {
+                bytes(["a/+/c", "a/#", "a/b/c/\(number)"][number % 3]) { index.insert(element, filter: $0) }
+            }
+            #expect(bytes("a/#") { index.remove(filter: $0) { _ in true } } == 7)
+        }
+        let released = elements.indices.count { isKnownUniquelyReferenced(&elements[$0]) }
+        #expect(released == elements.count)
     }
 
     @Test(arguments: [

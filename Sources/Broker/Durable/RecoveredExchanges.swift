@@ -226,9 +226,6 @@ extension BrokerNode {
     }
 
     private func subscribers(of topic: Bytes) -> [Session] {
-        shards.flatMap { shard -> [Session] in
-            let route = router.route(topic: topic, shard: shard.index)
-            return route.targets.map(\.session)
-        }
+        router.sessions(matching: topic)
     }
 }

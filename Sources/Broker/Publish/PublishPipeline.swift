@@ -80,12 +80,7 @@ extension Shard {
 
     @inline(never)
     func readRoute(_ topic: Bytes, hash: UInt64) -> Route {
-        let wild = router.wildGeneration.load(ordering: .acquiring)
-        let exact = router.exactGeneration(hash)
-        let draft = router.route(topic: topic, shard: index)
-        let route = Route(draft, number: nextRouteNumber(), rules: rules.runner(for: draft.rules, topic: topic))
-        cache.store(route, topic: topic, hash: hash, exact: exact, wild: wild)
-        return route
+        cache.match(topic, hash: hash, router: router, shard: index) { rules.runner(for: $0, topic: topic) }
     }
 
     @inline(__always)
@@ -117,10 +112,9 @@ extension Shard {
 
     @inline(__always)
     func deliverHere(_ message: MessageView, _ shared: inout Message?, route: Route, epoch: UInt64) {
-        route.targets.withUnsafeBufferPointer { targets in
-            for position in 0..<targets.count {
-                deliver(message, &shared, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch)
-            }
+        let targets = route.targets
+        for position in 0..<targets.count {
+            deliver(message, &shared, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch)
         }
     }
 

@@ -1,6 +1,3 @@
-import Buffers
-import RuleEngine
-
 /// The identifiers of the subscriptions that a message matched, mostly none or one, and the shared group by which it
 /// came. [MQTT-3.3.4-3] [MQTT-3.3.4-4] [MQTT-3.3.4-5] Goes with the message into the session's queue and window.
 struct SubscriptionIdentifiers {
@@ -38,7 +35,7 @@ struct LocalTarget {
     var movedAt: UInt64
 }
 
-/// A route as read under the router's lock.
+/// A route while it is being matched.
 struct RouteDraft {
     var epoch: UInt64 = 0
     var targets: [LocalTarget] = []
@@ -52,7 +49,6 @@ struct RouteDraft {
     /// Those of these that can't be reached.
     var absentNodes: UInt64 = 0
     var groups: [GroupSnapshot] = []
-    var rules: [InstalledRule] = []
 
     private struct TargetKey: Hashable {
         var session: ObjectIdentifier
@@ -63,15 +59,19 @@ struct RouteDraft {
     private var positions: [TargetKey: Int] = [:]
 
     mutating func add(_ subscription: Subscription, movedAt: UInt64) {
-        let options = subscription.options
-        if let index = position(of: subscription.session, noLocal: options.noLocal) {
+        add(subscription.session, subscription.options, movedAt: movedAt)
+    }
+
+    @inline(__always)
+    mutating func add(_ session: Session, _ options: DeliveryOptions, movedAt: UInt64) {
+        if let index = position(of: session, noLocal: options.noLocal) {
             targets[index].qos = max(targets[index].qos, options.qos)
             targets[index].retainAsPublished = targets[index].retainAsPublished || options.retainAsPublished
             targets[index].identifiers.add(options.subscriptionIdentifier)
             return
         }
         var target = LocalTarget(
-            session: subscription.session, uncountedSession: Unmanaged.passUnretained(subscription.session),
+            session: session, uncountedSession: Unmanaged.passUnretained(session),
             qos: options.qos, noLocal: options.noLocal,
             retainAsPublished: options.retainAsPublished, movedAt: movedAt)
         target.identifiers.add(options.subscriptionIdentifier)
@@ -79,7 +79,14 @@ struct RouteDraft {
         if !positions.isEmpty { positions[Self.key(of: target)] = targets.count - 1 }
     }
 
-    /// A few are looked through; for a topic with thousands of subscribers that would hold the router's lock for seconds.
+    /// Keeps the buffers for the next match.
+    fileprivate mutating func reset() {
+        (remoteShards, storedShards, remoteNodes, storedNodes, absentNodes) = (0, 0, 0, 0, 0)
+        if !groups.isEmpty { groups.removeAll(keepingCapacity: true) }
+        if !positions.isEmpty { positions.removeAll(keepingCapacity: true) }
+    }
+
+    /// A linear search among thousands of subscribers would take seconds.
     private mutating func position(of session: Session, noLocal: Bool) -> Int? {
         guard targets.count >= 16 else {
             return targets.firstIndex { $0.session === session && $0.noLocal == noLocal }
@@ -106,154 +113,54 @@ struct RouteDraft {
     }
 }
 
-/// Where the messages of one topic go, as one shard sees it. Immutable; replaced when a generation moves on.
+/// Where the messages of one topic go, as one shard sees it. Its ``RouteCache`` owns it, and reuses it for other topics.
 final class Route {
-    /// Of its shard's routes; never used twice, never 0.
-    let number: UInt64
-    let epoch: UInt64
-    let targets: [LocalTarget]
+    /// Changes with the route's content, and is never used twice on a shard. 0 while it is unused.
+    private(set) var number: UInt64 = 0
+    private(set) var epoch: UInt64 = 0
     /// A bit for each other shard that has a target.
-    let remoteShards: UInt64
+    private(set) var remoteShards: UInt64 = 0
     /// Those of them that store the message.
-    let storedShards: UInt64
+    private(set) var storedShards: UInt64 = 0
     /// A bit for each other node that has a target, by slot.
-    let remoteNodes: UInt64
+    private(set) var remoteNodes: UInt64 = 0
     /// Those of them that store the message.
-    let storedNodes: UInt64
-    /// Those of these that can't be reached: what is for them waits on this node's disk.
-    let absentNodes: UInt64
-    let groups: [GroupSnapshot]
+    private(set) var storedNodes: UInt64 = 0
+    /// Those of these that are down: their messages are queued on this node's disk.
+    private(set) var absentNodes: UInt64 = 0
+    private(set) var groups: [GroupSnapshot] = []
     /// The rules of this topic, joined so that one scan of the payload serves them all; nil without rules.
-    let rules: RuleSetRunner?
+    private(set) var rules: RuleSetRunner?
+    /// Not an array, whose reference would be counted for each message.
+    private var storage = UnsafeMutableBufferPointer<LocalTarget>(start: nil, count: 0)
+    private var targetCount = 0
 
-    init(_ draft: RouteDraft, number: UInt64, rules: RuleSetRunner?) {
-        self.number = number
-        epoch = draft.epoch
-        targets = draft.targets
-        remoteShards = draft.remoteShards
-        storedShards = draft.storedShards
-        remoteNodes = draft.remoteNodes
-        storedNodes = draft.storedNodes
-        absentNodes = draft.absentNodes
-        groups = draft.groups
-        self.rules = rules
-    }
-
-    var hasSubscribers: Bool { !targets.isEmpty || remoteShards | remoteNodes != 0 || !groups.isEmpty }
-}
-
-/// Topic → route of one shard: 4,096 entries in sets of four, checked by generation on each look-up. A hit costs a hash
-/// and a comparison of bytes.
-struct RouteCache {
-    static let slots = 4096
-    /// Slots that a topic may lie in: with one alone, two busy topics that meet would push each other out for ever.
-    static let ways = 4
-    /// Longer topics are not kept: 4,096 of the longest would take 256 MiB.
-    static let longestTopic = 1024
-
-    private struct Entry {
-        var hash: UInt64 = 0
-        var exactGeneration: UInt64 = 0
-        var wildGeneration: UInt64 = 0
-        var topic: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-        var route: Route?
-        /// The same for the message path.
-        var uncounted: Unmanaged<Route>?
-    }
-
-    private let entries: UnsafeMutablePointer<Entry>
-    private(set) var misses = 0
-    /// The last route that was not kept, for as long as it is used.
-    private var uncached: Route?
-
-    init() {
-        entries = .allocate(capacity: Self.slots)
-        entries.initialize(repeating: Entry(), count: Self.slots)
-    }
-
-    func deallocate() {
-        for slot in 0..<Self.slots { entries[slot].topic.deallocate() }
-        entries.deinitialize(count: Self.slots)
-        entries.deallocate()
-    }
-
-    /// - Returns: the route in force, nil when it must be read anew.
-    @inline(__always)
-    func find(_ topic: Bytes, hash: UInt64, router: Router) -> Unmanaged<Route>? {
-        let first = Int(truncatingIfNeeded: hash) & (Self.slots - 1)
-        if entries[first].hash == hash { return check(entries + first, topic, hash, router) }
-        for way in 1..<Self.ways where entries[first ^ way].hash == hash {
-            return check(entries + (first ^ way), topic, hash, router)
-        }
-        return nil
+    deinit {
+        storage.baseAddress?.deinitialize(count: targetCount)
+        storage.deallocate()
     }
 
     @inline(__always)
-    private func check(
-        _ entry: UnsafeMutablePointer<Entry>, _ topic: Bytes, _ hash: UInt64, _ router: Router
-    ) -> Unmanaged<Route>? {
-        guard entry.pointee.topic.count == topic.count,
-            entry.pointee.wildGeneration == router.wildGeneration.load(ordering: .acquiring),
-            entry.pointee.exactGeneration == router.exactGeneration(hash),
-            compareBytes(Bytes(entry.pointee.topic), topic) == 0
-        else { return nil }
-        return entry.pointee.uncounted
+    var targets: UnsafeBufferPointer<LocalTarget> {
+        UnsafeBufferPointer(start: storage.baseAddress, count: targetCount)
     }
 
-    /// The slot for a topic: the one that it has, else a free or outdated one of its four, else each of them in turn.
-    private func slot(for hash: UInt64, wild: UInt64) -> Int {
-        let first = Int(truncatingIfNeeded: hash) & (Self.slots - 1)
-        for way in 0..<Self.ways where entries[first ^ way].hash == hash { return first ^ way }
-        for way in 0..<Self.ways {
-            let entry = entries + (first ^ way)
-            if entry.pointee.route == nil || entry.pointee.wildGeneration != wild { return first ^ way }
+    @inline(__always)
+    var hasSubscribers: Bool { targetCount != 0 || remoteShards | remoteNodes != 0 || !groups.isEmpty }
+
+    /// Moves the draft's content here, and leaves the draft empty.
+    func assign(_ draft: inout RouteDraft, number: UInt64, rules: RuleSetRunner?) {
+        (self.number, epoch, self.rules) = (number, draft.epoch, rules)
+        (remoteShards, storedShards) = (draft.remoteShards, draft.storedShards)
+        (remoteNodes, storedNodes, absentNodes) = (draft.remoteNodes, draft.storedNodes, draft.absentNodes)
+        if !groups.isEmpty || !draft.groups.isEmpty { swap(&groups, &draft.groups) }
+        storage.baseAddress?.deinitialize(count: targetCount)
+        targetCount = draft.targets.count
+        if storage.count < targetCount || storage.count > 4 * targetCount + 64 {
+            storage.deallocate()
+            storage = .allocate(capacity: targetCount)
         }
-        return first ^ (misses & (Self.ways - 1))
-    }
-
-    /// - Parameters:
-    ///   - exact: the generations read before the router was asked, so that a change in between is noticed.
-    mutating func store(_ route: Route, topic: Bytes, hash: UInt64, exact: UInt64, wild: UInt64) {
-        misses += 1
-        guard topic.count <= Self.longestTopic else {
-            uncached = route
-            return
-        }
-        let entry = entries + slot(for: hash, wild: wild)
-        if entry.pointee.topic.count != topic.count {
-            entry.pointee.topic.deallocate()
-            entry.pointee.topic = .allocate(byteCount: topic.count, alignment: 8)
-        }
-        entry.pointee.topic.copyMemory(from: topic)
-        entry.pointee.hash = hash
-        entry.pointee.exactGeneration = exact
-        entry.pointee.wildGeneration = wild
-        entry.pointee.route = route
-        entry.pointee.uncounted = Unmanaged.passUnretained(route)
-    }
-
-    /// Lets go of routes that are out of date, and so of the sessions that they hold.
-    mutating func sweep(router: Router) {
-        uncached = nil
-        let wild = router.wildGeneration.load(ordering: .acquiring)
-        for slot in 0..<Self.slots where entries[slot].route != nil {
-            if entries[slot].wildGeneration != wild
-                || entries[slot].exactGeneration != router.exactGeneration(entries[slot].hash)
-            {
-                remove(slot)
-            }
-        }
-    }
-
-    /// Lets go of all routes. Not while a message is on its way by one.
-    mutating func removeAll() {
-        uncached = nil
-        for slot in 0..<Self.slots { remove(slot) }
-    }
-
-    private func remove(_ slot: Int) {
-        entries[slot].route = nil
-        entries[slot].uncounted = nil
-        entries[slot].hash = 0
+        while let target = draft.targets.popLast() { storage.initializeElement(at: draft.targets.count, to: target) }
+        draft.reset()
     }
 }

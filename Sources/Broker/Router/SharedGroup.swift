@@ -104,7 +104,9 @@ struct GroupSnapshot {
     init(_ group: SharedGroup, reachable: UInt64, absent: UInt64) {
         self.group = group
         members = group.members
-        remote = group.remote.isEmpty ? [] : group.remote.filter { reachable & 1 << UInt64($0.slot) != 0 }
+        // While all nodes are up, the arrays are shared and nothing is allocated.
+        let isReachable = { (node: RemoteMembers) in reachable & 1 << UInt64(node.slot) != 0 }
+        remote = group.remote.allSatisfy(isReachable) ? group.remote : group.remote.filter(isReachable)
         self.absent =
             absent == 0 || group.remote.isEmpty
             ? [] : group.remote.filter { $0.isStored && absent & 1 << UInt64($0.slot) != 0 }

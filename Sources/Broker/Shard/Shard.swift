@@ -95,7 +95,6 @@ final class Shard: @unchecked Sendable {
     private(set) var rewritesPublishes = false
     private var idCounter: UInt64
     private var nextSessionNumber: UInt64 = 0
-    private var lastRouteNumber: UInt64 = 0
     private(set) var isDraining = false
     /// Nil where nothing is kept on disk.
     var durable: DurableStage?
@@ -249,11 +248,6 @@ final class Shard: @unchecked Sendable {
     func nextMessageID() -> MessageID {
         idCounter &+= 1
         return MessageID(wall: wall, node: nodeIdentity, shard: index, number: idCounter)
-    }
-
-    func nextRouteNumber() -> UInt64 {
-        lastRouteNumber += 1
-        return lastRouteNumber
     }
 
     func nextSessionID() -> UInt64 {
