@@ -50,6 +50,7 @@ let package = Package(
         .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(name: "CLinux"),
@@ -128,18 +129,19 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(
+            name: "Listeners",
+            dependencies: [
+                "Access", "ConfigSchema", "Cryptography", "Buffers", "CLinux", "CSSL", log,
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+            ],
+            swiftSettings: settings),
+        .target(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "RuleFiles", "Access",
-                "Storage", "Cluster", "JSONTree", "CCrypto", "CLinux", deque, heap,
-                log,
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "NIOWebSocket", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "SwiftASN1", package: "swift-asn1"),
+                "Storage", "Cluster", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),
         .target(
@@ -148,7 +150,7 @@ let package = Package(
                 "Archive", "Broker", "Cluster", "RuleFiles", "Sinks", "RuleEngine", "Access", "MQTTCodec",
                 "ConfigSchema",
                 "Topics",
-                "JSONTree", "Buffers", "CLinux", deque, log,
+                "JSONTree", "Listeners", "Buffers", "CLinux", deque, log,
             ],
             swiftSettings: settings),
         .target(
@@ -218,6 +220,7 @@ let package = Package(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
             swiftSettings: testSettings),
+        .testTarget(name: "ListenersTests", dependencies: ["Listeners"], swiftSettings: testSettings),
         .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles", "HTTPClient"], swiftSettings: testSettings),
         .testTarget(
             name: "BrokerTests",

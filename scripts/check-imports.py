@@ -34,10 +34,10 @@ FORBIDDEN = [
     ("Sources/Access", [NIO], "access control has threads of its own, and is tested without a server"),
     ("Sources/RuleFiles", [NIO], "rule files are read without a server too"),
     ("Sources/ConfigSchema", [NIO], "configuration is read without a server too"),
-    ("Sources/Broker/Connection", [NIO], "the protocol sees the Transport operations only"),
-    ("Sources/Broker/Session", [NIO, FOUNDATION_NAME], "the session sees the Transport operations only"),
-    ("Sources/Broker/Router", [NIO, FOUNDATION_NAME], "the router is on the message path"),
-    ("Sources/Broker/Publish", [NIO, FOUNDATION_NAME], "the pipeline is on the message path"),
+    ("Sources/Broker", [NIO, re.compile(r"^(SwiftASN1|CSSL|CCrypto)$")], "sockets, TLS and WebSocket belong to Listeners"),
+    ("Sources/Broker/Session", [FOUNDATION_NAME], "the session sees the Transport operations only"),
+    ("Sources/Broker/Router", [FOUNDATION_NAME], "the router is on the message path"),
+    ("Sources/Broker/Publish", [FOUNDATION_NAME], "the pipeline is on the message path"),
 ]
 
 IMPORT = re.compile(

@@ -1,6 +1,7 @@
 import Broker
 import Foundation
 import Glibc
+import Listeners
 import Logging
 import MQTTCodec
 import Synchronization

@@ -1,4 +1,5 @@
 import Buffers
+import Listeners
 import MQTTCodec
 
 /// Bytes → packets → their handlers.

@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Listeners
 import MQTTCodec
 
 struct AwaitedAnswers: OptionSet {
@@ -13,7 +14,7 @@ struct AwaitedAnswers: OptionSet {
 ///
 /// The packet handlers stand in the extensions, one file a concern. PUBLISH and its acknowledgements are read in place;
 /// everything else is decoded into values.
-final class Connection: Hashable {
+final class Connection: Hashable, TransportDelegate {
     enum Phase {
         case awaitingConnect
         /// Somebody else is asked who the client is; nothing is read meanwhile.

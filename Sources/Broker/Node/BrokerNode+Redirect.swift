@@ -1,3 +1,4 @@
+package import Listeners
 import MQTTCodec
 
 /// Where clients may go instead of this node. [MQTT5 §4.11]

@@ -1,6 +1,7 @@
 package import Access
 import Buffers
 import Glibc
+import Listeners
 package import Logging
 import MQTTCodec
 import RuleEngine
@@ -40,10 +41,8 @@ package final class BrokerNode: @unchecked Sendable {
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
     private var builtShards: [Shard] = []
     private let isBuilt = Atomic<Bool>(false)
-    private var epollLoops: [EpollLoop] = []
-    private var nioLoops: [NIOShardLoop] = []
+    private var loops: [ShardLoop] = []
     private(set) var acceptor: Acceptor?
-    private var nioListeners: NIOListeners?
     private var certificates: CertificateWatcher?
     private var threads: [NamedThread] = []
     private(set) var listenerContexts: [(context: ListenerContext, address: String)] = []
@@ -109,22 +108,12 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     private func begin(_ options: NodeOptions) throws {
-        let epollListeners = options.listeners.filter { $0.kind == .tcp && $0.transport == .epoll }
-        let otherListeners = options.listeners.filter { !($0.kind == .tcp && $0.transport == .epoll) }
         let store = KeyValueStore()
         // Routes, outboxes and congestion name shards by the bits of one word.
-        let shardCount = min(options.shards, epollListeners.isEmpty || otherListeners.isEmpty ? 64 : 32)
-        let epollCount = epollListeners.isEmpty && !otherListeners.isEmpty ? 0 : shardCount
-        let nioCount = otherListeners.isEmpty ? 0 : shardCount
-        let shards = try (0..<(epollCount + nioCount)).map { try makeShard($0, store, options) }
+        let shards = try (0..<min(options.shards, 64)).map { try makeShard($0, store, options) }
         for shard in shards { shard.prepareOutboxes(count: shards.count) }
         links?.begin(shards)
-        if nioCount > 0 {
-            let listeners = NIOListeners(threads: nioCount, logger: logger)
-            nioListeners = listeners
-            nioLoops = listeners.makeLoops(Array(shards[epollCount...]))
-        }
-        for index in 0..<epollCount { epollLoops.append(try EpollLoop(shard: shards[index])) }
+        loops = try shards.map { try ShardLoop(shard: $0) }
         build(shards)
         if let storage = options.storage {
             let store = try openStore(storage)
@@ -135,10 +124,9 @@ package final class BrokerNode: @unchecked Sendable {
             try records.open(store)
         }
         try listen(options.listeners)
-        for (index, loop) in epollLoops.enumerated() {
+        for (index, loop) in loops.enumerated() {
             threads.append(try NamedThread("shard-\(index)", orThrow: TransportError.noThread) { loop.run() })
         }
-        for loop in nioLoops { loop.start() }
         try wakeTimer.start()
         try certificates?.start()
         let publishes = options.alarm.publishes
@@ -183,37 +171,29 @@ package final class BrokerNode: @unchecked Sendable {
         guard !listeners.isEmpty else { return }
         let acceptor = try Acceptor(lines: lines)
         self.acceptor = acceptor
-        var pipelines: [NIOListener] = []
-        for listener in listeners {
-            let context = ListenerContext(listener, logger: logger)
-            let targets: [Acceptor.Adopt]
-            if listener.kind == .tcp, listener.transport == .epoll {
-                targets = epollLoops.map { loop in
-                    { accepted in loop.shard.execute { _ in loop.adopt(accepted, listener: context) } }
-                }
-            } else {
-                let pipeline: NIOListener
-                do {
-                    pipeline = try NIOListener(listener, context: context, maxPacketSize: settings.maxPacketSize)
-                } catch {
-                    throw ListenerError(id: listener.id, problem: "\(error)")
-                }
-                pipelines.append(pipeline)
-                targets = nioLoops.map { loop in { accepted in pipeline.adopt(accepted, on: loop) } }
+        let targets: [Acceptor.Adopt] = loops.map { loop in { loop.adopt($0) } }
+        var bound: [Listener] = []
+        for options in listeners {
+            let listener: Listener
+            do {
+                listener = try Listener(options, maxPacketSize: settings.maxPacketSize, logger: logger)
+            } catch {
+                throw ListenerError(id: options.id, problem: "\(error)")
             }
             do {
-                listenerContexts.append((context, try acceptor.listen(context, listener, targets: targets)))
+                listenerContexts.append((listener.context, try acceptor.listen(listener, targets: targets)))
             } catch {
-                throw ListenerError(id: listener.id, address: listener.address(port: listener.port), error)
+                throw ListenerError(id: options.id, address: options.address(port: options.port), error)
             }
+            bound.append(listener)
         }
-        certificates = CertificateWatcher(pipelines, logger: logger)
+        certificates = CertificateWatcher(bound, logger: logger)
     }
 
     /// Reads the certificates of the TLS listeners again; connections that there are keep theirs. Blocks on the files.
     /// - Returns: what went wrong, a sentence for each listener.
     @discardableResult
-    package func reloadCertificates() -> [String] { certificates?.look(force: true) ?? [] }
+    package func reloadCertificates() -> [String] { certificates?.check(force: true) ?? [] }
 
     // MARK: Stop
 
@@ -257,14 +237,11 @@ package final class BrokerNode: @unchecked Sendable {
     private func endThreads(drainSinks: () -> Void = {}) {
         acceptor?.stop()
         certificates?.stop()
-        for loop in epollLoops { loop.stop() }
-        for loop in nioLoops { loop.stop() }
+        for loop in loops { loop.stop() }
         wakeTimer.stop()
         for thread in threads { thread.join() }
         threads = []
         acceptor?.closeListeners()
-        nioListeners?.shutDown()
-        for loop in nioLoops { loop.end() }
         for shard in shards { shard.end() }
         drainSinks()
         records.close()

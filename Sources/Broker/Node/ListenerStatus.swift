@@ -1,3 +1,5 @@
+import Listeners
+
 /// A listener as administration shows it.
 package struct ListenerStatus: Sendable {
     /// `tcp:default`.

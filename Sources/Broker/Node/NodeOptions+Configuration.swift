@@ -1,5 +1,5 @@
 package import ConfigSchema
-internal import NIOCore
+import Listeners
 import Storage
 
 extension NodeOptions {
@@ -25,7 +25,7 @@ extension NodeOptions {
     }
 
     /// Processors that this process may run on, or as much time of theirs as its container gets.
-    private static var cores: Int { min(32, max(1, System.coreCount)) }
+    private static var cores: Int { min(32, max(1, ProcessorCount.available)) }
 
     /// What `getenv('X')` finds: `EMQXVAR_X`, then `SLUICEVAR_X`.
     package static func ruleEnvironment(_ environment: [String: String]) -> [String: String] {
@@ -52,7 +52,6 @@ extension ListenerOptions {
             // Clients that come without the proxy would be refused.
             case nil: settings.proxy.mode == .on ? .hidden : .automatic
             }
-        transport = settings.transport == .nio ? .nio : .epoll
         proxyMode =
             switch settings.proxy.mode {
             case .off: .off
@@ -111,6 +110,7 @@ extension ListenerOptions {
 
 extension ReceiveRates {
     fileprivate init(_ settings: RateSettings.Receiving) {
+        self.init()
         messages = settings.messages.finite.map { TokenBucket.Rate($0) }
         bytes = settings.bytes.finite.map { TokenBucket.Rate($0) }
     }

@@ -1,5 +1,6 @@
 import Buffers
 import Glibc
+import Listeners
 import Synchronization
 
 /// Wakes shards a few milliseconds later: while publishers are paused, nothing else may come that would.

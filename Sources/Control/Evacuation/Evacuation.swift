@@ -2,6 +2,7 @@ package import Broker
 package import Cluster
 import Dispatch
 import JSONTree
+import Listeners
 package import Logging
 import Synchronization
 

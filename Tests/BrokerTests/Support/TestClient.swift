@@ -1,6 +1,7 @@
 import Broker
 import Buffers
 import Glibc
+import Listeners
 import Logging
 import MQTTCodec
 import Storage

@@ -1,5 +1,6 @@
 import Broker
 import Cluster
+import Listeners
 import Logging
 import Storage
 

@@ -1,0 +1,119 @@
+import Buffers
+import Listeners
+import Synchronization
+
+/// A shard's thread: waits for its sockets, and runs a tick whenever it wakes.
+///
+/// While the thread sleeps, another shard's thread may run a tick inline: see ``standIn()``.
+///
+/// `@unchecked Sendable`: the shard and the sockets belong to the thread that holds `tickLock`; `spareTime` belongs to the
+/// thread that calls ``run()``.
+final class ShardLoop: @unchecked Sendable {
+    private static let timerInterval: Int64 = 500
+    /// Milliseconds for which messages for rules, and rows for sinks, may gather under load.
+    private static let linger: Int64 = 4
+    /// A tick in place of the loop's thread that takes so many nanoseconds has kept the other shard's clients waiting: there is none for a
+    /// hundred times as long as it took.
+    private static let longStandIn: Int64 = 1_000_000
+
+    let shard: Shard
+    private let sockets: SocketTable
+    private let stopping = Atomic<Bool>(false)
+    private let wakePending = Atomic<Bool>(false)
+    /// The thread will look at `wakePending` before it sleeps: to wake it takes no system call.
+    private let isAwake = Atomic<Bool>(true)
+    /// Held for a whole tick. Only the loop's own thread waits for it, and holds no other lock then.
+    private let tickLock = Monitor()
+    /// Monotonic milliseconds at which the thread wakes by itself; nil before its first tick and after its last.
+    private var sleepsUntil: Int64?
+    /// Monotonic nanoseconds before which nobody stands in.
+    private var nextStandIn: Int64 = 0
+    private var nextTimer: Int64 = 0
+    private var spareTime = SpareTime(now: MonotonicClock.nanoseconds)
+
+    init(shard: Shard) throws(TransportError) {
+        self.shard = shard
+        sockets = try SocketTable(lines: shard.lines) { transport, endpoints, listener, acceptedAt in
+            Connection(
+                shard: shard, transport: transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt)
+        }
+        shard.wake = { [unowned self] in self.wake() }
+        shard.standIn = { [unowned self] in self.standIn() }
+        shard.rules.linger = Self.linger
+    }
+
+    /// Hands an accepted socket to the shard. From any thread.
+    func adopt(_ accepted: Accepted) {
+        shard.execute { [self] shard in
+            sockets.adopt(accepted, now: shard.now, requestTimeout: shard.settings.idleTimeout)
+        }
+    }
+
+    /// From any thread.
+    func wake() {
+        guard !wakePending.exchange(true, ordering: .sequentiallyConsistent),
+            !isAwake.load(ordering: .sequentiallyConsistent)
+        else { return }
+        sockets.interruptWait()
+    }
+
+    func stop() {
+        stopping.store(true, ordering: .releasing)
+        wake()
+    }
+
+    /// Runs until ``stop()``; on a thread of its own.
+    func run() {
+        nextTimer = shard.now + Self.timerInterval
+        while let wait = tickLock.withLock({ tick() }) {
+            isAwake.store(false, ordering: .sequentiallyConsistent)
+            let isCalled = wakePending.load(ordering: .sequentiallyConsistent)
+            sockets.wait(milliseconds: isCalled ? 0 : wait)
+            isAwake.store(true, ordering: .relaxed)
+        }
+    }
+
+    /// - Returns: milliseconds for which the thread may sleep; nil when it is to end.
+    private func tick() -> Int32? {
+        shard.readClock()
+        spareTime.endSleep(now: shard.rules.context.uptimeNanoseconds)
+        shard.hasSpareTime = spareTime.isLeft
+        // The mail first: what it brings was sent before anything that its sender's clients then said.
+        if wakePending.exchange(false, ordering: .sequentiallyConsistent) { shard.drainMailbox() }
+        sockets.handleEvents(now: shard.now)
+        if shard.now >= nextTimer {
+            shard.timerTick()
+            sockets.checkDeadlines(now: shard.now)
+            nextTimer = shard.now + Self.timerInterval
+        }
+        shard.endTick()
+        shard.hasSpareTime = false
+        spareTime.endWork(now: MonotonicClock.nanoseconds)
+        guard !stopping.load(ordering: .acquiring) else {
+            sleepsUntil = nil
+            sockets.closeAll()
+            return nil
+        }
+        let due = min(nextTimer, shard.rules.due)
+        sleepsUntil = due
+        return Int32(max(0, due - shard.now))
+    }
+
+    /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0020]
+    /// - Returns: false, having done nothing, unless the loop's own thread sleeps.
+    private func standIn() -> Bool {
+        guard !isAwake.load(ordering: .relaxed) else { return false }
+        let hasRun = tickLock.withLockIfAvailable { () -> Bool in
+            let began = MonotonicClock.nanoseconds
+            guard let sleepsUntil, began >= nextStandIn else { return false }
+            shard.readClock()
+            shard.drainMailbox()
+            shard.endTick()
+            if shard.rules.due < sleepsUntil { wake() }
+            let took = MonotonicClock.nanoseconds - began
+            if took >= Self.longStandIn { nextStandIn = began + 100 * took }
+            return true
+        }
+        return hasRun ?? false
+    }
+}

@@ -1,0 +1,21 @@
+package import Logging
+
+/// A configured listener: its shared state, and the layers between its sockets and MQTT.
+package final class Listener: Sendable {
+    package let options: ListenerOptions
+    package let context: ListenerContext
+    /// Set for `ssl` and `wss`.
+    let certificates: TLSCertificates?
+    /// Set for `ws` and `wss`.
+    let webSocket: WebSocketRules?
+
+    /// Blocks on the certificate files.
+    /// - Throws: what is wrong with which file.
+    package init(_ options: ListenerOptions, maxPacketSize: Int, logger: Logger) throws {
+        self.options = options
+        context = ListenerContext(options, logger: logger)
+        certificates = try options.tls.map { try TLSCertificates($0) }
+        let isWebSocket = options.kind == .ws || options.kind == .wss
+        webSocket = isWebSocket ? WebSocketRules(options, maxPacketSize: maxPacketSize) : nil
+    }
+}

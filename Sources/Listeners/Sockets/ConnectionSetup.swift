@@ -1,0 +1,210 @@
+import Access
+import Buffers
+import ConfigSchema
+import Logging
+
+/// The stages of a connection before MQTT, each optional: PROXY header, TLS handshake, WebSocket upgrade.
+///
+/// It does no I/O: its answers are appended to ``SocketBuffers/wire``. Times are monotonic milliseconds.
+final class ConnectionSetup {
+    enum Progress {
+        case needsMore
+        /// The connection closes after the answer, if there is one.
+        case refused
+        /// Carries the bytes that followed the last stage, decrypted.
+        case ready([UInt8])
+    }
+
+    private enum Stage {
+        case proxyHeader
+        /// Retains the context, whose SNI callback runs during the handshake.
+        case handshake(TLSSession, TLSContext)
+        case request(WebSocketRules)
+        case finished
+    }
+
+    let expectsProxyHeader: Bool
+    private(set) var endpoints: Endpoints
+    private(set) var place: AddressPlace?
+    /// When the current stage times out.
+    private(set) var deadline = Int64.max
+    /// When the client could begin to send its request or its CONNECT.
+    private(set) var startedAt: Int64 = 0
+    /// Whether the listener uses TLS and the handshake has not finished.
+    private(set) var needsHandshake: Bool
+
+    private let listener: Listener
+    private let requestTimeout: Int64
+    private let buffers: SocketBuffers
+    private let lines: LogThrottle
+    private var stage = Stage.proxyHeader
+    private var proxyParser = ProxyHeaderParser(isRequired: false)
+    private var requestReader = UpgradeRequestReader(maxSize: ListenerContext.maximumConnectSize)
+    private var tls: TLSSession?
+
+    init(_ accepted: Accepted, requestTimeout: Int64, buffers: SocketBuffers, lines: LogThrottle) {
+        listener = accepted.listener
+        endpoints = accepted.endpoints
+        needsHandshake = accepted.listener.certificates != nil
+        self.requestTimeout = requestTimeout
+        self.buffers = buffers
+        self.lines = lines
+        switch accepted.opening {
+        case .client: expectsProxyHeader = false
+        case .header(let isRequired):
+            expectsProxyHeader = true
+            proxyParser = ProxyHeaderParser(isRequired: isRequired)
+        }
+    }
+
+    func start(now: Int64) -> Progress {
+        guard expectsProxyHeader else { return startClient(with: [], now: now) }
+        deadline = now.advanced(byTimeout: listener.context.proxyTimeout)
+        return .needsMore
+    }
+
+    func feed(_ bytes: Bytes, now: Int64) -> Progress {
+        switch stage {
+        case .proxyHeader: readProxyHeader(bytes, now: now)
+        case .handshake(let session, let context):
+            bytes.isEmpty ? .needsMore : continueHandshake(bytes, session, context, now: now)
+        case .request(let rules): readRequest(decrypt(bytes), rules)
+        case .finished: .ready(Array(decrypt(bytes)))
+        }
+    }
+
+    func timedOut() {
+        if case .proxyHeader = stage { listener.context.sayNoHeader(from: endpoints.peerHost) }
+    }
+
+    func peerEnded() {
+        if case .handshake = stage { logHandshakeFailure(TLSError("the client closed the connection")) }
+    }
+
+    /// The layers of the finished connection; nil for plain TCP.
+    func makeCodec() -> StreamCodec? {
+        let frames = listener.webSocket.map { WebSocketDecoder(maxFrameSize: $0.maxFrameSize) }
+        return tls == nil && frames == nil ? nil : StreamCodec(tls: tls, frames: frames, buffers: buffers)
+    }
+
+    var idleTimeout: Int64 { listener.webSocket == nil ? .max : listener.options.webSocketIdleTimeout }
+
+    // MARK: PROXY header
+
+    private func readProxyHeader(_ bytes: Bytes, now: Int64) -> Progress {
+        var taken = 0
+        switch proxyParser.feed(bytes, taken: &taken) {
+        case .needsMore: return .needsMore
+        case .failed(let error):
+            listener.context.sayBadHeader(error, from: endpoints.peerHost)
+            return .refused
+        case .header(let header):
+            endpoints.replace(by: header)
+            return startClient(with: Array(bytes[taken...]), now: now)
+        case .absent: return startClient(with: proxyParser.held + bytes[taken...], now: now)
+        }
+    }
+
+    private func startClient(with bytes: [UInt8], now: Int64) -> Progress {
+        guard isTrustedHTTPProxy || takePlace() else { return .refused }
+        if let certificates = listener.certificates {
+            let context = certificates.current
+            do throws(TLSError) { stage = .handshake(try TLSSession(context), context) } catch {
+                logHandshakeFailure(error)
+                return .refused
+            }
+            deadline = now.advanced(byTimeout: certificates.handshakeTimeout)
+        } else {
+            startProtocol(now: now)
+        }
+        return bytes.withUnsafeBytes { feed($0, now: now) }
+    }
+
+    /// Whether the HTTP request may name the client, whose address then counts instead of the peer's.
+    private var isTrustedHTTPProxy: Bool {
+        listener.webSocket != nil && listener.context.trusts(NetworkAddress(endpoints.peerHost))
+    }
+
+    /// - Returns: false when the client's address has reached its connection limit.
+    private func takePlace() -> Bool {
+        do throws(AddressIsFull) { place = try listener.context.takePlace(for: endpoints.peerHost) } catch {
+            return false
+        }
+        return true
+    }
+
+    private func startProtocol(now: Int64) {
+        stage = listener.webSocket.map { .request($0) } ?? .finished
+        startedAt = now
+        deadline = now.advanced(byTimeout: requestTimeout)
+    }
+
+    // MARK: TLS
+
+    private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ context: TLSContext, now: Int64) -> Progress {
+        do {
+            guard let rest = try session.handshake(bytes, wire: buffers.wire) else { return .needsMore }
+            if let certificate = session.peerCertificate { try accept(certificate, context) }
+            tls = session
+            needsHandshake = false
+            startProtocol(now: now)
+            return feed(rest, now: now)
+        } catch {
+            logHandshakeFailure(error)
+            return .refused
+        }
+    }
+
+    private func accept(_ certificate: Certificate, _ context: TLSContext) throws {
+        do {
+            try context.checkClient(certificate)
+            endpoints.certificate = try PeerCertificate(der: certificate.der())
+        } catch {
+            // A rejected client gets neither the end of the handshake nor a session ticket.
+            buffers.wire.removeAll()
+            throw error
+        }
+    }
+
+    private func logHandshakeFailure(_ error: any Error) {
+        lines.info(
+            "A TLS handshake failed.",
+            metadata: [
+                "listener.id": "\(listener.context.id)", "client.peer": "\(endpoints.peerName)", "error": "\(error)",
+            ])
+    }
+
+    private func decrypt(_ bytes: Bytes) -> Bytes {
+        guard let tls else { return bytes }
+        buffers.plaintext.removeAll()
+        tls.decrypt(bytes, into: buffers.plaintext, wire: buffers.wire)
+        return buffers.plaintext.bytes
+    }
+
+    // MARK: WebSocket upgrade
+
+    private func readRequest(_ bytes: Bytes, _ rules: WebSocketRules) -> Progress {
+        switch requestReader.feed(bytes) {
+        case .needsMore: return tls?.hasEnded == true ? .refused : .needsMore
+        case .tooLarge: return .refused
+        case .malformed: return refuse(with: WebSocketRules.badRequest)
+        case .request(let head, let rest):
+            guard let answer = rules.upgradeResponse(to: head) else { return refuse(with: rules.refusal(of: head)) }
+            guard send(answer) else { return .refused }
+            guard isTrustedHTTPProxy else { return .ready(rest) }
+            rules.applyForwardedAddress(of: head, to: &endpoints, isTrusted: { listener.context.trusts($0) })
+            return takePlace() ? .ready(rest) : .refused
+        }
+    }
+
+    private func refuse(with response: String) -> Progress {
+        if send(response) { tls?.shutDown(wire: buffers.wire) }
+        return .refused
+    }
+
+    private func send(_ text: String) -> Bool {
+        if let tls { return Array(text.utf8).withUnsafeBytes { tls.encrypt($0, wire: buffers.wire) } }
+        buffers.wire.append(text)
+        return true
+    }
+}

@@ -1,0 +1,122 @@
+import Buffers
+import Glibc
+package import Logging
+import Synchronization
+
+/// Reloads the files of the TLS listeners when they change, on its own thread.
+///
+/// `@unchecked Sendable`: what it watches is under its lock; the thread is the node's to start and stop.
+///
+/// Polls once a second instead of using inotify: certificates change behind symbolic links and mounts as often as in place.
+package final class CertificateWatcher: @unchecked Sendable {
+    private struct Watched {
+        let listener: Listener
+        let tls: TLSCertificates
+        var state: [FileState]
+    }
+
+    /// What tells one version of a file from the next.
+    private struct FileState: Equatable {
+        var inode: UInt64 = 0
+        var size = 0
+        var seconds = 0
+        var nanoseconds = 0
+
+        init(_ path: String) {
+            var status = stat()
+            guard stat(path, &status) == 0 else { return }
+            inode = UInt64(status.st_ino)
+            size = Int(status.st_size)
+            seconds = status.st_mtim.tv_sec
+            nanoseconds = status.st_mtim.tv_nsec
+        }
+    }
+
+    private static let interval: Int64 = 1000
+    private static let checksPerDay = 86_400
+    private let watched: Mutex<[Watched]>
+    private let logger: Logger
+    /// Guards `isStopping`.
+    private let monitor = Monitor()
+    private var isStopping = false
+    private var thread: NamedThread?
+
+    package init(_ listeners: [Listener], logger: Logger) {
+        watched = Mutex(
+            listeners.compactMap { listener in
+                listener.certificates.map { Watched(listener: listener, tls: $0, state: $0.files.map(FileState.init)) }
+            })
+        self.logger = logger
+    }
+
+    /// Does nothing without a TLS listener.
+    package func start() throws(TransportError) {
+        let listeners = watched.withLock { $0 }
+        guard !listeners.isEmpty else { return }
+        listeners.forEach(warnOfExpired)
+        thread = try NamedThread("certificates", orThrow: TransportError.noThread) { [self] in
+            var checks = 0
+            while waitForNextCheck() {
+                check(force: false)
+                checks += 1
+                if checks % Self.checksPerDay == 0 { watched.withLock { $0 }.forEach(warnOfExpired) }
+            }
+        }
+    }
+
+    /// - Returns: false when the watcher is stopped.
+    private func waitForNextCheck() -> Bool {
+        monitor.withLock {
+            if !isStopping { monitor.wait(milliseconds: Self.interval) }
+            return !isStopping
+        }
+    }
+
+    package func stop() {
+        monitor.withLock {
+            isStopping = true
+            monitor.wakeAll()
+        }
+        thread?.join()
+        thread = nil
+    }
+
+    /// Reads the files again that have changed, or all. After an error the previous certificates stay active.
+    /// - Returns: what went wrong, a sentence for each listener.
+    @discardableResult
+    package func check(force: Bool) -> [String] {
+        watched.withLock { watched in
+            watched.indices.compactMap { position in
+                let state = watched[position].tls.files.map(FileState.init)
+                guard force || state != watched[position].state else { return nil }
+                watched[position].state = state
+                return reload(watched[position])
+            }
+        }
+    }
+
+    private func reload(_ watched: Watched) -> String? {
+        let id = watched.listener.context.id
+        do {
+            try watched.tls.reload()
+            logger.notice(
+                "Certificates were read again; they count from the next connection on.",
+                metadata: ["listener.id": "\(id)"])
+            warnOfExpired(watched)
+            return nil
+        } catch {
+            logger.error(
+                "Certificates could not be read again; the previous ones stay active.",
+                metadata: ["listener.id": "\(id)", "error": "\(error)"])
+            return "listener \(id): \(error)"
+        }
+    }
+
+    private func warnOfExpired(_ watched: Watched) {
+        for file in watched.tls.current.expiredFiles {
+            logger.warning(
+                "A certificate has expired: clients that look at it do not connect.",
+                metadata: ["listener.id": "\(watched.listener.context.id)", "file": "\(file)"])
+        }
+    }
+}

@@ -1,0 +1,91 @@
+import CSSL
+import ConfigSchema
+import Cryptography
+import NIOHTTP1
+
+/// Decides which HTTP requests a listener upgrades to WebSocket, and writes the responses. [RFC 6455 §4.2]
+struct WebSocketRules: Sendable {
+    static let badRequest = response("400 Bad Request", body: "")
+    private static let keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+
+    private let options: ListenerOptions
+    /// Payload bytes.
+    let maxFrameSize: Int
+
+    init(_ options: ListenerOptions, maxPacketSize: Int) {
+        self.options = options
+        // A frame may carry several packets. [MQTT-6.0.0-2]
+        maxFrameSize = min(max(maxPacketSize + 16, 1 << 20), options.maxFrameSize)
+    }
+
+    /// - Returns: nil when the request is refused.
+    func upgradeResponse(to head: HTTPRequestHead) -> String? {
+        let keys = head.headers[canonicalForm: "Sec-WebSocket-Key"]
+        guard head.headers[canonicalForm: "Upgrade"].contains(where: { $0.lowercased() == "websocket" }),
+            head.headers[canonicalForm: "Sec-WebSocket-Version"] == ["13"], keys.count == 1,
+            matchesPath(head), allowsOrigin(head), !Self.hasBody(head)
+        else { return nil }
+        let subprotocol = subprotocol(for: head)
+        guard subprotocol != nil || !options.failsWithoutSubprotocol else { return nil }
+        let protocolLine = subprotocol.map { "Sec-WebSocket-Protocol: \($0)\r\n" } ?? ""
+        return "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: upgrade\r\n"
+            + "Sec-WebSocket-Accept: \(Self.acceptValue(for: keys[0]))\r\n\(protocolLine)\r\n"
+    }
+
+    func refusal(of head: HTTPRequestHead) -> String {
+        guard matchesPath(head) else {
+            return Self.response("404 Not Found", body: "MQTT over WebSocket is at \(options.webSocketPath).\n")
+        }
+        return Self.response(
+            "400 Bad Request", body: "MQTT over WebSocket: ask for an upgrade with the subprotocol \"mqtt\".\n")
+    }
+
+    /// Replaces the peer's address with the client's, if a trusted proxy has named it.
+    func applyForwardedAddress(
+        of head: HTTPRequestHead, to endpoints: inout Endpoints, isTrusted: (NetworkAddress) -> Bool
+    ) {
+        let entries = head.headers[canonicalForm: options.addressHeader].map { String($0) }
+        guard let peer = NetworkAddress(endpoints.peerHost),
+            let client = ForwardedFor.client(entries, peer: peer, isTrusted: isTrusted)
+        else { return }
+        let port = head.headers.first(name: options.portHeader).flatMap { UInt16($0) }
+        endpoints.peerHost = client.address.text
+        endpoints.peerPort = Int(client.port ?? port ?? 0)
+    }
+
+    /// Some clients and proxies append a slash to the path.
+    private func matchesPath(_ head: HTTPRequestHead) -> Bool {
+        guard let path = head.uri.split(separator: "?", maxSplits: 1).first else { return false }
+        return path == options.webSocketPath || path.dropLast() == options.webSocketPath && path.hasSuffix("/")
+    }
+
+    private func allowsOrigin(_ head: HTTPRequestHead) -> Bool {
+        guard !options.origins.isEmpty else { return true }
+        guard let origin = head.headers.first(name: "Origin") else { return options.allowsMissingOrigin }
+        return options.origins.contains { $0.lowercased() == origin.lowercased() }
+    }
+
+    /// Prefers `mqtt` to the legacy names. [MQTT-6.0.0-3] [MQTT-6.0.0-4] [MQTT3-6.0.0-4]
+    private func subprotocol(for head: HTTPRequestHead) -> String? {
+        let offered = head.headers[canonicalForm: "Sec-WebSocket-Protocol"].map { String($0) }
+        let supported = offered.filter { options.subprotocols.contains($0) }
+        return supported.contains("mqtt") ? "mqtt" : supported.first
+    }
+
+    private static func hasBody(_ head: HTTPRequestHead) -> Bool {
+        head.headers.contains(name: "Transfer-Encoding")
+            || head.headers[canonicalForm: "Content-Length"].contains { Int($0) != 0 }
+    }
+
+    private static func acceptValue(for key: Substring) -> String {
+        let digest = HashFunction.sha1.hash(Array("\(key)\(keySuffix)".utf8))
+        var base64 = [UInt8](repeating: 0, count: 2 * digest.count)
+        let count = EVP_EncodeBlock(&base64, digest, Int32(digest.count))
+        return String(decoding: base64.prefix(Int(count)), as: UTF8.self)
+    }
+
+    private static func response(_ status: String, body: String) -> String {
+        "HTTP/1.1 \(status)\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: \(body.utf8.count)\r\n"
+            + "Connection: close\r\n\r\n\(body)"
+    }
+}
