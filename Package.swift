@@ -226,7 +226,7 @@ let package = Package(
             name: "BrokerTests",
             dependencies: [
                 "Broker", "Control", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks",
-                "Storage",
+                "Storage", "Listeners",
                 "Buffers", log,
             ],
             swiftSettings: testSettings),

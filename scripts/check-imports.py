@@ -35,7 +35,7 @@ FORBIDDEN = [
     ("Sources/RuleFiles", [NIO], "rule files are read without a server too"),
     ("Sources/ConfigSchema", [NIO], "configuration is read without a server too"),
     ("Sources/Broker", [NIO, re.compile(r"^(SwiftASN1|CSSL|CCrypto)$")], "sockets, TLS and WebSocket belong to Listeners"),
-    ("Sources/Broker/Session", [FOUNDATION_NAME], "the session sees the Transport operations only"),
+    ("Sources/Broker/Session", [FOUNDATION_NAME], "the session is on the message path"),
     ("Sources/Broker/Router", [FOUNDATION_NAME], "the router is on the message path"),
     ("Sources/Broker/Publish", [FOUNDATION_NAME], "the pipeline is on the message path"),
 ]

@@ -59,11 +59,11 @@ def proxy_header() -> Path:
     # Of this module the headers need the addresses alone.
     modules = [module("Buffers", swift_files("Sources/Buffers")),
                module("ConfigSchema", [ROOT / "Sources/ConfigSchema/Fields/NetworkAddress.swift"])]
-    return target("proxy-header", [FOLDER / "FuzzProxyHeader.swift", *swift_files("Sources/Broker/Transport/Proxy")], *modules)
+    return target("proxy-header", [FOLDER / "FuzzProxyHeader.swift", *swift_files("Sources/Listeners/Proxy")], *modules)
 
 
 def websocket() -> Path:
-    """With the parts of SwiftNIO that read requests and frames built anew, so that it is seen what an input reaches in them; the rest
+    """With the parts of SwiftNIO that read requests built anew, so that it is seen what an input reaches in them; the rest
     is taken from the release build."""
     release, checkouts = ROOT / ".build/release", ROOT / ".build/checkouts"
     nio, atomics = checkouts / "swift-nio/Sources", checkouts / "swift-atomics/Sources/_AtomicsShims/include"
@@ -75,11 +75,13 @@ def websocket() -> Path:
         headers += [f"-fmodule-map-file={path}", f"-I{nio / name}/include"]
     flags = [*(part for header in headers for part in ("-Xcc", header)), "-I", str(release / "Modules")]
     modules = [module(name, sorted((nio / name).rglob("*.swift")), *flags, "-package-name", "swift_nio", "-suppress-warnings")
-               for name in ("NIOHTTP1", "NIOWebSocket")]
+               for name in ("NIOHTTP1",)]
+    modules.append(module("Buffers", swift_files("Sources/Buffers")))
     rest = ["NIOCore", "NIOEmbedded", "NIOConcurrencyHelpers", "_NIODataStructures", "_NIOBase64", "Atomics", "_AtomicsShims", "DequeModule",
             "InternalCollectionsUtilities", *maps]
     objects = [path for name in rest for path in sorted((release / f"{name}.build").rglob("*.o"))]
-    sources = [ROOT / "Sources/Broker/Transport/NIO" / name for name in ("WebSocketRules.swift", "WebSocketFrames.swift")]
+    sources = [ROOT / "Sources/Listeners/WebSocket" / name
+               for name in ("UpgradeRequestReader.swift", "WebSocketDecoder.swift", "WebSocketOpcode.swift")]
     return target("websocket", [FOLDER / "FuzzWebSocket.swift", *sources], *flags, *modules, *objects)
 
 

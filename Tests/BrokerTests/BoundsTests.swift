@@ -4,9 +4,8 @@ import MQTTCodec
 import Testing
 
 @Suite struct BoundsTests {
-    @Test(arguments: [ListenerOptions.Transport.epoll, .nio])
-    func `packets that end a connection may come byte by byte`(_ transport: ListenerOptions.Transport) throws {
-        try withBroker(shards: 1, transport: transport) { _, port in
+    @Test func `packets that end a connection may come byte by byte`() throws {
+        try withBroker(shards: 1) { _, port in
             let endings: [[UInt8]] = [
                 [0xE0, 0], [0xE0, 1, 4], [0x82, 2, 0, 1], [0xF0, 0], [0x10, 2, 0, 0], [0x30, 4, 0, 1, 0x23, 0],
             ]
@@ -74,10 +73,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [ListenerOptions.Transport.epoll, .nio])
-    func `shutting down ends all connections and threads`(_ transport: ListenerOptions.Transport) throws {
+    @Test func `shutting down ends all connections and threads`() throws {
         var clients: [TestClient] = []
-        try withBroker(shards: 3, transport: transport) { _, port in
+        try withBroker(shards: 3) { _, port in
             for number in 0..<20 {
                 let client = try TestClient(port: port)
                 client.connect("client-\(number)", cleanStart: true)

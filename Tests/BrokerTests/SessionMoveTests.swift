@@ -7,11 +7,11 @@ import Testing
 @Suite struct SessionMoveTests {
     /// Connections are dealt out to the shards in turn, so each new one of the subscriber is on another shard. The old one
     /// is taken over in the middle of its traffic.
-    @Test(arguments: [ListenerOptions.Transport.epoll, .nio], [nil, Durability.process, .fsync])
+    @Test(arguments: [nil, Durability.process, .fsync])
     func `a session that hops between shards gets each message in order, QoS 2 once [MQTT-4.6.0-6]`(
-        _ transport: ListenerOptions.Transport, _ durability: Durability?
+        _ durability: Durability?
     ) throws {
-        try withBroker(shards: 4, transport: transport, durability: durability) { node, port in
+        try withBroker(shards: 4, durability: durability) { node, port in
             let state = ClientState()
             var hopper = try TestClient(port: port, state: state)
             hopper.connect("hopper", cleanStart: true, expiry: 3600)

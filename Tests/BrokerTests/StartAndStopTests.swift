@@ -12,7 +12,7 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: "/proc/self/task").filter { task in
             // One that has just ended has no name.
             let name = (try? String(contentsOfFile: "/proc/self/task/\(task)/comm", encoding: .utf8)) ?? ""
-            return name.hasPrefix("shard-") || name.hasPrefix("NIO-ELT") || name.hasPrefix("acceptor")
+            return name.hasPrefix("shard-") || name.hasPrefix("acceptor")
                 || name.hasPrefix("wake-timer")
         }.count
     }
@@ -21,14 +21,10 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
     }
 
-    @Test(arguments: [ListenerOptions.Transport.epoll, .nio])
-    func `an errand that comes while the node starts is run, and so are those behind it`(
-        transport: ListenerOptions.Transport
-    ) throws {
+    @Test func `an errand that comes while the node starts is run, and so are those behind it`() throws {
         for _ in 0..<30 {
             var options = NodeOptions(version: "test", shards: 32)
             options.listeners = [ListenerOptions(kind: .tcp, name: "test", host: "127.0.0.1", port: 0)]
-            options.listeners[0].transport = transport
             var logger = Logger(label: "test")
             logger.logLevel = .error
             let node = BrokerNode(options, logger: logger)

@@ -98,9 +98,9 @@ def test_what_a_client_sends_again_over_another_node_comes_once(cluster, topic, 
         assert [message.payload for message in subscriber.messages if message.payload != b"probe"] == [b"1", b"2"]
 
 
-def test_a_busy_shard_on_a_general_event_loop_goes_on_acknowledging(cluster):
-    """Its batches for the other node leave, and are answered, in the middle of a round of that loop."""
-    config = {"node": {"shards": 1}, "listeners": {"tcp": {"default": {"transport": "nio"}}}, **ENDLESS}
+def test_a_busy_shard_goes_on_acknowledging(cluster):
+    """Its batches for the other node leave, and are answered, in the middle of a tick."""
+    config = {"node": {"shards": 1}, **ENDLESS}
     near, far = cluster("n1", config=config), cluster("n2", config=config)
     join(far, near)
     for _ in range(3):

@@ -18,15 +18,13 @@ def authentication(algorithm="sha256"):
     return [{"mechanism": "scram", "backend": "built_in_database", "algorithm": algorithm}]
 
 
-@pytest.fixture(params=["epoll", "nio"])
-def broker(sluice, request):
-    made = start(sluice, request.param)
-    return made
+@pytest.fixture
+def broker(sluice):
+    return start(sluice)
 
 
-def start(sluice, transport="epoll", algorithm="sha256", **more):
-    made = sluice(config={"authentication": authentication(algorithm),
-                          "listeners": {"tcp": {"default": {"transport": transport}}}, **more})
+def start(sluice, algorithm="sha256", **more):
+    made = sluice(config={"authentication": authentication(algorithm), **more})
     for words in (["pump", "s3cret"], ["root", "toor", "superuser"], ["a,b=c", "comma"]):
         made.ctl("users", "add", *words)
     return made

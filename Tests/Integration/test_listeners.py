@@ -19,7 +19,7 @@ from support.websocket import BINARY, PING, WebSocketClient, frame, request
 
 
 def start(sluice, kind: str, options: dict, certificates=None, **more):
-    """A broker with one listener of the kind (`epoll`, `nio`, `ws`; with certificates `ssl`, `wss`), and a function that opens a client on it."""
+    """A broker with one listener of the kind (`tcp`, `ws`; with certificates `ssl`, `wss`), and a function that opens a client on it."""
     if kind in ("ssl", "wss"):
         port, context = free_port(), trusting(certificates)
         files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
@@ -28,16 +28,15 @@ def start(sluice, kind: str, options: dict, certificates=None, **more):
     if kind == "ws":
         broker = sluice({"listeners": {"ws": {"default": options}}, **more}, websocket=True)
         return broker, lambda **arguments: WebSocketClient(broker.ws_port, **arguments)
-    broker = sluice({"listeners": {"tcp": {"default": {**options, "transport": kind}}}, **more})
+    broker = sluice({"listeners": {"tcp": {"default": options}}, **more})
     return broker, lambda **arguments: Client(broker.port, unique(), **arguments)
 
 
 def connections(broker, kind: str) -> int:
-    name = "tcp" if kind in ("epoll", "nio") else kind
-    return next(row["current_conn"] for row in broker.ask("listeners") if row["id"] == f"{name}:default")
+    return next(row["current_conn"] for row in broker.ask("listeners") if row["id"] == f"{kind}:default")
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws", "ssl", "wss"])
+@pytest.mark.parametrize("kind", ["tcp", "ws", "ssl", "wss"])
 def test_a_client_sends_as_many_messages_as_it_may_and_loses_none(sluice, certificates, kind, topic):
     broker, connect = start(sluice, kind, {"messages_rate": "50/s"}, certificates)
     subscriber, fast, slow, flooder = (connect() for _ in range(4))
@@ -55,7 +54,7 @@ def test_a_client_sends_as_many_messages_as_it_may_and_loses_none(sluice, certif
     assert broker.ask("broker metrics")["messages.qos1.received"] < 3000
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_a_client_sends_as_many_bytes_as_it_may_and_loses_none(sluice, kind, topic):
     broker, connect = start(sluice, kind, {"bytes_rate": "200KB/s"})
     subscriber, fast = connect(), connect()
@@ -67,7 +66,7 @@ def test_a_client_sends_as_many_bytes_as_it_may_and_loses_none(sluice, kind, top
     assert time.monotonic() - began > 1.5
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 @pytest.mark.parametrize("options, least", [({"total_messages_rate": "100/s"}, 1.9), ({"total_bytes_rate": "400KB/s"}, 0.9)],
                          ids=["messages", "bytes"])
 def test_all_clients_of_a_listener_share_what_it_takes(sluice, kind, options, least, topic):
@@ -90,14 +89,14 @@ def test_all_clients_of_a_listener_share_what_it_takes(sluice, kind, options, le
 
 
 def test_a_client_that_is_held_back_is_not_taken_for_dead(sluice, topic):
-    broker, connect = start(sluice, "epoll", {"messages_rate": "5/s"})
+    broker, connect = start(sluice, "tcp", {"messages_rate": "5/s"})
     client = Client(broker.port, unique(), keepalive=1)
     client.send(b"".join(client.publish_packet(topic, b"", 1, identifier=n + 1) for n in range(25)))
     client.until(lambda: len(client.replies) == 25, what="25 PUBACKs")
     client.ping()
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_connections_beyond_the_rate_wait_and_all_get_in(sluice, kind):
     broker, connect = start(sluice, kind, {"max_conn_rate": "20/s"})
     port = broker.ws_port if kind == "ws" else broker.port
@@ -117,7 +116,7 @@ def test_connections_beyond_the_rate_wait_and_all_get_in(sluice, kind):
         client.close()
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws", "ssl", "wss"])
+@pytest.mark.parametrize("kind", ["tcp", "ws", "ssl", "wss"])
 def test_no_more_connections_than_allowed(sluice, certificates, kind):
     broker, connect = start(sluice, kind, {"max_connections": 3}, certificates)
     clients = [connect() for _ in range(3)]
@@ -138,7 +137,7 @@ def from_address(port: int, address: str) -> Client:
     return Client(port, unique(), sock=socket.create_connection(("127.0.0.1", port), timeout=10, source_address=(address, 0)))
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_no_address_has_more_connections_than_it_may(sluice, kind):
     """CVE-2020-13849: one address does not take all places."""
     broker, connect = start(sluice, kind, {"max_connections_per_address": 3})
@@ -180,7 +179,7 @@ def test_clients_behind_a_proxy_are_counted_by_their_own_addresses(sluice):
 
 # ---------------------------------------------------------------- holding on
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_connections_that_say_nothing_are_ended_and_cost_nobody_else_anything(sluice, kind):
     broker, connect = start(sluice, kind, {}, mqtt={"idle_timeout": "5s"})
     port = broker.ws_port if kind == "ws" else broker.port
@@ -198,13 +197,13 @@ def test_connections_that_say_nothing_are_ended_and_cost_nobody_else_anything(sl
 
 
 def test_a_connect_that_dribbles_is_given_as_long_as_one_that_never_comes(sluice):
-    broker, _ = start(sluice, "epoll", {}, mqtt={"idle_timeout": "1s"})
+    broker, _ = start(sluice, "tcp", {}, mqtt={"idle_timeout": "1s"})
     loris = Client(broker.port, unique("x" * 2000), connect=False)
     with pytest.raises((Closed, ConnectionError)):
         for byte in loris.connect_packet():
             loris.send(bytes([byte]))
             loris.read(0.02)
-    wait_for(lambda: connections(broker, "epoll") == 0, 5, "its place to be free")
+    wait_for(lambda: connections(broker, "tcp") == 0, 5, "its place to be free")
 
 
 # ---------------------------------------------------------------- unix sockets
@@ -219,16 +218,15 @@ class UnixClient(Client):
         self.finish_connect()
 
 
-def with_socket(sluice, path, transport="epoll", **options):
-    return sluice({"listeners": {"tcp": {"local": {"bind": f"unix:{path}", "transport": transport, **options}}}})
+def with_socket(sluice, path, **options):
+    return sluice({"listeners": {"tcp": {"local": {"bind": f"unix:{path}", **options}}}})
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
-def test_a_unix_socket_serves_this_user_and_group(sluice, tmp_path, topic, transport):
+def test_a_unix_socket_serves_this_user_and_group(sluice, tmp_path, topic):
     path = tmp_path / "s"
     old = os.umask(0)
     try:
-        broker = with_socket(sluice, path, transport)
+        broker = with_socket(sluice, path)
     finally:
         os.umask(old)
     status = path.lstat()
@@ -273,7 +271,7 @@ def test_a_proxy_on_a_unix_socket_is_trusted(sluice, tmp_path):
         assert broker.ctl_json("clients", "show", client.client_id)["peername"] == "192.0.2.1:40001"
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_a_quick_reader_gets_all_of_many_times_what_its_buffer_holds(sluice, kind):
     """A socket that takes a whole buffer at once has room again before the write is over."""
     broker, connect = start(sluice, kind, {})
@@ -286,7 +284,7 @@ def test_a_quick_reader_gets_all_of_many_times_what_its_buffer_holds(sluice, kin
         assert {message.topic for message in subscriber.receive(len(topics))} == topics
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_what_a_rate_has_held_back_is_answered_when_it_is_read(sluice, kind, topic):
     """Not with the next timer, which comes twice a second: each round would take that long."""
     _, connect = start(sluice, kind, {"messages_rate": "1000/s"}, node={"shards": 1})
@@ -299,7 +297,7 @@ def test_what_a_rate_has_held_back_is_answered_when_it_is_read(sluice, kind, top
     repeat(publish, 100, "rounds")
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 @pytest.mark.parametrize("says_goodbye", [True, False])
 def test_what_a_client_sent_before_it_went_counts_though_it_was_not_read_yet(sluice, client, kind, says_goodbye, topic):
     """It subscribes to its own messages: writing them to who has gone brings a reset."""
@@ -320,10 +318,9 @@ def test_what_a_client_sent_before_it_went_counts_though_it_was_not_read_yet(slu
     watcher.nothing_came(topic)
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
-def test_what_was_not_read_yet_counts_also_when_a_write_is_the_first_to_show_that_its_client_went(sluice, client, tmp_path, transport, topic):
+def test_what_was_not_read_yet_counts_also_when_a_write_is_the_first_to_show_that_its_client_went(sluice, client, tmp_path, topic):
     """Over TCP that takes a reset between the wait for events and the write. A unix socket that stops reading brings no event at all."""
-    broker = with_socket(sluice, tmp_path / "s", transport, messages_rate="50/s")
+    broker = with_socket(sluice, tmp_path / "s", messages_rate="50/s")
     watcher, leaver = client(broker), UnixClient(tmp_path / "s", broker.port)
     for subscriber in (watcher, leaver):
         subscriber.subscribe(topic)
@@ -354,7 +351,7 @@ def asking(service) -> list:
              "body": {"username": "${username}", "password": "${password}"}}]
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 @pytest.mark.parametrize("password", ["right", "wrong"])
 def test_a_device_that_says_all_at_once_and_goes_is_heard_if_it_is_let_in(sluice, client, service, kind, password, topic):
     """It does not wait for its CONNACK, and has gone before anybody knows who it is. [MQTT-3.1.4-6]"""
@@ -402,7 +399,7 @@ def answer_late(asked, broker) -> None:
     wait_for(lambda: broker.ask("broker metrics")["authentication.success"] > before, 10, "the late answer")
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 @pytest.mark.parametrize("shards", [1, 2])
 @pytest.mark.parametrize("stays", [True, False])
 def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, slow_authenticator, kind, shards, stays, topic):
@@ -414,7 +411,7 @@ def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_fro
     wait_for(lambda: asked.seen, 10, "the question about the device")
     first.close()
     # epoll does not look at a socket that it does not read from.
-    wait_for(lambda: connections(broker, kind) == int(kind == "epoll"), 5, "its end")
+    wait_for(lambda: connections(broker, kind) == 1, 5, "its end")
     with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as second:
         if not stays:
             second.disconnect()
@@ -426,7 +423,7 @@ def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_fro
         assert third.session_present
 
 
-@pytest.mark.parametrize("kind", ["epoll", "nio"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice, slow_authenticator, kind, topic):
     """Both have waited in the listener's backlog."""
     broker, connect = start(sluice, kind, {}, authentication=asking(slow_authenticator), node={"shards": 1})
@@ -458,9 +455,9 @@ def test_a_connection_that_was_given_up_has_no_will_after_the_next_one_has_said_
     watcher.subscribe(topic)
     name = give_up(broker, slow_authenticator, clean=clean, will=Will(topic, b"will"))
     client(broker, name, clean=clean, username="device", password="pw").disconnect()
-    wait_for(lambda: connections(broker, "epoll") == 2, 5, "the second one's end")
+    wait_for(lambda: connections(broker, "tcp") == 2, 5, "the second one's end")
     slow_authenticator.is_back.set()
-    wait_for(lambda: connections(broker, "epoll") == 1, 5, "the first one's end")
+    wait_for(lambda: connections(broker, "tcp") == 1, 5, "the first one's end")
     watcher.nothing_came(topic)
 
 
@@ -479,31 +476,37 @@ def test_a_connection_that_was_given_up_does_not_take_the_session_from_the_next_
     name = give_up(one, slow_authenticator)
     second = client(other, name, clean=False, username="device", password="pw")
     slow_authenticator.is_back.set()
-    wait_for(lambda: connections(one, "epoll") == 0, 10, "the first one's end")
+    wait_for(lambda: connections(one, "tcp") == 0, 10, "the first one's end")
     second.ping()
     assert client(one, name, clean=False, username="device", password="pw").session_present
 
 
 def test_strangers_that_have_gone_leave_room_for_what_known_clients_sent_last(sluice, client, service, topic):
     asked = service(lambda request: (200, {"result": "allow"}) if request["body"]["password"] == "right" else None)
-    broker, connect = start(sluice, "nio", {"messages_rate": "50/s"}, authentication=asking(asked), node={"shards": 1})
+    broker, connect = start(sluice, "tcp", {"messages_rate": "50/s"}, authentication=asking(asked), node={"shards": 1})
     watcher, leaver = (client(broker, username="known", password="right") for _ in range(2))
     watcher.subscribe(topic)
     # More than the 64 MB of a shard, then small ones for what is left of them.
     for size in [60_000] * 1100 + [0] * 30:
         with connect(connect=False) as stranger:
             stranger.send(stranger.connect_packet(username="stranger", password="wrong") + stranger.publish_packet(topic, b"x" * size))
-    wait_for(lambda: connections(broker, "nio") == 2, 10, "their end")
+    wait_for(lambda: connections(broker, "tcp") == 2, 10, "their end")
     payloads = [b"%d" % number for number in range(100)]
     leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads))
     leaver.close()
     assert [message.payload for message in watcher.receive(len(payloads))] == payloads
 
 
-@pytest.mark.parametrize("kind", ["nio", "ws"])
+@pytest.mark.parametrize("kind", ["tcp", "ws"])
 def test_a_reader_that_stays_behind_is_not_taken_for_one_that_reads_nothing(sluice, client, kind, topic):
     broker, connect = start(sluice, kind, {"tcp_options": {"send_timeout": "2s", "sndbuf": "16KB"}})
     slow = connect()
     slow.subscribe(topic)
     client(broker).publish_all(topic, [b"x" * 50_000] * 800)
     holds_for(lambda: slow.sock.recv(8192) and len(broker.ask("clients list")) == 2, 4, "its connection")
+
+
+def test_the_transport_key_is_accepted_without_effect(sluice):
+    _, connect = start(sluice, "tcp", {"transport": "nio"})
+    with connect() as connected:
+        connected.ping()

@@ -14,8 +14,8 @@ STRANGERS = ["10.9.9.9", "192.0.2.0/24"]
 HEADERS = {"v1": v1(), "v2": v2()}
 
 
-def listener(mode, transport="epoll", **options) -> dict:
-    return {"listeners": {"tcp": {"default": {"transport": transport, "proxy_protocol": mode, **options}}}}
+def listener(mode, **options) -> dict:
+    return {"listeners": {"tcp": {"default": {"proxy_protocol": mode, **options}}}}
 
 
 def peer(broker, client_id: str) -> str:
@@ -32,11 +32,10 @@ def is_refused(port: int, data: bytes) -> bool:
         return True
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
 @pytest.mark.parametrize("mode", ["on", "auto", True])
 @pytest.mark.parametrize("version", HEADERS)
-def test_the_header_of_a_trusted_proxy_says_who_the_client_is(sluice, transport, mode, version):
-    broker = sluice(listener(mode, transport))
+def test_the_header_of_a_trusted_proxy_says_who_the_client_is(sluice, mode, version):
+    broker = sluice(listener(mode))
     with Behind(broker.port, HEADERS[version]) as behind:
         assert peer(broker, behind.client_id) == "192.0.2.1:40001"
         behind.ping()
@@ -45,10 +44,9 @@ def test_the_header_of_a_trusted_proxy_says_who_the_client_is(sluice, transport,
         assert peer(broker, behind.client_id) == "[2001:db8::7]:40001"
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
 @pytest.mark.parametrize("version", HEADERS)
-def test_a_header_may_come_in_pieces_and_with_what_follows_it(sluice, transport, version):
-    broker = sluice(listener("on", transport))
+def test_a_header_may_come_in_pieces_and_with_what_follows_it(sluice, version):
+    broker = sluice(listener("on"))
     header = HEADERS[version]
     for pieces in ([1], [1] * (len(header) + 3), [len(header) - 1], [len(header)], [5, 9, 2], [len(header) + 1]):
         with Behind(broker.port, header, pieces=pieces) as behind:
@@ -56,27 +54,24 @@ def test_a_header_may_come_in_pieces_and_with_what_follows_it(sluice, transport,
             behind.ping()
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
-def test_auto_takes_clients_without_a_header_too(sluice, transport):
-    broker = sluice(listener("auto", transport))
+def test_auto_takes_clients_without_a_header_too(sluice):
+    broker = sluice(listener("auto"))
     for pieces in ([], [1], [1] * 12):
         with Behind(broker.port, b"", pieces=pieces) as direct:
             assert peer(broker, direct.client_id).startswith("127.0.0.1:")
             direct.ping()
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
-def test_on_takes_nobody_without_a_header(sluice, transport):
-    broker = sluice(listener("on", transport))
+def test_on_takes_nobody_without_a_header(sluice):
+    broker = sluice(listener("on"))
     assert is_refused(broker.port, b"")
     broker.wait_for_output("did not begin with a PROXY header")
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
 @pytest.mark.parametrize("mode", ["on", "auto"])
 @pytest.mark.parametrize("version", HEADERS)
-def test_a_header_from_somewhere_else_is_refused(sluice, client, transport, mode, version):
-    broker = sluice(listener(mode, transport, proxy_trusted_addresses=STRANGERS))
+def test_a_header_from_somewhere_else_is_refused(sluice, client, mode, version):
+    broker = sluice(listener(mode, proxy_trusted_addresses=STRANGERS))
     assert is_refused(broker.port, HEADERS[version])
     line = broker.wait_for_output("PROXY headers are not taken from this address.*").group()
     assert "proxy_trusted_addresses" in line
@@ -87,11 +82,10 @@ def test_a_header_from_somewhere_else_is_refused(sluice, client, transport, mode
         assert is_refused(broker.port, b"")
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
 @pytest.mark.parametrize("mode", ["off", False])
 @pytest.mark.parametrize("version", HEADERS)
-def test_a_header_that_comes_unasked_is_refused_and_said_once(sluice, client, transport, mode, version):
-    broker = sluice(listener(mode, transport))
+def test_a_header_that_comes_unasked_is_refused_and_said_once(sluice, client, mode, version):
+    broker = sluice(listener(mode))
     for _ in range(20):
         assert is_refused(broker.port, HEADERS[version])
     broker.wait_for_output("A PROXY header came unasked.*proxy_protocol")
@@ -99,9 +93,8 @@ def test_a_header_that_comes_unasked_is_refused_and_said_once(sluice, client, tr
     client(broker).ping()
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
-def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client, transport):
-    broker = sluice(listener("auto", transport, proxy_protocol_timeout="500ms"))
+def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client):
+    broker = sluice(listener("auto", proxy_protocol_timeout="500ms"))
     half = [socket.create_connection(("127.0.0.1", broker.port), timeout=14) for _ in range(4)]
     for sock, data in zip(half, [b"", v1()[:20], v2()[:15], v2()[:-1]]):
         sock.sendall(data)
@@ -115,13 +108,12 @@ def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client, trans
     late.close()
 
 
-@pytest.mark.parametrize("transport", ["epoll", "nio"])
 @pytest.mark.parametrize("header", [
     b"PROXY TCP4 1.2.3.4 5.6.7.8 1\r\n", b"PROXY TCP4 1.2.3.999 5.6.7.8 1 2\r\n", b"PROXY " + b"x" * 102,
     SIGNATURE + b"\x21\x11\xff\xff", SIGNATURE + b"\x21\x11\0\4" + b"\0" * 4, SIGNATURE + b"\x51\x11\0\x0c" + b"\0" * 12,
 ])
-def test_a_broken_header_is_refused(sluice, client, transport, header):
-    broker = sluice(listener("auto", transport))
+def test_a_broken_header_is_refused(sluice, client, header):
+    broker = sluice(listener("auto"))
     assert is_refused(broker.port, header)
     broker.wait_for_output("A PROXY header could not be read")
     client(broker).ping()

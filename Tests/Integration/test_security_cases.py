@@ -316,7 +316,7 @@ def test_what_a_stranger_sends_does_not_make_a_service_count_as_down(sluice, ser
 
 def test_every_listener_is_held_to_the_rules(sluice, client, topic):
     """CVE-2018-20145: a listener's own settings take nothing from the access list."""
-    extra = {"bind": "127.0.0.1:0", "enable_authn": False, "transport": "nio", "max_connections": 7}
+    extra = {"bind": "127.0.0.1:0", "enable_authn": False, "max_connections": 7}
     broker = sluice({"listeners": {"tcp": {"other": extra}}, **acl(topic, {"permission": "allow", "topics": [topic + "/yes"]})},
                     websocket=True)
     ports = [int(row["listen_on"].rsplit(":", 1)[1]) for row in broker.ctl_json("listeners") if row["id"].startswith("tcp")]

@@ -302,3 +302,39 @@ def test_certificates_that_can_not_be_used_leave_the_old_ones_in_force(sluice, c
         broker.wait_for_output("could not be read again", since=since)
         with TLSClient(port, trusting(certificates)) as secure:
             assert common_name(secure) == "server"
+
+
+def test_a_key_is_read_with_its_password_only(sluice, certificates, tmp_path):
+    key = tmp_path / "locked.key"
+    subprocess.run(["openssl", "pkey", "-in", certificates / "server.key", "-aes256", "-passout", "pass:s3cret", "-out", key],
+                   check=True)
+    _, port = start(sluice, certificates, keyfile=str(key), password="s3cret")
+    TLSClient(port, trusting(certificates)).close()
+    for password in ({}, {"password": "wrong"}):
+        broker, _ = start(functools.partial(sluice, run=False), certificates, keyfile=str(key), **password)
+        broker.launch()
+        assert broker.exit_code() != 0
+        assert "its password is wrong" in broker.output
+
+
+def test_the_broker_answers_close_notify(sluice, certificates):
+    _, port = start(sluice, certificates)
+    with TLSClient(port, trusting(certificates)) as secure:
+        secure.sock.settimeout(10)
+        secure.sock = secure.sock.unwrap()  # Raises unless the broker sends its own close_notify.
+
+
+def test_more_handshakes_than_one_tick_takes_all_finish(sluice, certificates):
+    broker, port = start(sluice, certificates)
+    context = trusting(certificates)
+    with broker.stopped():
+        sockets = [context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="127.0.0.1",
+                                       do_handshake_on_connect=False) for _ in range(60)]
+        for opened in sockets:
+            opened.setblocking(False)
+            with pytest.raises(ssl.SSLWantReadError):
+                opened.do_handshake()
+    for opened in sockets:
+        with opened:
+            opened.settimeout(10)
+            opened.do_handshake()

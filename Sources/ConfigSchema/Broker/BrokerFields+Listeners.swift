@@ -29,7 +29,7 @@ extension BrokerFields {
             "acceptors", .int(1...65535), default: 16, noEffect: "the number of shards decides",
             doc: "Read for EMQX's files.")
         static let transport = Field(
-            "transport", FieldType<ListenerSettings.Transport>.choice, default: .epoll, doc: "What moves the bytes.")
+            "transport", FieldType<ListenerSettings.Transport>.choice, default: .epoll, doc: "Has no effect.")
         static let connectionRate = Field(
             "max_conn_rate", .rate, default: .infinity, doc: "Connections accepted; more wait in the backlog.")
         static let messageRate = Field(

@@ -53,10 +53,11 @@ final class TLSSession {
         // There is no read-ahead and room for a whole record, so OpenSSL holds no plaintext once the input is used up.
         while !input.isEmpty, !hasEnded {
             plaintext.reserve(Self.maxRecordSize)
+            let unread = input.count
             let count = SSL_read(ssl, plaintext.writePointer, Int32(Self.maxRecordSize))
             if count > 0 {
                 plaintext.advance(Int(count))
-            } else if SSL_want(ssl) != SSL_READING {
+            } else if SSL_want(ssl) != SSL_READING || input.count == unread {
                 endAfterRead()
             }
         }

@@ -243,13 +243,12 @@ func pump(_ clients: [TestClient], _ what: String, until condition: () throws ->
 
 /// A broker on a port of its own for the time of `body`.
 func withBroker(
-    shards: Int, zone: MQTTZone = MQTTZone(), transport: ListenerOptions.Transport = .epoll,
+    shards: Int, zone: MQTTZone = MQTTZone(),
     durability: Durability? = nil, lines: LineCollector? = nil, listener: (inout ListenerOptions) -> Void = { _ in },
     _ body: (BrokerNode, Int) throws -> Void
 ) throws {
     var options = NodeOptions(version: "test", shards: shards)
     options.listeners = [ListenerOptions(kind: .tcp, name: "test", host: "127.0.0.1", port: 0)]
-    options.listeners[0].transport = transport
     listener(&options.listeners[0])
     options.mqtt = zone
     let store = durability.map { _ in StoreDirectory() }
