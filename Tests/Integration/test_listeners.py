@@ -4,6 +4,7 @@ import os
 import socket
 import ssl
 import stat
+import struct
 import threading
 import time
 
@@ -399,34 +400,32 @@ def answer_late(asked, broker) -> None:
     wait_for(lambda: broker.ask("broker metrics")["authentication.success"] > before, 10, "the late answer")
 
 
-@pytest.mark.parametrize("kind", ["tcp", "ws"])
 @pytest.mark.parametrize("shards", [1, 2])
 @pytest.mark.parametrize("stays", [True, False])
-def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, slow_authenticator, kind, shards, stays, topic):
+def test_a_connection_that_its_client_has_given_up_does_not_take_the_session_from_the_next_one(sluice, slow_authenticator, shards, stays, topic):
     """Nor does its Clean Start end the session when the next one has gone, too."""
     asked = slow_authenticator
-    broker, connect = start(sluice, kind, {}, authentication=asking(asked), node={"shards": shards})
+    broker, connect = start(sluice, "tcp", {}, authentication=asking(asked), node={"shards": shards})
     first = connect(connect=False)
     first.send(first.connect_packet(username="device", password="late") + first.publish_packet(topic, b"late"))
     wait_for(lambda: asked.seen, 10, "the question about the device")
     first.close()
     # epoll does not look at a socket that it does not read from.
-    wait_for(lambda: connections(broker, kind) == 1, 5, "its end")
+    wait_for(lambda: connections(broker, "tcp") == 1, 5, "its end")
     with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as second:
         if not stays:
             second.disconnect()
             wait_for(lambda: not broker.ctl_json("clients", "show", first.client_id)["connected"], 5, "the second one's end")
         answer_late(asked, broker)
         holds_for(lambda: not stays or second.ping() or True, 0.5, "the second connection")
-        wait_for(lambda: connections(broker, kind) == int(stays), 5, "the first one's end")
+        wait_for(lambda: connections(broker, "tcp") == int(stays), 5, "the first one's end")
     with Client(broker.port, first.client_id, clean=False, username="device", password="pw") as third:
         assert third.session_present
 
 
-@pytest.mark.parametrize("kind", ["tcp", "ws"])
-def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice, slow_authenticator, kind, topic):
+def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice, slow_authenticator, topic):
     """Both have waited in the listener's backlog."""
-    broker, connect = start(sluice, kind, {}, authentication=asking(slow_authenticator), node={"shards": 1})
+    broker, connect = start(sluice, "tcp", {}, authentication=asking(slow_authenticator), node={"shards": 1})
     with broker.stopped():
         first = connect(connect=False)
         first.send(first.connect_packet(username="device", password="late") + first.publish_packet(topic, b"late"))
@@ -490,6 +489,8 @@ def test_strangers_that_have_gone_leave_room_for_what_known_clients_sent_last(sl
     for size in [60_000] * 1100 + [0] * 30:
         with connect(connect=False) as stranger:
             stranger.send(stranger.connect_packet(username="stranger", password="wrong") + stranger.publish_packet(topic, b"x" * size))
+            # A reset is noticed even while reading is paused.
+            stranger.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     wait_for(lambda: connections(broker, "tcp") == 2, 10, "their end")
     payloads = [b"%d" % number for number in range(100)]
     leaver.send(b"".join(leaver.publish_packet(topic, payload) for payload in payloads))

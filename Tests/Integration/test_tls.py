@@ -308,9 +308,12 @@ def test_a_key_is_read_with_its_password_only(sluice, certificates, tmp_path):
     key = tmp_path / "locked.key"
     subprocess.run(["openssl", "pkey", "-in", certificates / "server.key", "-aes256", "-passout", "pass:s3cret", "-out", key],
                    check=True)
-    _, port = start(sluice, certificates, keyfile=str(key), password="s3cret")
+    for word in ("s3cret", "wrong"):
+        (tmp_path / word).touch(0o600)
+        (tmp_path / word).write_text(word)
+    _, port = start(sluice, certificates, keyfile=str(key), password=f"${{file:{tmp_path}/s3cret}}")
     TLSClient(port, trusting(certificates)).close()
-    for password in ({}, {"password": "wrong"}):
+    for password in ({}, {"password": f"${{file:{tmp_path}/wrong}}"}):
         broker, _ = start(functools.partial(sluice, run=False), certificates, keyfile=str(key), **password)
         broker.launch()
         assert broker.exit_code() != 0

@@ -141,7 +141,8 @@ final class ConnectionSetup {
 
     // MARK: TLS
 
-    private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ context: TLSContext, now: Int64) -> Progress {
+    private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ context: TLSContext, now: Int64) -> Progress
+    {
         do {
             guard let rest = try session.handshake(bytes, wire: buffers.wire) else { return .needsMore }
             if let certificate = session.peerCertificate { try accept(certificate, context) }

@@ -34,7 +34,9 @@ package struct WebSocketDecoder {
     /// Consumes all of `bytes`, or up to the end of the stream, and moves the unmasked MQTT bytes to their front.
     /// - Parameter pongs: receives a frame for each ping; nil leaves pings unanswered.
     /// - Returns: the number of MQTT bytes, and whether the stream has ended after them.
-    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer, pongs: OutputBuffer?) -> (count: Int, end: End?) {
+    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer, pongs: OutputBuffer?) -> (
+        count: Int, end: End?
+    ) {
         guard let base = bytes.baseAddress else { return (0, end) }
         var (position, count) = (0, 0)
         while end == nil, position < bytes.count {
@@ -113,7 +115,8 @@ package struct WebSocketDecoder {
     }
 
     /// The ranges may overlap if `target` is not after `source`.
-    private mutating func unmask(_ count: Int, from source: UnsafeMutableRawPointer, to target: UnsafeMutableRawPointer) {
+    private mutating func unmask(_ count: Int, from source: UnsafeMutableRawPointer, to target: UnsafeMutableRawPointer)
+    {
         let wideMask = (UInt64(mask) << 32 | UInt64(mask)).littleEndian
         var offset = 0
         while count - offset >= 8 {
