@@ -30,7 +30,7 @@ listeners:
 dashboard:
   listeners:
     http:
-      bind: 127.0.0.1:18083       # the REST API: docs/guide/api.md. It has no default password.
+      bind: 127.0.0.1:18083       # the dashboard and the REST API: docs/guide/dashboard.md. There is no default password.
 
 rules:
   paths: [rules]                  # files and folders; a change is live within a second
