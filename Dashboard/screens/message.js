@@ -14,6 +14,8 @@ import { badge, emptyState, liveRegion, loadingState, missingNodes, notice } fro
 import { confirmArchiveReplay } from "./messages/replay.js";
 
 const MAX_STEPS = 100;
+/** A trace reads all dead letters, so it is kept up to date only this long. */
+const FOLLOW_FOR = 60000;
 
 /** The notes of a trace that the stages express themselves. */
 const NOTES = {
@@ -55,19 +57,32 @@ function stepView(step) {
 
 /** @param {string} howToRecord */
 function notRecorded(howToRecord) {
-  return h("div", { class: "row" }, badge("neutral", t("Not recorded")), h("span", { class: "muted" }, howToRecord));
+  const row = h(
+    "div",
+    { class: "row" },
+    badge("neutral", t("Not recorded")),
+    h("span", { class: "muted" }, howToRecord),
+  );
+  return h("div", { class: "step" }, row);
 }
 
 /** @param {Trace} trace */
-function traceView({ steps, notes, topic = "#", missing_nodes: missing }) {
+function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
   const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
+  const incomplete = missing.length > 0 && notRecorded(t("Not all nodes answered."));
+  const unevaluated = skipped?.length !== 0 && notRecorded(t("Not all rules could be evaluated for it."));
   const none = (/** @type {string} */ stage, /** @type {string} */ text) =>
-    !has(stage) && (unknown || h("p", { class: "muted" }, text));
+    !has(stage) &&
+    (incomplete || unknown || (stage !== "subscriber" && unevaluated) || h("p", { class: "muted" }, text));
   /** @type {[string, string, Child][]} */
   const stages = [
-    ["received", t("Received"), unknown && notRecorded(t("To record it, an archive's trigger must match its topic."))],
+    [
+      "received",
+      t("Received"),
+      unknown && (incomplete || notRecorded(t("To record it, an archive's trigger must match its topic."))),
+    ],
     [
       "rule",
       t("Rules"),
@@ -143,9 +158,17 @@ export async function render({ root, id, signal }) {
   const {
     data: [row],
   } = await post("archive/query", { id, events: ["message.publish"], limit: 1 }, signal);
+  const followUntil = Date.now() + FOLLOW_FOR;
+  /** @type {Trace | null | undefined} */
+  let latest;
   const trace = liveRegion(
     signal,
-    (run) => get(`messages/${encodeURIComponent(id)}`, {}, run).catch(orNull),
+    async (run) => {
+      if (latest === undefined || Date.now() < followUntil) {
+        latest = await get(`messages/${encodeURIComponent(id)}`, {}, run).catch(orNull);
+      }
+      return latest;
+    },
     (found) =>
       found
         ? traceView(found)

@@ -1,9 +1,9 @@
 // One form that creates or changes a webhook, beside the request that it will send.
 
-import { get, post, request, session } from "../core/api.js";
+import { APIError, get, post, request, session } from "../core/api.js";
 import { h, patch, replace } from "../core/dom.js";
 import { t } from "../core/i18n.js";
-import { href } from "../core/router.js";
+import { href, queryString } from "../core/router.js";
 import { status } from "../core/status.js";
 import { debounced } from "../core/tasks.js";
 import { codeBlock, copy } from "../components/code.js";
@@ -17,7 +17,7 @@ import { optionFields } from "./webhook/options.js";
 import { triggerField } from "./webhook/trigger.js";
 
 /** What the API adds to a webhook's definition. */
-const DERIVED = ["id", "name", "origin", "status", "status_reason", "node_status"];
+const DERIVED = ["id", "name", "origin", "status", "status_reason", "node_status", "revision"];
 
 /**
  * In the one spelling that the form edits.
@@ -151,7 +151,12 @@ export async function render({ root, id, signal }) {
   const save = async () => {
     if (!isEditable) return copy((await loadPreview(signal)).yaml);
     if (!isComplete()) throw new Error(t("Enter a trigger and a URL."));
-    const saved = await request(method, path, body());
+    const saved = await request(method, path + queryString({ revision: stored?.revision }), body()).catch((error) => {
+      const isConflict = stored && error instanceof APIError && error.code === "CONFLICT";
+      throw isConflict
+        ? new Error(t("Someone else has changed this webhook. Note your changes, then reload the page."))
+        : error;
+    });
     location.hash = saved.enable ? href("deliveries", saved.name) : href("rules");
     toast("good", t("Saved."));
   };
@@ -167,7 +172,7 @@ export async function render({ root, id, signal }) {
       "div",
       { class: "row end" },
       session.isAdministrator && button(t("Send test"), test),
-      isEditable ? guardedSave(submit, signal) : submit,
+      isEditable ? guardedSave(submit, signal) : session.isAdministrator && submit,
     ),
   );
   onEdit(fields, update);

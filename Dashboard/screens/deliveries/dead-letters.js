@@ -12,8 +12,9 @@ import { card, fold } from "../../components/layout.js";
 import { messageLink, sinkLink, timeLabel } from "../../components/links.js";
 import { exportRows } from "../../components/progress.js";
 import { liveRegion, missingNodes, toast } from "../../components/states.js";
+import { groupSource } from "./group-source.js";
 import { requestDetails } from "./attempts.js";
-import { confirmReplay, replayOne, selection } from "./replay.js";
+import { confirmReplay, forEachFilter, replayOne, selection } from "./replay.js";
 
 const MAX_LISTED = 50;
 
@@ -26,8 +27,13 @@ function merged(parts) {
   const groups = new Map();
   for (const part of [...parts].sort((a, b) => a.last_at - b.last_at)) {
     const key = JSON.stringify([part.sink, part.cause]);
-    const known = groups.get(key) ?? { ...part, count: 0 };
-    groups.set(key, { ...part, count: known.count + part.count, first_at: Math.min(known.first_at, part.first_at) });
+    const known = groups.get(key) ?? { ...part, count: 0, parts: [] };
+    groups.set(key, {
+      ...part,
+      count: known.count + part.count,
+      first_at: Math.min(known.first_at, part.first_at),
+      parts: [...(known.parts ?? []), part],
+    });
   }
   return [...groups.values()].sort((a, b) => b.count - a.count);
 }
@@ -43,11 +49,15 @@ function confirmPurge(group, refresh) {
     isDestructive: true,
     content: h("p", {}, t("They are deleted and cannot be replayed. Export them first to keep a copy.")),
     async action() {
-      /** @type {Listing<unknown>} */
-      const { meta } = await post("dead_letters/purge", selection([group]));
+      let purged = 0;
+      const failures = await forEachFilter(selection([group]), async (filter) => {
+        purged += (await post("dead_letters/purge", filter)).data[0].purged;
+      });
       refresh();
-      const nodes = meta.missing_nodes?.join(", ");
-      if (nodes) throw new Error(t("{nodes} did not answer, so this is incomplete.", { nodes }));
+      const outcome = t("Purged {n} dead letter.|Purged {n} dead letters.", { n: purged });
+      if (failures.length) throw new Error([outcome, ...failures].join(" "));
+      // A toast goes away with the dialog that is open.
+      setTimeout(() => toast("good", outcome));
     },
   });
 }
@@ -60,6 +70,14 @@ async function inspect(group, refresh) {
   const query = { sink: group.sink, exact_cause: group.cause };
   /** @type {Listing<DeadLetter>} */
   const { data, meta } = await get("dead_letters", { ...query, limit: MAX_LISTED });
+  let replayed = 0;
+  const extent = h("span", { class: "muted" });
+  const showExtent = () =>
+    (extent.textContent = t("The newest {shown} of {count}", {
+      shown: data.length - replayed,
+      count: group.count - replayed,
+    }));
+  showExtent();
   const letters = data.map((letter) => {
     const element = fold(
       [timeLabel(letter.at), h("span", { class: "muted" }, letter.node)],
@@ -70,6 +88,8 @@ async function inspect(group, refresh) {
         button(t("Replay this one"), async () => {
           await replayOne(letter);
           element.remove();
+          replayed++;
+          showExtent();
           refresh();
           toast("good", t("Queued again."));
         }),
@@ -91,13 +111,13 @@ async function inspect(group, refresh) {
       h(
         "div",
         { class: "row between" },
-        h("span", { class: "muted" }, t("The newest {shown} of {count}", { shown: data.length, count: group.count })),
+        extent,
         h(
           "div",
           { class: "row" },
           button(t("Export as JSONL"), exportAll),
           button(t("Purge"), () =>
-            confirmPurge(group, () => {
+            confirmPurge({ ...group, count: group.count - replayed }, () => {
               dialog.close();
               refresh();
             }),
@@ -148,7 +168,7 @@ function groupView(group, namesSink, refresh) {
  * @param {string} [sink] all sinks without it
  */
 export function deadLetterGroups(signal, sink) {
-  /** @param {Listing<DeadLetterGroup>} listing */
+  /** @param {{ data: DeadLetterGroup[], meta: { missing_nodes?: string[] } }} listing */
   const view = ({ data, meta }) => {
     const groups = merged(data);
     if (sink && !groups.length) return missingNodes(meta.missing_nodes);
@@ -179,7 +199,11 @@ export function deadLetterGroups(signal, sink) {
         ),
     );
   };
-  const region = liveRegion(signal, (run) => get("dead_letters", { group: "cause", sink }, run), view);
-  const refresh = () => region.refresh();
+  const source = groupSource(sink);
+  const region = liveRegion(signal, source.load, view);
+  const refresh = () => {
+    source.expire();
+    region.refresh();
+  };
   return region.element;
 }
