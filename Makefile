@@ -15,6 +15,7 @@ LOGS := .build-logs
 # rebuilds everything.
 DEBUG_INFO ?= none
 BUILD := $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
 PYTEST := $(PYTHON) -m pytest
@@ -39,6 +40,7 @@ FUZZ_SECONDS ?= 20
 FUZZ_SEED ?=
 ROWS ?=
 BENCH_ARGS ?=
+SCREENSHOT_ARGS ?=
 PYTEST_ARGS ?=
 PYTEST_WORKERS ?= 8
 
@@ -88,7 +90,7 @@ cluster-down: ## end them; their data stays in .cluster/
 .PHONY: test-build
 test-build: # one release build that the unit tests, the integration tests and the conformance suites share
 	@scripts/setup.sh build test
-	timeout 4200 $(BUILD) -c release --build-tests
+	$(BUILD_TESTS)
 
 .PHONY: check
 check: ## run some tests in a debug build: FILTER=TopicsTests (Swift module, suite or name) or FILTER=test_jq (integration)
@@ -117,6 +119,16 @@ test-integration:
 test-conformance:
 	timeout 1200 $(PYTHON) scripts/conformance.py Tests/Conformance --minimum 100 --log-dir $(LOGS) \
 	    $(if $(HOST)$(PORT),--host "$(or $(HOST),127.0.0.1)" --port "$(or $(PORT),1883)" --ws-port "$(or $(WS_PORT),0)")
+
+.PHONY: test-browser
+test-browser: build $(VENV)/ready ## run the dashboard's tests in Chromium
+	@scripts/setup.sh test browser
+	timeout 1200 $(PYTEST) Tests/Browser -n 3 --dist worksteal -m 'not soak' --junitxml=$(LOGS)/browser.xml $(PYTEST_ARGS)
+
+.PHONY: screenshot
+screenshot: build $(VENV)/ready ## write docs/images/dashboard.png (SCREENSHOT_ARGS='--all FOLDER' takes every screen)
+	@scripts/setup.sh browser
+	$(PYTHON) scripts/dashboard-screenshots.py $(SCREENSHOT_ARGS)
 
 .PHONY: conformance
 conformance: $(if $(HOST)$(PORT),,build) $(VENV)/ready ## run the MQTT conformance suite, against another broker with HOST=… PORT=…
@@ -237,7 +249,7 @@ format: ## rewrite the Swift sources in the house style
 	@swift format format --in-place --parallel --recursive $(SWIFT_SOURCES)
 
 .PHONY: lint
-lint: $(VENV)/ready ## run ruff, mypy and shellcheck
+lint: $(VENV)/ready ## run ruff, mypy, shellcheck, eslint and tsc
 	@scripts/setup.sh lint
 	@scripts/lint.sh $(VENV)
 
@@ -255,23 +267,32 @@ released-data released-interface: released-%:
 	    SLUICE="$(abspath $(BIN))" timeout 900 "$(RELEASED)/check-$*" | sed 's/^/check-$*: /'; \
 	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
 
-.PHONY: ci
-ci: ## what CI runs: lint, imports, format, tests, the demo rules, compatibility and a short fuzz
+.PHONY: ci ci-build ci-source-checks
+ci: ## what CI runs: lint, imports, format, tests, browser tests, the demo rules, compatibility and a short fuzz
 	@rm -rf $(LOGS)
-	@$(MAKE) setup
+	@scripts/setup.sh build
+	@$(MAKE) --jobs 2 ci-build ci-source-checks
+	@$(MAKE) test
+	@$(MAKE) --jobs 3 --keep-going --output-sync --assume-old=build --assume-old=test-build \
+	    test-browser fuzz released-data released-interface rules-test FUZZ_SECONDS=10
+	@python3 scripts/ci-summary.py $(LOGS)
+
+# The build leaves a core idle for minutes. Of these two targets, only one runs apt and only one writes to .build.
+ci-build:
+	$(BUILD_TESTS)
+
+ci-source-checks:
+	@scripts/setup.sh test lint browser
 	@$(MAKE) lint
 	@$(MAKE) check-imports
 	@$(MAKE) format-check
 	@python3 scripts/conformance-page.py --check
-	@$(MAKE) test
-	@$(MAKE) rules-test
-	@$(MAKE) check-released
-	@$(MAKE) fuzz FUZZ_SECONDS=10
-	@python3 scripts/ci-summary.py $(LOGS)
 
 .PHONY: soak
 soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, debug assertions, sanitizers (hours)
 	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
+	@scripts/setup.sh browser
+	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
 	@$(MAKE) chaos
 	@$(MAKE) durability
 	@$(MAKE) fuzz FUZZ_SECONDS=300
@@ -290,7 +311,8 @@ help: ## this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-16s %s\n' "$$t" "$$d"; done
 
 # The stamp is written last, so that an interrupted installation is done again.
-$(VENV)/ready: Tests/Integration/requirements.txt scripts/requirements.txt Tests/Integration/requirements-monitor.txt
+$(VENV)/ready: Tests/Integration/requirements.txt Tests/Browser/requirements.txt scripts/requirements.txt \
+    Tests/Integration/requirements-monitor.txt
 	@scripts/setup.sh test
 	rm -rf $(VENV)
 	python3 -m venv $(VENV)

@@ -46,7 +46,9 @@ IMPORT = re.compile(
 
 
 def package_description() -> dict:
-    command = shlex.split(os.environ.get("SWIFT") or "swift") + ["package", "dump-package"]
+    command = shlex.split(os.environ.get("SWIFT") or "swift")
+    # With a folder of its own, it does not wait for a running build's lock on .build.
+    command += ["package", "--scratch-path", ".build-cache/imports", "dump-package"]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=600)
     if result.returncode != 0:
         sys.exit(f"check-imports: `{' '.join(command)}` failed:\n{result.stderr}")

@@ -30,7 +30,8 @@ def pytest_counts(report: Path) -> tuple[int, int, int]:
 
 def main() -> int:
     folder = Path(sys.argv[1])
-    readers = {"unit.log": swift_counts, "conformance-mqtt.xml": pytest_counts, "integration.xml": pytest_counts}
+    reports = ("conformance-mqtt.xml", "integration.xml", "browser.xml")
+    readers = {"unit.log": swift_counts, **dict.fromkeys(reports, pytest_counts)}
     total = [0, 0, 0]
     for name, read in readers.items():
         if not (folder / name).is_file():

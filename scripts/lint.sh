@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs ruff on Python files, mypy on those that are not tests, and shellcheck on shell scripts.
+# Runs ruff on Python files, mypy on those that are not tests, shellcheck on shell scripts,
+# and eslint and tsc on the dashboard.
 # Skips the files in scripts/lint-exempt.txt.
 #   scripts/lint.sh .venv
 set -euo pipefail
@@ -19,4 +20,6 @@ mapfile -t shell < <(files '*.sh')
 MYPYPATH=Tests/Integration "$tools/mypy" --strict --allow-untyped-calls --follow-imports=silent \
     --cache-dir .build-cache/mypy "${typed[@]}"
 shellcheck "${shell[@]}"
-echo "lint: ${#python[@]} Python files (${#typed[@]} type-checked) and ${#shell[@]} shell scripts pass"
+NODE_PATH=/usr/share/nodejs eslint -f unix Dashboard
+tsc -p Dashboard/jsconfig.json
+echo "lint: ${#python[@]} Python files (${#typed[@]} type-checked), ${#shell[@]} shell scripts and the dashboard pass"

@@ -1,0 +1,116 @@
+"""Searching, following, exporting, replaying and tracing archived messages."""
+
+import json
+
+from playwright.sync_api import expect
+
+from scene import add_webhook, archived, publish
+from support.api import brokers, serve
+from support.mqtt import Client, unique
+from support.waiting import wait_for
+
+
+def test_search_export_and_replay(nodes, tab):
+    topic = unique("found")
+    for index, node in enumerate(nodes):
+        publish(node, topic, [json.dumps({"n": index * 50 + n}) for n in range(50)])
+    archived(nodes[0].api, topic, 150)
+    tab.go("messages", topic=topic, event="message.publish")
+    expect(tab.rows).to_have_count(100)
+    expect(tab.rows.first).to_contain_text('{"n": 149}')
+    tab.click("Load older rows")
+    expect(tab.rows).to_have_count(150)
+
+    tab.field("SQL condition").fill("payload.n >= 147")
+    tab.click("Search")
+    expect(tab.rows).to_have_count(3)
+    tab.page.reload()
+    expect(tab.rows).to_have_count(3)
+    wanted = [json.dumps({"n": n}) for n in (147, 148, 149)]
+    assert sorted(row["payload"] for row in tab.export()) == wanted
+
+    with Client(nodes[1].port, unique()) as subscriber:
+        subscriber.subscribe(f"again/{topic}")
+        tab.open_dialog("Replay")
+        tab.field("Topic or name").fill("again/${topic}")
+        tab.confirm("Count messages")
+        expect(tab.dialog).to_contain_text("3 messages will be replayed.")
+        tab.confirm("Replay")
+        expect(tab.dialog).to_contain_text("Replayed 3 messages.")
+        assert sorted(message.payload.decode() for message in subscriber.receive(3)) == wanted
+
+
+def test_live_rows_wait_during_a_pause_and_are_bounded(nodes, tab):
+    topic = unique("live")
+    tab.go("messages", topic=topic, event="message.publish")
+    tab.main.get_by_role("switch").click()
+    tab.shows("Waiting for messages")
+    publish(nodes[1], topic, ["first"])
+    expect(tab.rows).to_contain_text(["first"])
+    tab.click("Pause")
+    publish(nodes[2], topic, [f"later {n}" for n in range(1010)])
+    archived(nodes[0].api, topic, 1000)
+    expect(tab.rows).to_have_count(1)
+    tab.click("Resume")
+    expect(tab.main.locator(".result-bar")).to_contain_text("1,000 rows · 11 skipped")
+    expect(tab.rows.first).to_contain_text("later 1009")
+
+
+def test_a_trace_shows_each_stage_and_leads_to_the_playground(nodes, tab, receiver):
+    add_webhook(nodes, "traced", receiver.url)
+    with Client(nodes[2].port, "trace-reader", version=5) as subscriber:
+        subscriber.subscribe("traced/#", qos=1)
+        publish(nodes[1], "traced/a", ['{"temp": 3}'], "trace-writer")
+        subscriber.receive()
+        subscriber.ping()
+    wait_for(lambda: receiver.accepted)
+    tab.go("")
+    tab.search(archived(nodes[0].api, "traced/a")[0]["id"].lower())
+    stages = tab.main.locator(".timeline > li")
+    expect(stages).to_contain_text(["trace-writer", "Passed", "Delivered", "Acknowledged"])
+    tab.link("Open in the playground").click()
+    expect(tab.card("Result")).to_contain_text("trace-writer")
+
+    with Client(nodes[1].port, unique()) as subscriber:
+        subscriber.subscribe("untraced/#")
+        publish(nodes[1], "untraced/a", ["{}"])
+        subscriber.receive()
+    tab.go("messages", archived(nodes[0].api, "untraced/a")[0]["id"])
+    expect(stages.last).to_contain_text("Not recorded")
+
+
+def test_the_search_box_leads_to_a_topic(nodes, tab):
+    topic = unique("boxed/topic")
+    publish(nodes[0], topic, ["needle"])
+    archived(nodes[0].api, topic)
+    tab.go("")
+    tab.search(topic)
+    tab.main.get_by_role("link", name=f"Messages on the topic {topic}").click()
+    expect(tab.rows.filter(has_text="needle")).to_have_count(1)
+
+
+def test_a_new_node_has_empty_screens_and_offers_an_archive(open_tab):
+    with brokers() as start:
+        node = serve(start)
+        tab = open_tab(node)
+        for screen, text in (
+            ("", "The node is running"),
+            ("rules", "No rules yet"),
+            ("webhooks", "No webhooks yet"),
+            ("deliveries", "Nothing is delivered yet"),
+            ("clients", "No clients"),
+        ):
+            tab.go(screen)
+            tab.shows(text)
+        tab.search("nobody")
+        tab.shows("No client or rule matches")
+        tab.go("clients", "nobody")
+        tab.shows("Messages are not archived")
+        tab.go("messages")
+        tab.click("Create an archive")
+        tab.shows("Nothing matches")
+        publish(node, "first", ["archived"])
+        archived(node.api, "first")
+        tab.click("Search")
+        expect(tab.rows.filter(has_text="archived")).to_have_count(1)
+        tab.page.close()
