@@ -44,7 +44,7 @@ package struct ConnectorDefinition: Sendable {
 package struct ActionDefinition: Sendable {
     package let sinkType: any SinkType
     /// Its name is as defined, or `<rule>~<n>` for one that stands inside a rule.
-    package let configuration: SinkConfiguration
+    package var configuration: SinkConfiguration
     /// There for types that have connectors.
     package let connector: ConnectorDefinition?
     /// The rule it stands in.
@@ -62,6 +62,14 @@ package struct ActionDefinition: Sendable {
     package var values: ConfigValues { configuration.values }
     /// Whether its templates may hold what EMQX does not know.
     package var extensions: Bool { configuration.extensions }
+
+    /// With masks for the secrets in its templates; nil if it is invalid then.
+    var masked: ActionDefinition? {
+        guard let hidden = TemplateMask.masked(configuration, of: sinkType) else { return nil }
+        var action = self
+        action.configuration = hidden
+        return action
+    }
 
     /// The action's sink, ready to be started.
     /// - Parameter stores: whether the node has a WAL for buffered rows.

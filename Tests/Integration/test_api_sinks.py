@@ -96,7 +96,26 @@ def test_the_log_shows_the_request_that_was_sent(node, client, faulty_receiver):
     headers = {key.lower(): value for key, value in request["headers"].items()}
     assert (headers["authorization"], headers["x-topic"], headers["webhook-id"]) == (MASK, "shown/a", attempt["id"])
     (attempt,) = deliveries(api.role("viewer"), "shown", 1)
-    assert (attempt["topic"], attempt["request"]) == ("shown/a", None)
+    assert [attempt.get(key) for key in ("topic", "clientid", "request")] == [None] * 3
+
+
+def test_a_webhook_is_replaced_only_at_its_revision(node):
+    api = node.api
+    read = api.post("webhooks", {"name": "shared", "url": "http://127.0.0.1:9/", "trigger": "never"}, 201)
+    api.put("webhooks/shared/enable/false", status=204)
+    assert api.error("PUT", "webhooks/shared", read, revision=read["revision"]) == (409, "CONFLICT")
+    read = api.get("webhooks/shared")
+    assert api.expect(200, "PUT", "webhooks/shared", read, revision=read["revision"])["enable"] is False
+
+
+def test_a_batch_is_sent_when_separate_rows_have_filled_it(node, faulty_receiver):
+    api, receiver = node.api, faulty_receiver()
+    add_webhook(api, "fills", receiver, batch={"max_messages": 3, "max_wait": "60s"})
+    for count in (1, 2):
+        api.publish("fills/a", "x", qos=1)
+        wait_for(lambda count=count: api.get("sinks/fills")["queued"] == count)
+    api.publish("fills/a", "x", qos=1)
+    assert deliveries(api, "fills", 1)[0]["rows"] == 3
 
 
 def test_a_long_body_is_cut_without_revealing_a_secret(node, faulty_receiver):

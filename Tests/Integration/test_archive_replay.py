@@ -154,6 +154,15 @@ def test_a_trace_says_what_was_not_recorded(sluice, client):
     assert "`trigger`" in command(broker, "trace", "message", "0" * 32, check=False).stderr
 
 
+def test_a_trace_evaluates_a_rule_that_also_archives(sluice, client):
+    rules = "version: 1\nrules: {both: {sql: 'SELECT * FROM \"t\"', actions: [{archive: {}}, {function: console}]}}"
+    broker = sluice(rules={"both.yaml": rules})
+    client(broker).publish("t", qos=1)
+    [message] = query(broker, *PUBLISHED)
+    story = trace(broker, message["id"])
+    assert (("rule", "both", "passed") in steps(story), story["skipped_rules"]) == (True, [])
+
+
 def test_a_client_has_a_timeline_after_it_has_gone(sluice, client):
     broker = serve(sluice, rules=FLOW)
     gone = client(broker, "gone")

@@ -25,6 +25,8 @@ package struct MessageTrace: ControlMessage {
     /// What was not recorded, and how to record it.
     package var notes: [String] = []
     package var missingNodes: [String] = []
+    /// The rules that could not be evaluated for the message; nil if none was evaluated.
+    package var skippedRules: [String]?
 }
 
 package enum TraceOperations {
@@ -59,6 +61,11 @@ package enum TraceOperations {
         }
         let steps = recorded + gathered.values.flatMap(\.steps)
         trace.steps = Step.Stage.allCases.flatMap { stage in steps.filter { $0.stage == stage } }
+        trace.skippedRules = gathered.values.compactMap(\.skippedRules).first
+        if let published, trace.skippedRules == nil {
+            trace.notes.append(
+                "The rules were not evaluated: \(published.message.node) received it, and did not answer.")
+        }
         trace.notes += gathered.values.flatMap(\.notes) + gaps(rows.map(\.message), plane)
         guard !trace.steps.isEmpty || !trace.missingNodes.isEmpty else {
             throw ControlError(.notFound, "nothing is known of this message\n" + trace.notes.joined(separator: "\n"))
@@ -149,11 +156,16 @@ package enum TraceOperations {
         for row: String, known: Set<String>, to trace: inout MessageTrace, _ plane: ControlPlane
     ) {
         let sinks = plane.rules.active.sinkStatuses
+        var skipped: [String] = []
         for rule in plane.rules.ruleStatuses where rule.isEnabled {
-            let used = sinks.filter { $0.rules.contains { $0.ruleID == rule.id } }
-            guard !used.contains(where: { $0.type == ArchiveSink.typeName }),
-                let outcome = TriedRule.compile(rule.sql).rule?.run(archived: Array(row.utf8))
-            else { continue }
+            let all = sinks.filter { $0.rules.contains { $0.ruleID == rule.id } }
+            let used = all.filter { $0.type != ArchiveSink.typeName }
+            // The rule that an `archive` stands for does nothing else.
+            if used.count < all.count, rule.id.hasSuffix("_AR_D") { continue }
+            guard let outcome = TriedRule.compile(rule.sql).rule?.run(archived: Array(row.utf8)) else {
+                skipped.append(rule.id)
+                continue
+            }
             func add(_ stage: Step.Stage, _ subject: String, _ outcome: String, _ detail: String = "") {
                 trace.steps.append(
                     Step(stage: stage, node: plane.nodeName, subject: subject, outcome: outcome, detail: detail))
@@ -173,6 +185,10 @@ package enum TraceOperations {
                     add(.sink, sink.id, "not recorded", "\(reason); \(sink.counters.queuing) rows are queued")
                 }
             }
+        }
+        trace.skippedRules = skipped
+        if !skipped.isEmpty {
+            trace.notes.append("These rules could not be evaluated: \(skipped.prefix(20).joined(separator: ", ")).")
         }
         if trace.steps.contains(where: { $0.stage == .rule }) {
             trace.notes.append("Rule results are not recorded: these are what the active rules make of the message.")

@@ -91,10 +91,10 @@ package struct AttemptRecord: ControlMessage {
     @Nullable package var location: String?
     package var response: String
     package var timingsMs: [String: Double]
-    /// Of the first row. Only the delivery log has this member and the following ones.
+    /// Of the first row, which may have it from the payload. Only the delivery log has this member and the following
+    /// ones, and not for a viewer.
     package var topic: String?
     package var clientid: String?
-    /// Not for a viewer.
     package var request: RequestRecord?
     package var requestTruncated: Bool?
 }
@@ -102,7 +102,7 @@ package struct AttemptRecord: ControlMessage {
 extension AttemptRecord {
     init(logged attempt: DeliveryAttempt, _ caller: Caller) {
         self.init(attempt, caller)
-        (topic, clientid) = attempt.source
+        if caller.seesPayloads { (topic, clientid) = attempt.source }
         let shown = caller.seesPayloads ? attempt.request : nil
         request = shown.map { RequestRecord($0.preview) }
         requestTruncated = shown?.isTruncated ?? false

@@ -128,19 +128,12 @@ extension PreviewOperations.Preview {
 }
 
 extension PreviewOperations.Request {
-    /// Masks what is masked in a definition.
     fileprivate init(_ request: RulePreview.Request) {
         let text = request.body.flatMap { String(validating: $0, as: UTF8.self) }
-        let headers = request.headers.map { name, value in
-            let isCredential = CredentialName.isOne(name) && name.lowercased() != "idempotency-key"
-            return (name, isCredential ? RuleSecrets.mask : RuleSecrets.masked(headerValue: value))
-        }
         self.init(
-            action: request.action, method: request.method,
-            url: RuleSecrets.masked(["url": .string(request.url)])["url"]?.string ?? "",
-            headers: Dictionary(headers) { first, _ in first },
-            body: text.map(RuleSecrets.masked(body:))
-                ?? request.body.map { Data(RuleSecrets.masked(binaryBody: $0)).base64EncodedString() },
+            action: request.action, method: request.method, url: request.url,
+            headers: Dictionary(request.headers.map { ($0.name, $0.value) }) { first, _ in first },
+            body: text ?? request.body.map { Data($0).base64EncodedString() },
             bodyEncoding: text == nil && request.body != nil ? "base64" : "utf8")
     }
 }

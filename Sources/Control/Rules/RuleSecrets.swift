@@ -1,97 +1,107 @@
 import ConfigSchema
 import JSONTree
+import Sinks
 
 /// Masks the secrets in a rule, action or connector, and puts them back when a caller returns the mask.
 enum RuleSecrets {
-    static let mask = "******"
-    private static let secretKeys: Set = ["password", "secret", "previous_secret", "client_secret", "bearer"]
-    private static let urlKeys: Set = ["url", "path", "proxy", "token_url", "webhook", "http"]
-    /// Mappings whose keys the user chooses.
-    private static let freeMappings: Set = ["headers", "body"]
+    static let mask = TemplateMask.stars
+    /// The keys that decide who receives an object's secrets.
+    private static let destinationKeys = ["url", "webhook", "http", "token_url", "connector"]
 
     static func masked(_ value: JSONValue) -> JSONValue { masked(value, key: "", isFree: false) }
 
-    /// - Throws: if a value is masked that `previous` does not have.
+    /// - Throws: if a value is masked that `previous` does not have for the same destination.
     static func restored(_ value: JSONValue, from previous: JSONValue?) throws(ControlError) -> JSONValue {
-        try restored(value, previous, previous.map(masked), path: "")
+        try restored(value, previous, previous.map(masked), path: "", isFree: false)
     }
 
     /// - Parameter isFree: whether the user has chosen the key.
     private static func masked(_ value: JSONValue, key: String, isFree: Bool) -> JSONValue {
-        let isSecret = isFree ? CredentialName.isOne(key) : secretKeys.contains(key)
         switch value {
         case .null, .boolean: return value
-        case _ where isSecret: return isReference(value.string ?? "", inTemplate: isFree) ? value : .string(mask)
+        case .string(let text): return .string(TemplateMask.masked(text, key: key, isFree: isFree))
+        case _ where TemplateMask.isSecret(key: key, isFree: isFree): return .string(mask)
         case .object(let members):
-            let isFree = isFree || freeMappings.contains(key)
+            let isFree = isFree || TemplateMask.freeMappings.contains(key)
             return .object(Dictionary(uniqueKeysWithValues: members.map { ($0, masked($1, key: $0, isFree: isFree)) }))
         case .array(let items): return .array(items.map { masked($0, key: key, isFree: isFree) })
         case .integer, .number: return value
-        case .string(let text) where key == "body": return .string(masked(body: text))
-        case .string(let text):
-            guard isFree || urlKeys.contains(key) else { return value }
-            // With a scheme, a password and a query are recognised.
-            let prefix = isFree || text.contains("://") && key != "path" ? "" : "http://"
-            return URLText.withoutPassword(prefix + text).map { .string(String($0.dropFirst(prefix.count))) } ?? value
         }
     }
 
-    /// A header that is not named like a credential may still hold a URL with one.
-    static func masked(headerValue text: String) -> String {
-        masked(.string(text), key: "", isFree: true).string ?? text
-    }
-
-    static func masked(binaryBody bytes: [UInt8]) -> [UInt8] {
-        let latin1 = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
-        return masked(body: latin1).unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
-    }
-
-    /// A template in JSON or form encoding.
-    static func masked(body: String) -> String {
-        [#/(")([\w-]+)("\s*:\s*")((?:[^"\\]|\\.)+)/#, #/(^|[&?])([\w-]+)(=)([^&"\s]+)/#].reduce(body) { text, pattern in
-            text.replacing(pattern) { match in
-                let isSecret = CredentialName.isOne(String(match.2)) && !isReference(String(match.4), inTemplate: true)
-                return isSecret ? match.1 + match.2 + match.3 + mask : match.0
-            }
-        }
-    }
-
-    /// `${env:TOKEN}`, or in a template `Bearer ${token}`: the text holds no secret itself.
-    private static func isReference(_ text: String, inTemplate: Bool) -> Bool {
-        let rest =
-            text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
-        return (inTemplate ? ["${"] : ["${env:", "${file:", "${var:"]).contains(where: rest.hasPrefix)
-            && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
-    }
-
+    /// - Parameter isFree: whether the value is a free mapping or lies in one.
     private static func restored(
-        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, path: String
+        _ value: JSONValue, _ previous: JSONValue?, _ shown: JSONValue?, path: String, isFree: Bool
     ) throws(ControlError) -> JSONValue {
+        if shown == value, let previous { return previous }
         switch value {
         case .object(var members):
+            let isSame =
+                isFree || destinationKeys.allSatisfy { origin(value[$0]?.string) == origin(shown?[$0]?.string) }
             for (key, member) in members {
                 members[key] = try restored(
-                    member, previous?[key], shown?[key], path: path.isEmpty ? key : "\(path).\(key)")
+                    member, isSame ? previous?[key] : nil, shown?[key], path: path.isEmpty ? key : "\(path).\(key)",
+                    isFree: isFree || TemplateMask.freeMappings.contains(key))
             }
             return .object(members)
         case .array(var items):
+            let sources = sources(of: items, among: shown?.items ?? [])
             for index in items.indices {
-                func item(_ list: JSONValue?) -> JSONValue? { list?.items?.dropFirst(index).first }
-                items[index] = try restored(items[index], item(previous), item(shown), path: "\(path)[\(index)]")
+                func item(_ list: JSONValue?) -> JSONValue? { sources[index].flatMap { list?.items?[$0] } }
+                items[index] = try restored(
+                    items[index], item(previous), item(shown), path: "\(path)[\(index)]", isFree: isFree)
             }
             return .array(items)
         case .string(let text) where text.contains(mask):
-            if shown == value, let previous { return previous }
             let key = path.split(separator: ".").last.map(String.init) ?? ""
-            // Elsewhere, such as in SQL, asterisks are ordinary text.
-            let isMasked = key == "body" && shown?.string?.contains(mask) == true
-            guard isMasked || urlKeys.contains(key) || secretKeys.contains(key) || CredentialName.isOne(key) else {
-                return value
-            }
+            guard standsForSecret(text, key: key, isFree: isFree) else { return value }
             throw ControlError(
                 .rejected,
-                "\(path) has \(mask) in place of a secret that is not stored there\nNext: send the secret itself")
+                "\(path) has \(mask) in place of a secret that is not stored there, was stored for another destination, "
+                    + "or could be one of several\nNext: send the secret itself")
         default: return value
         }
+    }
+
+    /// Elsewhere, such as in SQL, asterisks are ordinary text.
+    private static func standsForSecret(_ text: String, key: String, isFree: Bool) -> Bool {
+        let probe = text.replacing(mask, with: "x")
+        return TemplateMask.urlKeys.contains(key) || TemplateMask.secretKeys.contains(key) || CredentialName.isOne(key)
+            || TemplateMask.masked(probe, key: key, isFree: isFree) != probe
+    }
+
+    /// For each item of an edited list, the index of the stored item that it stems from, where that is certain.
+    private static func sources(of items: [JSONValue], among shown: [JSONValue]) -> [Int: Int] {
+        let identities: [(key: (JSONValue) -> [String], pairsInOrder: Bool)] = [
+            ({ [$0.text] }, true), (destinations, true), ({ destinations($0).compactMap(origin) }, false),
+        ]
+        var sources: [Int: Int] = [:]
+        for (key, pairsInOrder) in identities {
+            let taken = Set(sources.values)
+            let stored = Dictionary(grouping: shown.indices.filter { !taken.contains($0) }) { key(shown[$0]) }
+            for (identity, edited) in Dictionary(
+                grouping: items.indices.filter { sources[$0] == nil }, by: { key(items[$0]) })
+            {
+                let candidates = stored[identity] ?? []
+                guard candidates.count == 1 || pairsInOrder && candidates.count == edited.count else { continue }
+                for (place, index) in edited.enumerated() { sources[index] = candidates[place % candidates.count] }
+            }
+        }
+        return sources
+    }
+
+    private static func destinations(_ value: JSONValue) -> [String] {
+        (value.members ?? [:]).sorted { $0.key < $1.key }.flatMap { key, member -> [String] in
+            guard let text = member.string else {
+                return TemplateMask.freeMappings.contains(key) ? [] : destinations(member)
+            }
+            return destinationKeys.contains(key) ? [text] : []
+        }
+    }
+
+    /// A URL's scheme, host and port; any other text as it is.
+    private static func origin(_ text: String?) -> String? {
+        guard let parts = text?.prefixMatch(of: #/(\w+://)(?:[^/?#]*@)?([^/?#]*)/#) else { return text }
+        return (parts.1 + parts.2).lowercased()
     }
 }

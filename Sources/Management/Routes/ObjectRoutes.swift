@@ -14,7 +14,7 @@ enum ObjectRoutes {
 
     /// Members of responses that clients send back.
     static let derived = [
-        "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions",
+        "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions", "revision",
     ]
 
     static let all =
@@ -44,7 +44,8 @@ enum ObjectRoutes {
             }.with(\.duplicateStatus, kind == .webhook ? 409 : 400).with(\.bodyType, Identity.self),
             .get(item, "Show \(noun)") { try described([$0.run(Objects.show, key(kind, $0))], $0)[0] },
             .send(.put, item, "Replace \(noun)", body: JSONValue.self) { try put(key(kind, $0), $1, .update, $0) }.with(
-                \.bodyType, [String: JSONValue].self),
+                \.bodyType, [String: JSONValue].self
+            ).with(\.parameters, kind == .webhook ? ["revision"] : []),
             .change(
                 .delete, item, "Delete \(noun)",
                 query: kind == .action ? [.init("also_delete_dep_actions", .boolean)] : []
@@ -67,8 +68,10 @@ enum ObjectRoutes {
     private static func put(_ key: ObjectKey, _ body: JSONValue, _ mode: Objects.Mode, _ request: APIRequest) throws
         -> JSONValue
     {
-        try described(
-            [request.run(Objects.put, .init(key: key, definition: body.removing(derived), mode: mode))], request)[0]
+        let revision = key.kind == .webhook && mode == .update ? request.string("revision") : nil
+        let object = try request.run(
+            Objects.put, .init(key: key, definition: body.removing(derived), mode: mode, revision: revision))
+        return try described([object], request)[0]
     }
 
     /// The nodes' common status.
@@ -102,6 +105,7 @@ enum ObjectRoutes {
                 "node_status": .array(zip(nodes, statuses).map { ["node": .string($0.node), "status": .string($1)] }),
             ])
             result["status_reason"] = sinks.joined().compactMap(\.statusReason).first.map(JSONValue.string)
+            if object.kind == .webhook { result["revision"] = object.revision.map(JSONValue.string) }
             if object.kind != .webhook { result["type"] = .string(object.type) }
             if object.kind == .connector { result["actions"] = .array(users.map { .string($0.name) }) }
             if object.kind == .action {

@@ -153,10 +153,23 @@ enum ActionSugar {
             let slash = text[slashes...].firstIndex(where: { $0 == "/" || $0 == "?" })
         else { return }
         var changed = entries
-        changed[index].value.content = .scalar(String(text[..<slash]))
+        changed[index].value = part(text[..<slash], of: entries[index].value)
         connector.content = .mapping(changed)
-        var path = entries[index].value
-        path.content = .scalar(String(text[slash...]))
+        let path = part(text[slash...], of: entries[index].value)
         parameters.append(YAMLEntry(key: entries[index].key.made(.scalar("path")), value: path))
+    }
+
+    /// A part of a scalar, which still knows the bytes that references have brought into it.
+    private static func part(_ text: Substring, of node: YAMLNode) -> YAMLNode {
+        let start = text.base[..<text.startIndex].utf8.count
+        var part = node
+        part.content = .scalar(String(text))
+        part.replacements = node.replacements.compactMap { replacement in
+            let kept = replacement.value.clamped(to: start..<start + text.utf8.count)
+            var replacement = replacement
+            replacement.value = kept.lowerBound - start..<kept.upperBound - start
+            return kept.isEmpty ? nil : replacement
+        }
+        return part
     }
 }

@@ -10,6 +10,7 @@ struct RuleTrialRenderer {
     let context: EvaluationContext
     let input: RuleTestCase.Input
     let event: DictionaryEvent
+    var masksSecrets = false
 
     func render(_ row: Value, _ seen: inout RuleTrialResult) {
         for use in definition.actions {
@@ -58,6 +59,10 @@ struct RuleTrialRenderer {
             return
         }
         guard action.isEnabled else { return }
+        guard let action = masksSecrets ? action.masked : action else {
+            seen.unrendered.append((name, "it cannot be shown without its secrets"))
+            return
+        }
         let templates = self.templates
         templates.payloadEncoding = encoding
         try render(action, row, templates, &seen)

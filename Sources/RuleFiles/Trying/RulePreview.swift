@@ -21,7 +21,7 @@ package struct RulePreview {
     /// Why there is no row: a ``TriedRule/Reason``, or `error`.
     package private(set) var reason: String?
     package private(set) var message: String?
-    /// Values of variables and files are hidden in them; the caller masks the secrets that are written literally.
+    /// Rendered from masked templates, like `lines`.
     package private(set) var requests: [Request] = []
     package private(set) var published: [(topic: [UInt8], payload: [UInt8], qos: Int, retain: Bool)] = []
     package private(set) var lines: [(action: String, path: String, text: [UInt8])] = []
@@ -73,7 +73,8 @@ package struct RulePreview {
         // Rows lie in the context's memory and in the rule's.
         defer { withExtendedLifetime((context, rule)) {} }
         let renderer = draft.map {
-            RuleTrialRenderer(definition: $0.rule, rules: $0.rules, context: context, input: given, event: event)
+            RuleTrialRenderer(
+                definition: $0.rule, rules: $0.rules, context: context, input: given, event: event, masksSecrets: true)
         }
         do throws(EvaluationError) {
             switch rule.evaluate(event, in: context, rows: selected) {
@@ -98,12 +99,10 @@ package struct RulePreview {
     }
 
     private mutating func collect(_ seen: RuleTrialResult, _ draft: Draft) {
-        let used = Set(seen.requests.map(\.action) + seen.lines.map(\.action))
-        let values = used.flatMap { draft.rules.definition.action($0)?.configuration.secrets.longValues ?? [] }
-        let secrets = Set(values.flatMap { [$0, ByteEncodings.percentEncoded($0), $0.replacing("/", with: "\\/")] })
-            .map { Array($0.utf8) }.sorted { $0.count > $1.count }
-        func hidden(_ bytes: [UInt8]) -> [UInt8] { secrets.reduce(bytes) { $0.replacing($1, with: "******".utf8) } }
-        func hidden(_ text: String) -> String { String(decoding: hidden(Array(text.utf8)), as: UTF8.self) }
+        func hidden(_ header: (name: String, value: String)) -> (String, String) {
+            // The sink makes it from `auth`, which is no template.
+            (header.name, header.name.lowercased() == "authorization" ? TemplateMask.stars : header.value)
+        }
         func name(_ id: String) -> String {
             guard let parts = id.wholeMatch(of: #/(?:\w+:)?(.+)~(\d+)/#) else { return id }
             return draft.isWebhook
@@ -111,11 +110,11 @@ package struct RulePreview {
         }
         requests = seen.requests.prefix(Self.maxItems).map {
             Request(
-                action: name($0.action), method: $0.method, url: hidden($0.url),
-                headers: $0.headers.map { ($0.name, hidden($0.value)) }, body: $0.body.map { hidden($0) })
+                action: name($0.action), method: $0.method, url: TemplateMask.shown(url: $0.url),
+                headers: $0.headers.map { hidden(($0.name, $0.value)) }, body: $0.body)
         }
         published = seen.messages.prefix(Self.maxItems).map { ($0.topic, $0.payload, $0.qos, $0.retain) }
-        lines = seen.lines.prefix(Self.maxItems).map { (name($0.action), hidden($0.path), hidden($0.text)) }
+        lines = seen.lines.prefix(Self.maxItems).map { (name($0.action), $0.path, $0.text) }
         unrendered = seen.unrendered.prefix(Self.maxItems).map { (name($0.action), $0.reason) }
     }
 }

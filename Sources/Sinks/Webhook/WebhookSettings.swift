@@ -103,6 +103,8 @@ package struct WebhookSettings: Sendable {
     /// The values that must not be shown, in the forms in which a receiver may echo them.
     var secrets: [String] {
         var secrets = interpolatedSecrets?.longValues ?? []
+        // A URL is taken apart, and its origin is normalised.
+        secrets += secrets.compactMap { $0.wholeMatch(of: #/\w+://[^/?]*[/?](.{8,})/#).map { String($0.1) } }
         secrets += headers.filter { CredentialName.isOne($0.name) }.flatMap {
             [$0.value, String($0.value.drop { $0 != " " }.dropFirst())]
         }
@@ -115,7 +117,11 @@ package struct WebhookSettings: Sendable {
             let pair = [oauth.clientID, oauth.clientSecret.revealed].map(ByteEncodings.percentEncoded)
             secrets += [oauth.clientSecret.revealed, ByteEncodings.base64(Array(pair.joined(separator: ":").utf8))]
         }
-        return secrets + secrets.map(ByteEncodings.percentEncoded) + secrets.map { $0.replacing("/", with: "\\/") }
+        let escaped = secrets.map {
+            $0.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
+        }
+        return secrets + escaped + secrets.map(ByteEncodings.percentEncoded)
+            + secrets.map { $0.replacing("/", with: "\\/") }
     }
 
     /// How to connect to an address with these settings.

@@ -63,11 +63,11 @@ struct WebhookSinkType: SinkType {
 
     func maskedURL(_ action: SinkConfiguration) -> String? {
         let (connector, parameters) = (action.requiredConnector, action.values[HTTPActionFields.parameters])
-        let url = connector[HTTPConnectorFields.url]
-        let text = action.secrets.hidden(
-            in: url.origin + WebhookURL.join(url.path, parameters[Parameters.path]),
-            from: [connector.node(HTTPConnectorFields.url), parameters.node(Parameters.path)].compactMap { $0 })
-        return SecretMask.none.masking(url: URLText.withoutPassword(text) ?? text)
+        let url = connector.node(HTTPConnectorFields.url).flatMap { TemplateMask.masked($0, key: "url").text } ?? ""
+        let path = parameters.node(Parameters.path).flatMap { TemplateMask.masked($0, key: "path").text } ?? ""
+        guard let parts = url.wholeMatch(of: #/(\w+://)?(?:[^/?#]*@)?([^/?#]*)(.*)/#) else { return nil }
+        let text = (parts.1 ?? "http://") + parts.2 + WebhookURL.join(String(parts.3), path)
+        return SecretMask.none.masking(url: TemplateMask.shown(url: String(text)))
     }
 
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {

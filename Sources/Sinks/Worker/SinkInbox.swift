@@ -33,6 +33,8 @@ final class SinkInbox: Sendable {
         var records = 0
         /// Bytes that the worker's scheduler has taken and not finished.
         var takenBytes = 0
+        /// What the scheduler has for its next batch.
+        var ready = (records: 0, bytes: 0)
         /// Bytes that the scheduler is to drop.
         var pendingDrop = 0
         var uses: [SinkCounters] = []
@@ -73,8 +75,8 @@ final class SinkInbox: Sendable {
     private let congested = Atomic(false)
     private let maxBytes: Int
     private let onFull: FullPolicy
-    private let wakeBytes: Int
-    private let wakeRecords: Int
+    private let batchBytes: Int
+    private let batchRecords: Int
     /// How much younger than the first record of a chunk another one may be, in nanoseconds: they count as equally old.
     private let packingTime: Int64
     private let wakeUp: @Sendable () -> Void
@@ -83,8 +85,8 @@ final class SinkInbox: Sendable {
     init(settings: WorkerSettings, wakeUp: @escaping @Sendable () -> Void) {
         maxBytes = max(1, settings.maxBytes)
         onFull = settings.onFull
-        wakeBytes = min(settings.batch.maxBytes, RecordChunk.size)
-        wakeRecords = settings.batch.maxMessages
+        batchBytes = settings.batch.maxBytes
+        batchRecords = settings.batch.maxMessages
         packingTime = settings.maxAge.map { $0.nanoseconds / 16 } ?? .max
         self.wakeUp = wakeUp
     }
@@ -312,7 +314,9 @@ final class SinkInbox: Sendable {
         case .none: false
         case .idle: true
         case .blocked: state.bytes >= 4 * RecordChunk.size || state.pendingDrop > 0
-        case .filling: state.bytes >= wakeBytes || state.records >= wakeRecords || state.pendingDrop > 0
+        case .filling:
+            state.bytes >= min(batchBytes - state.ready.bytes, RecordChunk.size)
+                || state.records + state.ready.records >= batchRecords || state.pendingDrop > 0
         }
     }
 
@@ -427,6 +431,7 @@ extension SinkInbox {
     private func publish(_ scheduler: DeliveryScheduler, _ connection: SinkStatus.State?, _ state: inout State) {
         scheduler.takeDeltas { state.uses[$0] += $1 }
         state.takenBytes = scheduler.heldBytes
+        state.ready = (scheduler.queue.readyCount, scheduler.queue.bytes)
         state.oldestTaken = scheduler.oldestEnqueuedAt
         state.nextAttempt = scheduler.nextAttempt()
         state.concurrencyLimit = scheduler.window

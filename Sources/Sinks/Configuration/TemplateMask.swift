@@ -1,0 +1,116 @@
+import ConfigSchema
+
+/// Hides secrets in a definition before anything is rendered from it, so that no encoding reveals one and rows stay as they are.
+package enum TemplateMask {
+    package static let stars = "******"
+    package static let secretKeys: Set = ["password", "secret", "previous_secret", "client_secret", "bearer"]
+    package static let urlKeys: Set = ["url", "path", "proxy", "token_url", "webhook", "http"]
+    /// Mappings whose keys the user chooses.
+    package static let freeMappings: Set = ["headers", "body"]
+    /// Stands for an origin that is hidden, since a connector needs a valid one.
+    private static let hiddenOrigin = "http://hidden.invalid"
+
+    /// - Parameter isFree: whether the user has chosen the key.
+    package static func isSecret(key: String, isFree: Bool) -> Bool {
+        isFree ? CredentialName.isOne(key) : secretKeys.contains(key)
+    }
+
+    /// Hides the secrets that are written literally in a key's value.
+    package static func masked(_ text: String, key: String, isFree: Bool) -> String {
+        if isSecret(key: key, isFree: isFree) { return isReference(text, inTemplate: isFree) ? text : stars }
+        if key == "body" { return masked(body: text) }
+        guard isFree || urlKeys.contains(key) else { return text }
+        // With a scheme, a password and a query are recognised.
+        let prefix = isFree || text.contains("://") && key != "path" ? "" : "http://"
+        return URLText.withoutPassword(prefix + text).map { String($0.dropFirst(prefix.count)) } ?? text
+    }
+
+    /// A URL that was made from a masked connector, as it is shown.
+    package static func shown(url: String) -> String {
+        url.hasPrefix(hiddenOrigin) ? stars + url.dropFirst(hiddenOrigin.count) : url
+    }
+
+    /// The action with masks in its templates; nil if it is invalid then.
+    package static func masked(_ action: SinkConfiguration, of type: any SinkType) -> SinkConfiguration? {
+        let templates = (type.templateNodes(action) + [type.outputPath(action)]).compactMap { $0 }
+        var context = ReadContext()
+        guard let values = type.actionFields.read(masked(templates, in: action.values.node), &context) else {
+            return nil
+        }
+        let connector = action.connector.flatMap {
+            type.connectorFields?.read(masked(templates, in: $0.node), &context)
+        }
+        guard (connector == nil) == (action.connector == nil) else { return nil }
+        return SinkConfiguration(
+            name: action.name, values: values, connector: connector, extensions: action.extensions,
+            secrets: action.secrets)
+    }
+
+    /// Hides both what variables and files have brought into a template and its literal secrets.
+    static func masked(_ node: YAMLNode, key: String, isFree: Bool = false) -> YAMLNode {
+        var result = node
+        let isInnerFree = isFree || freeMappings.contains(key)
+        switch node.content {
+        case .scalar(let text):
+            var hidden = masked(withoutReferences(text, of: node), key: key, isFree: isFree)
+            if key == "url", !isFree { hidden = withValidOrigin(hidden) }
+            guard hidden != text, !node.isNull else { return node }
+            (result.content, result.style, result.tag, result.replacements) = (.scalar(hidden), .doubleQuoted, nil, [])
+        case .sequence(let items): result.content = .sequence(items.map { masked($0, key: key, isFree: isFree) })
+        case .mapping(let entries):
+            result.content = .mapping(
+                entries.map {
+                    let key = isSecret(key: key, isFree: isFree) ? key : $0.name
+                    return YAMLEntry(key: $0.key, value: masked($0.value, key: key, isFree: isInnerFree))
+                })
+        }
+        return result
+    }
+
+    private static func masked(_ templates: [YAMLNode], in node: YAMLNode) -> YAMLNode {
+        guard let entries = node.entries else { return node }
+        var result = node
+        result.content = .mapping(
+            entries.map { entry in
+                let value = entry.value
+                let isTemplate = templates.contains { $0.start == value.start && $0.text == value.text }
+                return YAMLEntry(
+                    key: entry.key, value: isTemplate ? masked(value, key: entry.name) : masked(templates, in: value))
+            })
+        return result
+    }
+
+    private static func withoutReferences(_ text: String, of node: YAMLNode) -> String {
+        guard node.holdsSecret else { return text }
+        var bytes = Array(text.utf8)
+        for replacement in node.replacements.reversed() where !replacement.value.isEmpty {
+            bytes.replaceSubrange(replacement.value.clamped(to: bytes.indices), with: stars.utf8)
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    private static func withValidOrigin(_ url: String) -> String {
+        let authority = url.firstRange(of: "://")?.upperBound ?? url.startIndex
+        let end = url[authority...].firstIndex { "/?#".contains($0) } ?? url.endIndex
+        let host = url[authority..<end].split(separator: "@").last ?? ""
+        return url[..<authority].contains(stars) || host.contains(stars) ? hiddenOrigin + url[end...] : url
+    }
+
+    /// A template in JSON or form encoding.
+    private static func masked(body: String) -> String {
+        [#/(")([\w-]+)("\s*:\s*")((?:[^"\\]|\\.)+)/#, #/(^|[&?])([\w-]+)(=)([^&"\s]+)/#].reduce(body) { text, pattern in
+            text.replacing(pattern) { match in
+                let isSecret = CredentialName.isOne(String(match.2)) && !isReference(String(match.4), inTemplate: true)
+                return isSecret ? match.1 + match.2 + match.3 + stars : match.0
+            }
+        }
+    }
+
+    /// `${env:TOKEN}`, or in a template `Bearer ${token}`: the text holds no secret itself.
+    private static func isReference(_ text: String, inTemplate: Bool) -> Bool {
+        let rest =
+            text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
+        return (inTemplate ? ["${"] : ["${env:", "${file:", "${var:"]).contains(where: rest.hasPrefix)
+            && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
+    }
+}

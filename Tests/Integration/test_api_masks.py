@@ -1,0 +1,95 @@
+"""Where a mask stands for a secret, what it hides, and what it leaves alone."""
+
+import json
+
+import pytest
+
+from support.api import MASK, brokers, serve
+from support.waiting import wait_for
+
+ENV = {
+    "QUERY": "http://127.0.0.1:9?k=hidden-query",
+    "UPPER": "HTTP://127.0.0.1:9/hidden-path",
+    "PIN": "471",
+    "QUOTE": 'ab"cd-hidden',
+}
+RULES = """
+version: 1
+webhooks:
+  query: {trigger: never, url: "${env:QUERY}"}
+  upper: {trigger: never, url: "${env:UPPER}"}
+connectors:
+  http:
+    upper: {url: "${env:UPPER}"}
+actions:
+  http:
+    named:
+      connector: upper
+      parameters: {path: "/${n}", headers: {x-pin: "n${env:PIN}"}, body: {q: "${env:QUOTE}", n: "${n}"}}
+  file:
+    lines: {path: "files/${env:PIN}.jsonl"}
+rules:
+  uses: {sql: 'SELECT 1 AS n FROM "never"', actions: ["http:named", "file:lines", {webhook: "${env:UPPER}"}]}
+"""
+SQL = 'SELECT * FROM "never"'
+
+
+@pytest.fixture(scope="module")
+def api():
+    with brokers() as start:
+        yield serve(start, rules={"a.yaml": RULES}, env=ENV).api
+
+
+def hook(url, token):
+    return {"webhook": {"url": url, "headers": {"Authorization": token}}}
+
+
+def preview(api, sql, actions, **context):
+    definition = {"sql": sql, "actions": actions}
+    result = api.post("preview", {"kind": "rule", "name": "p", "definition": definition, "context": context})
+    assert result["problems"] == result["unrendered"] == []
+    return result
+
+
+def test_a_secret_follows_its_action(api, faulty_receiver):
+    receiver = faulty_receiver()
+    actions = [hook(f"{receiver.url}/{name}", f"token-{name}") for name in "abc"]
+    _, b, c = api.post("rules", {"id": "moved", "sql": 'SELECT * FROM "moved"', "actions": actions}, 201)["actions"]
+    b["webhook"]["headers"]["X-Name"] = "b"
+    api.put("rules/moved", {"actions": [c, b]})
+    api.publish("moved", "x")
+    wait_for(lambda: len(receiver.seen) == 2)
+    sent = {request.headers.get("X-Name"): request.headers["Authorization"] for request in receiver.seen}
+    assert sent == {"b": "token-b", None: "token-c"}
+
+
+def test_a_mask_is_refused_where_its_secret_is_not_certain(api):
+    url, other = "http://127.0.0.1:9/a", "http://127.0.0.1:10/a"
+    api.post("rules", {"id": "twins", "sql": SQL, "actions": [hook(url, "one"), hook(url, "two")]}, 201)
+    api.put("rules/twins", {"actions": [hook(url, MASK)] * 2})
+    for actions in ([hook(url, MASK)], [hook(url, MASK), hook(other, MASK)]):
+        assert "send the secret itself" in api.put("rules/twins", {"actions": actions}, 400)["message"]
+    api.post("webhooks", {"name": "host", "trigger": "never", **hook(url, "one")["webhook"]}, 201)
+    api.put("webhooks/host", {"trigger": "never", **hook(url + "/b", MASK)["webhook"]})
+    api.put("webhooks/host", {"trigger": "never", **hook(other, MASK)["webhook"]}, 400)
+
+
+def test_a_url_from_the_environment_is_not_listed(api):
+    assert "hidden" not in json.dumps(api.role("viewer").get("sinks"))
+
+
+def test_a_preview_shows_no_value_of_the_environment(api):
+    result = preview(api, 'SELECT 471 AS n FROM "t"', ["http:named", "file:lines"])
+    [request], [line] = result["requests"], result["lines"]
+    assert (request["url"], request["headers"]["x-pin"]) == (f"{MASK}/471", f"n{MASK}")
+    assert json.loads(request["body"]) == {"q": MASK, "n": 471}
+    assert line["path"] == f"files/{MASK}.jsonl"
+
+
+def test_a_preview_masks_the_template_and_not_the_sample(api):
+    sample = '{"key":"k1","token":"abc"}'
+    bodies = ["${payload}", '{"token":"written","key":"${payload.key}"}', {"token": "written", "key": "${payload.key}"}]
+    actions = [{"webhook": {"url": "http://127.0.0.1:9/?key=${payload.key}", "body": body}} for body in bodies]
+    whole, *parts = preview(api, 'SELECT * FROM "t"', actions, payload=sample)["requests"]
+    assert (whole["url"], whole["body"]) == ("http://127.0.0.1:9/?key=k1", sample)
+    assert [json.loads(part["body"]) for part in parts] == [{"token": MASK, "key": "k1"}] * 2
