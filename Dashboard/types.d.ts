@@ -202,6 +202,9 @@ interface Attempt {
   request_truncated?: boolean;
 }
 interface DeadLetterGroup {
+  node: string;
+  /** Of a group that is merged from several nodes: each node's own. */
+  parts?: DeadLetterGroup[];
   sink: string;
   sink_name: string;
   cause: string;
@@ -279,6 +282,7 @@ interface Trace {
   id: string;
   topic?: string;
   steps: TraceStep[];
+  skipped_rules?: string[];
   notes: string[];
   missing_nodes: string[];
 }

@@ -8,6 +8,16 @@ export default {
   "A client whose session has ended is not listed, but it has a timeline.":
     "会话已结束的客户端不在列表中，但仍可查看其时间线。",
   "A full buffer is pausing publishers": "缓冲区已满，发布者被暂停",
+  "A replay takes a time range. Switch Live off first.": "重放需要时间范围。请先关闭实时模式。",
+  "Answering: {counts}.": "有响应：{counts}。",
+  "Not all nodes answered.": "部分节点未响应。",
+  "Not all rules could be evaluated for it.": "部分规则无法对该消息求值。",
+  "Only published messages can be replayed. Change the event filter first.":
+    "只能重放已发布的消息。请先更改事件筛选条件。",
+  "Purged {n} dead letter.|Purged {n} dead letters.": "已清除 {n} 条死信。",
+  "Someone else has changed this webhook. Note your changes, then reload the page.":
+    "其他人已修改此 Webhook。请记下你的修改，然后重新加载页面。",
+  "Too few of the remaining core nodes are answering for a quorum.": "其余有响应的核心节点不足以形成多数派。",
   "a newer session replaced this one": "会话被更新的会话取代",
   "A node cannot run some rules": "有节点无法运行部分规则",
   "A node is down": "有节点宕机",
@@ -511,6 +521,7 @@ export default {
   "{minutes} min": "{minutes} 分钟",
   "{nodes} did not answer, so this is incomplete.": "{nodes} 未响应，因此结果不完整。",
   "{nodes} is down|{nodes} are down": "{nodes} 已宕机",
+  "{nodes} is not answering|{nodes} are not answering": "{nodes} 未响应",
   "{node} got no answer from {host}. Check the address, and that the broker's host can reach it.":
     "{node} 未收到 {host} 的响应。请检查地址，并确认 Broker 所在主机可以访问它。",
   "{node} got no answer from {host}. This address means the broker's own host.":

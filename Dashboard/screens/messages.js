@@ -135,13 +135,17 @@ function searchScreen(page) {
     exportRows("messages.jsonl", (cursor, signal) =>
       post("archive/query", { ...archiveQuery(page.query), limit: 1000, cursor }, signal),
     );
+  const replay = () => {
+    if (page.query.has("live")) throw new Error(t("A replay takes a time range. Switch Live off first."));
+    confirmArchiveReplay(archiveQuery(page.query));
+  };
   list.start();
   return [
     pageHeader(t("Messages"), {
       actions: [
         h("label", { class: "row" }, live, t("Live")),
         button(t("Export as JSONL"), exportAll),
-        session.isAdministrator && button(t("Replay"), () => confirmArchiveReplay(archiveQuery(page.query))),
+        session.isAdministrator && button(t("Replay"), replay),
       ],
     }),
     card(

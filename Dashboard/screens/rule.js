@@ -48,6 +48,14 @@ function definitionOf(rule) {
   );
 }
 
+/**
+ * A PUT keeps the members that it is not given.
+ * @param {Definition} definition
+ */
+function replacing(definition) {
+  return { ...definition, description: definition.description ?? "" };
+}
+
 /** @param {Definition} definition */
 function asText({ sql, description, actions }) {
   return [description && `-- ${description}`, sql.trimEnd(), "", JSON.stringify(actions, null, 2)].join("\n").trim();
@@ -119,9 +127,7 @@ function confirmSave(rule, id, definition) {
     content: diffView(rule ? asText(definitionOf(rule)) : "", asText(definition)),
     async action() {
       const path = `rules/${encodeURIComponent(id)}${queryString({ revision: rule?.revision })}`;
-      const saving = rule
-        ? request("PUT", path, { description: "", ...definition })
-        : post("rules", { id, ...definition });
+      const saving = rule ? request("PUT", path, replacing(definition)) : post("rules", { id, ...definition });
       await saving.catch((error) => {
         const isConflict = error instanceof APIError && error.code === "CONFLICT";
         throw isConflict
@@ -196,7 +202,7 @@ export async function render({ root, id, query, signal }) {
       editor.setDiagnostics(answer.diagnostics);
       patch(result, previewView(answer));
       const call = rule
-        ? apiCommand("PUT", `rules/${rule.id}`, definition())
+        ? apiCommand("PUT", `rules/${rule.id}`, replacing(definition()))
         : apiCommand("POST", "rules", { id: ruleId(), ...definition() });
       patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(call));
     },

@@ -111,6 +111,9 @@ static const unsigned char screens_deliveries_attempts_js[] = {
 static const unsigned char screens_deliveries_dead_letters_js[] = {
 #embed "../../Dashboard/screens/deliveries/dead-letters.js"
 };
+static const unsigned char screens_deliveries_group_source_js[] = {
+#embed "../../Dashboard/screens/deliveries/group-source.js"
+};
 static const unsigned char screens_deliveries_replay_js[] = {
 #embed "../../Dashboard/screens/deliveries/replay.js"
 };
@@ -251,6 +254,7 @@ static const sluice_dashboard_file files[] = {
     {"screens/deliveries.js", screens_deliveries_js, sizeof screens_deliveries_js},
     {"screens/deliveries/attempts.js", screens_deliveries_attempts_js, sizeof screens_deliveries_attempts_js},
     {"screens/deliveries/dead-letters.js", screens_deliveries_dead_letters_js, sizeof screens_deliveries_dead_letters_js},
+    {"screens/deliveries/group-source.js", screens_deliveries_group_source_js, sizeof screens_deliveries_group_source_js},
     {"screens/deliveries/replay.js", screens_deliveries_replay_js, sizeof screens_deliveries_replay_js},
     {"screens/message.js", screens_message_js, sizeof screens_message_js},
     {"screens/messages.js", screens_messages_js, sizeof screens_messages_js},

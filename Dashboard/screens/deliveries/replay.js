@@ -7,23 +7,40 @@ import { t } from "../../core/i18n.js";
 import { confirm } from "../../components/dialog.js";
 import { field, input } from "../../components/form.js";
 import { withProgress } from "../../components/progress.js";
-import { messageOf, missingNodes, notice } from "../../components/states.js";
+import { messageOf, notice } from "../../components/states.js";
 
 /** @typedef {Listing<{ replayed: number, reasons: Record<string, number> }>} Replayed one entry per node */
 
 const BATCH_SIZE = 500;
 
 /**
- * The letters of these groups. A row that fails again is newer than `until`, so it is not taken twice.
+ * One filter per node and group, for the letters that were listed. A row that fails again is newer than `until`, so it
+ * is not taken twice.
  * @param {DeadLetterGroup[]} groups
+ * @returns {Query[]}
  */
 export function selection(groups) {
-  const [{ sink, cause }] = groups;
-  return {
-    sink: groups.every((group) => group.sink === sink) ? sink : undefined,
-    exact_cause: groups.length === 1 ? cause : undefined,
-    until: new Date(Math.max(...groups.map((group) => group.last_at)) + 1).toISOString(),
-  };
+  return groups
+    .flatMap((group) => group.parts ?? [group])
+    .map(({ node, sink, cause, last_at: at }) => ({
+      node,
+      sink,
+      exact_cause: cause,
+      until: new Date(at).toISOString(),
+    }));
+}
+
+/**
+ * A filter whose request fails does not keep the others from being tried.
+ * @param {Query[]} filters
+ * @param {(filter: Query) => Promise<void>} work
+ * @returns {Promise<string[]>} the failures
+ */
+export async function forEachFilter(filters, work) {
+  const failures = new Set();
+  for (const filter of filters)
+    await work(filter).catch((error) => failures.add(`${filter.node}: ${messageOf(error)}`));
+  return [...failures];
 }
 
 /** @param {Replayed} result */
@@ -44,22 +61,25 @@ export async function replayOne({ node, number }) {
 }
 
 /**
- * @param {Query} filter
+ * @param {Query[]} filters
  * @param {number} total
  */
-function replay(filter, total) {
+function replay(filters, total) {
   return withProgress(t("Replay dead letters"), total, async (report, signal) => {
     let done = 0;
-    /** @type {Replayed} */
-    let result;
-    do {
-      result = await post("dead_letters/replay", { ...filter, limit: BATCH_SIZE });
-      report((done += count(result)));
-    } while (count(result) > 0 && !signal.aborted);
+    const left = new Set();
+    const failures = await forEachFilter(filters, async (filter) => {
+      while (!signal.aborted) {
+        /** @type {Replayed} */
+        const result = await post("dead_letters/replay", { ...filter, limit: BATCH_SIZE });
+        report((done += count(result)));
+        if (!count(result)) return reasons(result).forEach((reason) => left.add(reason));
+      }
+    });
     return [
       notice(done ? "good" : "warning", t("Queued {n} row again.|Queued {n} rows again.", { n: done })),
-      reasons(result).map((reason) => notice("warning", t("Some stay dead letters: {reason}", { reason }))),
-      missingNodes(result.meta.missing_nodes),
+      [...left].map((reason) => notice("warning", t("Some stay dead letters: {reason}", { reason }))),
+      failures.map((failure) => notice("warning", failure)),
     ];
   });
 }
@@ -72,10 +92,11 @@ export function confirmReplay(groups, refresh) {
   const since = input({ type: "datetime-local" });
   const summary = h("p", { role: "status" });
   let total = 0;
-  const filter = () => ({
-    ...selection(groups),
-    since: since.value ? new Date(parseTimestamp(since.value)).toISOString() : undefined,
-  });
+  const filters = () =>
+    selection(groups).map((filter) => ({
+      ...filter,
+      since: since.value ? new Date(parseTimestamp(since.value)).toISOString() : undefined,
+    }));
   const announce = (/** @type {number} */ n) => {
     total = n;
     summary.textContent = t(
@@ -84,15 +105,20 @@ export function confirmReplay(groups, refresh) {
     );
   };
   announce(groups.reduce((sum, group) => sum + group.count, 0));
-  since.onchange = () =>
-    post("dead_letters/replay", { ...filter(), dry_run: true }).then(
-      (result) => announce(count(result)),
-      (error) => summary.replaceChildren(messageOf(error)),
-    );
+  since.onchange = async () => {
+    const asked = since.value;
+    let found = 0;
+    const failures = await forEachFilter(filters(), async (filter) => {
+      if (since.value === asked) found += count(await post("dead_letters/replay", { ...filter, dry_run: true }));
+    });
+    if (since.value !== asked) return;
+    if (failures.length) summary.replaceChildren(failures.join(" "));
+    else announce(found);
+  };
   confirm({
     title: t("Replay dead letters"),
     verb: t("Replay"),
     content: [summary, field(t("Only those since"), since, t("Leave it empty to replay all."))],
-    action: () => void replay(filter(), total).then(refresh),
+    action: () => void replay(filters(), total).then(refresh),
   });
 }

@@ -54,8 +54,28 @@ function confirmCount(replay, total) {
   });
 }
 
-/** @param {Record<string, unknown>} query */
-export function confirmArchiveReplay(query) {
+/** @type {Record<string, number>} */
+const SECONDS = { s: 1, m: 60, h: 3600, d: 86400 };
+
+/**
+ * With absolute times, so that the job takes the messages that were counted.
+ * @param {Record<string, unknown>} query
+ */
+function pinned(query) {
+  const now = Date.now();
+  const absolute = (/** @type {unknown} */ time) => {
+    const [, amount, unit] = /^(\d+)([smhd])$/.exec(String(time)) ?? [];
+    return unit ? new Date(now - Number(amount) * SECONDS[unit] * 1000).toISOString() : time;
+  };
+  return query.id ? query : { ...query, since: absolute(query.since), until: absolute(query.until ?? "0s") };
+}
+
+/** @param {Record<string, unknown> & { events?: unknown[] }} filter */
+export function confirmArchiveReplay({ events = [], ...filter }) {
+  if (events.some((event) => event !== "message.publish")) {
+    throw new Error(t("Only published messages can be replayed. Change the event filter first."));
+  }
+  const query = pinned(filter);
   const target = input({ class: "mono", value: "${topic}", required: true });
   const kind = select(
     { to_topic: t("A topic"), to_action: t("A webhook or action"), to_rule: t("A rule") },
@@ -72,7 +92,7 @@ export function confirmArchiveReplay(query) {
       field(t("Messages per second"), rate),
     ],
     async action() {
-      const replay = { query: { ...query, events: undefined }, [kind.value]: target.value.trim() };
+      const replay = { query, [kind.value]: target.value.trim() };
       const { replayed } = await runJob({ ...replay, dry_run: true }, () => {}, dialog.signal);
       if (dialog.signal.aborted) return;
       if (!replayed) throw new Error(t("No archived message matches"));

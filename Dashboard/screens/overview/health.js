@@ -5,15 +5,15 @@ import { t } from "../../core/i18n.js";
 import { button } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 
-/** @typedef {Member & { status?: NodeStatus }} ClusterNode */
+/** @typedef {Member & { status?: NodeStatus, isDown: boolean }} ClusterNode */
 
 /**
- * A member that did not answer this poll is not alive, even if the cluster has not declared it down yet.
+ * A member that did not answer this poll is not alive, but it is down only if the cluster says so.
  * @param {Overview} overview
  * @returns {ClusterNode[]}
  */
 export function members({ cluster, nodes, node: self, version }) {
-  const lone = { role: "core", part: "none", leader: false, alive: true, state: "up", lag: null, address: "", version };
+  const lone = { role: "core", part: "core", leader: false, alive: true, state: "up", lag: null, address: "", version };
   const known = cluster.nodes?.length
     ? cluster.nodes
     : [self, ...cluster.stopped_nodes].map((node) => ({
@@ -25,8 +25,16 @@ export function members({ cluster, nodes, node: self, version }) {
   return known.map((member) => {
     const status = nodes.find(({ node }) => node === member.node);
     const state = status || member.state === "down" ? member.state : "silent";
-    return { ...member, status, state, alive: member.alive && !!status };
+    return { ...member, status, state, alive: member.alive && !!status, isDown: !member.alive || state === "down" };
   });
+}
+
+/**
+ * A replicant does not know which cores vote, and calls their part `core`.
+ * @param {ClusterNode} node
+ */
+export function votes({ part }) {
+  return part === "voter" || part === "core";
 }
 
 /**
@@ -35,7 +43,7 @@ export function members({ cluster, nodes, node: self, version }) {
  * @param {number} voters
  */
 export function tolerance(nodes, voters) {
-  const alive = nodes.filter(({ role, alive: isAlive }) => role === "core" && isAlive).length;
+  const alive = nodes.filter((node) => votes(node) && node.alive).length;
   return Math.min(alive, voters) - (Math.floor(voters / 2) + 1);
 }
 
@@ -63,8 +71,12 @@ function assess(overview) {
     .filter(Boolean)
     .join(t(", "));
   const spare = tolerance(nodes, cluster.voters || cores.length);
-  const down = nodes.filter((node) => !node.alive).map(({ node }) => node);
-  if (spare < 0) {
+  const names = (/** @type {ClusterNode[]} */ group) => ({
+    nodes: group.map(({ node }) => node).join(", "),
+    n: group.length,
+  });
+  const [absent, down] = [nodes.filter((node) => !node.alive), nodes.filter((node) => node.isDown)];
+  if (cluster.quorum === false && spare < 0) {
     return {
       tone: "bad",
       title: t("The cluster has no quorum"),
@@ -75,10 +87,25 @@ function assess(overview) {
       ],
     };
   }
+  if (cluster.quorum === false) {
+    return {
+      tone: "bad",
+      title: t("The cluster has no quorum"),
+      text: t("The core nodes have no leader."),
+      next: cluster.advice,
+    };
+  }
+  if (absent.length && (spare < 0 || !down.length)) {
+    return {
+      tone: spare > 0 ? "warning" : "bad",
+      title: t("{nodes} is not answering|{nodes} are not answering", names(absent)),
+      text: t("Answering: {counts}.", { counts }),
+    };
+  }
   if (down.length) {
     return {
       tone: spare ? "warning" : "bad",
-      title: t("{nodes} is down|{nodes} are down", { nodes: down.join(", "), n: down.length }),
+      title: t("{nodes} is down|{nodes} are down", names(down)),
       text: t(
         "{counts}; survives the loss of {n} more core node.|{counts}; survives the loss of {n} more core nodes.",
         { counts, n: spare },
@@ -91,21 +118,13 @@ function assess(overview) {
   }
   const text = t("{counts}; survives the loss of {n} core node.|{counts}; survives the loss of {n} core nodes.", {
     counts,
-    n: spare,
+    n: Math.max(0, spare),
   });
-  if (cluster.quorum === false) {
-    return {
-      tone: "bad",
-      title: t("The cluster has no quorum"),
-      text: t("The core nodes have no leader."),
-      next: cluster.advice,
-    };
-  }
   return {
     tone: "good",
     title: t("All nodes are running"),
     text,
-    next: !spare && t("Three core nodes survive the loss of one."),
+    next: spare < 1 && t("Three core nodes survive the loss of one."),
   };
 }
 

@@ -11,7 +11,7 @@ import { confirm, openDialog } from "../../components/dialog.js";
 import { button, field, input } from "../../components/form.js";
 import { badge, notice } from "../../components/states.js";
 import { table } from "../../components/table.js";
-import { members, tolerance } from "./health.js";
+import { members, tolerance, votes } from "./health.js";
 
 /** @typedef {import("./health.js").ClusterNode} ClusterNode */
 
@@ -66,7 +66,7 @@ function drain(node) {
 function remove(node, nodes) {
   const rest = nodes.filter((other) => other !== node);
   const cores = rest.filter(({ role }) => role === "core").length;
-  const spare = Math.max(0, tolerance(rest, cores));
+  const spare = tolerance(rest, rest.filter(votes).length);
   const name = input({ required: true });
   confirm({
     title: t("Remove {node}", { node: node.node }),
@@ -77,15 +77,17 @@ function remove(node, nodes) {
         "warning",
         t("Its sessions and queued messages are lost."),
         " ",
-        node.role === "core"
-          ? t("Core nodes left: {cores}. The cluster will survive the loss of {spare} of them.", { cores, spare })
-          : t("The quorum is not affected."),
+        spare < 0
+          ? t("Too few of the remaining core nodes are answering for a quorum.")
+          : node.role === "core"
+            ? t("Core nodes left: {cores}. The cluster will survive the loss of {spare} of them.", { cores, spare })
+            : t("The quorum is not affected."),
       ),
       field(t("Type the node's name to confirm"), name),
     ],
     async action() {
       if (name.value.trim() !== node.node) throw new Error(t("The name is {node}.", { node: node.node }));
-      await request("DELETE", `cluster/${encodeURIComponent(node.node)}/force_leave${node.alive ? "?live=true" : ""}`);
+      await request("DELETE", `cluster/${encodeURIComponent(node.node)}/force_leave${node.isDown ? "" : "?live=true"}`);
       status.refresh();
     },
   });
@@ -118,7 +120,7 @@ export function nodeTable(overview) {
         (isDraining(node)
           ? button(t("End drain"), () => runOn("node.undrain", node), { class: "plain" })
           : button(t("Drain"), () => drain(node), { class: "plain" })),
-      (!node.alive || isDraining(node)) &&
+      (node.isDown || isDraining(node)) &&
         !node.self &&
         button(t("Remove"), () => remove(node, nodes), { class: "plain" }),
     ];

@@ -37,7 +37,7 @@ function link(from, to) {
 function marker({ node, x, y }, label) {
   const isLeader = node.leader && node.alive;
   const radius = node.role === "core" ? 17 : 11;
-  const note = node.alive ? isLeader && t("Leader") : t("Down");
+  const note = node.alive ? isLeader && t("Leader") : node.isDown ? t("Down") : t("Not answering");
   const isAbove = y < HEIGHT / 2 - 1;
   const classes = ["member", node.role, node.alive ? "" : "down", isLeader ? "leader" : ""];
   return svg(

@@ -7,16 +7,18 @@ import { openDialog } from "../../components/dialog.js";
 import { button, field, input, select, textArea } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 import { sinkLink } from "../../components/links.js";
+import { CODECS } from "../webhook/options.js";
 
 /**
  * @template {import("../../components/form.js").Control} Control
  * @param {Control} control
  * @param {Definition} object
  * @param {string} key
+ * @param {import("../webhook/options.js").Codec} codec
  */
-function bound(control, object, key) {
-  control.value = typeof object[key] === "object" ? JSON.stringify(object[key]) : (object[key] ?? "");
-  control.oninput = () => Object.assign(object, { [key]: control.value || undefined });
+function bound(control, object, key, codec = { read: String, write: String }) {
+  control.value = codec.read(object[key] ?? "");
+  control.oninput = () => Object.assign(object, { [key]: codec.write(control.value) || undefined });
   return control;
 }
 
@@ -35,11 +37,13 @@ function describe(action) {
   }
   const republish = action.function === "republish" ? action.args : action.republish;
   if (typeof republish === "object") {
+    // A payload that is written as text stays text.
+    const codec = typeof republish.payload === "object" ? CODECS.body : undefined;
     return [
       t("Republish"),
       [
         field(t("Topic"), bound(input({ class: "mono", placeholder: "alerts/${clientid}" }), republish, "topic")),
-        field(t("Payload"), bound(textArea("", { rows: 2 }), republish, "payload")),
+        field(t("Payload"), bound(textArea("", { rows: 2 }), republish, "payload", codec)),
       ],
     ];
   }

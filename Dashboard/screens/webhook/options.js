@@ -49,7 +49,7 @@ function write(definition, path, value) {
 /** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
 
 /** @type {Record<string, Codec>} */
-const CODECS = {
+export const CODECS = {
   text: { read: String, write: (text) => text.trim() },
   count: { read: String, write: (text) => (/^\d+$/.test(text) ? Number(text) : text) },
   headers: {
