@@ -33,7 +33,7 @@ def test_an_edit_keeps_secrets_and_keys_that_have_no_field(nodes, tab, receiver)
     tab.shows("No requests yet")
     after = nodes[0].api.get(f"webhooks/{name}")
     assert after["when"] == "payload.temp > 1"
-    assert {key for key in before if before[key] != after[key]} <= {"status", "node_status"}
+    assert {key for key in before if before[key] != after[key]} <= {"revision", "status", "node_status"}
     publish(nodes[0], f"{name}/a", ['{"temp": 2}'])
     wait_for(lambda: len(receiver.seen) == 2)
     for request in receiver.seen:
