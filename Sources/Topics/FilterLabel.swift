@@ -17,6 +17,13 @@ enum FilterLabel {
         return Bytes(start: levels.baseAddress?.advanced(by: start), count: end &- start)
     }
 
+    /// The leading levels that one node takes: 64 bytes of them, or one longer level. A node keeps its allocation when it
+    /// is split, so this bounds what each split wastes.
+    static func head(of levels: Bytes) -> Bytes {
+        guard levels.count > 64 else { return levels }
+        return Bytes(rebasing: levels[..<(levels[...64].lastIndex(of: separator) ?? level(of: levels, from: 0).count)])
+    }
+
     static func firstLevel(of label: Bytes) -> Level {
         let level = level(of: label, from: 0)
         if level.elementsEqual("+".utf8) { return .singleLevel }

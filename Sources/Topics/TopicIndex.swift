@@ -122,23 +122,26 @@ package final class TopicIndex<Element> {
 
     private func makeNode(_ filter: Bytes) -> Node {
         var (node, rest) = (root, filter)
-        while var child = child(of: node, startingLike: rest) {
+        while true {
+            var child = child(of: node, startingLike: rest) ?? addChild(to: node, label: FilterLabel.head(of: rest))
             let shared = FilterLabel.commonLevels(child.pointee.label, rest)
             if shared < child.pointee.label.count { child = split(child, below: node, at: shared) }
             guard shared < rest.count else { return child }
             (node, rest) = (child, Bytes(rebasing: rest[(shared + 1)...]))
         }
-        let leaf = FilterNode.make(parent: node, label: rest)
-        link(leaf, to: node)
-        return leaf
+    }
+
+    private func addChild(to parent: Node, label: Bytes) -> Node {
+        let child = FilterNode.make(parent: parent, label: label)
+        link(child, to: parent)
+        return child
     }
 
     /// Moves the first `length` bytes of a node's label into a new parent, and returns that. The node keeps its
     /// address, which is the key of its children.
     private func split(_ node: Node, below parent: Node, at length: Int) -> Node {
-        let upper = FilterNode.make(parent: parent, label: Bytes(rebasing: node.pointee.label[..<length]))
         unlink(node, from: parent)
-        link(upper, to: parent)
+        let upper = addChild(to: parent, label: Bytes(rebasing: node.pointee.label[..<length]))
         node.pointee.dropFromLabel(length + 1)
         node.pointee.parent = upper
         link(node, to: upper)

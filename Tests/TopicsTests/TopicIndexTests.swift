@@ -39,7 +39,7 @@ struct TopicIndexTests {
     @Test func `inserting and removing at random agrees with matching every filter by itself`() {
         let seed = UInt64.random(in: .min ... .max)
         var random = SplitMix64(seed: seed)
-        let levels = ["a", "ab", "b", "", "+", "device", "device-with-a-long-name", "$x", "长"]
+        let levels = ["a", "ab", "b", "", "+", "device", String(repeating: "long", count: 10), "$x", "长"]
         let index = TopicIndex<Int>()
         var filters: [Int: String] = [:]
         for step in 0..<6000 {
