@@ -29,18 +29,18 @@ struct BrokerConfigurationTests {
         #expect(configuration.node.shards == nil)
         #expect(configuration.listeners.map(\.id) == ["tcp:default"])
         #expect(configuration.listeners[0].bind.description == "127.0.0.1:1883")
-        #expect(configuration.mqtt.idleTimeout == .at(.seconds(10)))
-        #expect(configuration.mqtt.maximumPacketSize == .megabytes(1))
-        #expect(configuration.mqtt.maximumInflight == 128)
-        #expect(configuration.mqtt.maximumQueueLength == .at(10_000))
+        #expect(configuration.mqtt.idleTimeout == 10_000)
+        #expect(configuration.mqtt.maxPacketSize == 1 << 20)
+        #expect(configuration.mqtt.maxInflight == 128)
+        #expect(configuration.mqtt.queueLimits.messages == 10_000)
         #expect(configuration.mqtt.serverKeepAlive == nil)
         #expect(configuration.mqtt.sharedStrategy == .roundRobin)
-        #expect(configuration.retainer.maximumMessages == .at(1_000_000))
+        #expect(configuration.mqtt.retainedLimit == 1_000_000)
         #expect(configuration.rules.paths == ["rules"])
         #expect(configuration.rules.pathsAreDefault)
-        #expect(configuration.alarm.actions == [.log, .publish])
+        #expect(configuration.alarm.logs && configuration.alarm.publishes)
         #expect(configuration.alarm.historyLimit == 1000)
-        #expect(configuration.alarm.historyPeriod == .seconds(86_400))
+        #expect(configuration.alarm.historyPeriod == 86_400_000_000)
         #expect(configuration.drainTimeout == .seconds(10))
         #expect(configuration.log.level == .warning)
     }
@@ -76,9 +76,9 @@ struct BrokerConfigurationTests {
         #expect(configuration.node.cookie?.revealed == "hush")
         #expect(configuration.node.role == .core)
         #expect(configuration.node.shards == 4)
-        #expect(configuration.alarm.actions == [.log])
+        #expect(configuration.alarm.logs && !configuration.alarm.publishes)
         #expect(configuration.alarm.historyLimit == 10)
-        #expect(configuration.alarm.historyPeriod == .seconds(3600))
+        #expect(configuration.alarm.historyPeriod == 3_600_000_000)
         #expect(configuration.listeners.map(\.id) == ["tcp:default", "tcp:local", "ssl:default", "ws:default"])
         #expect(configuration.listeners[0].transport == .nio)
         #expect(configuration.listeners[0].maximumConnections == .at(1000))
@@ -89,8 +89,8 @@ struct BrokerConfigurationTests {
         #expect(configuration.listeners[2].tls?.certificateFile == "c.pem")
         #expect(configuration.listeners[3].webSocket?.path == "/ws")
         #expect(configuration.mqtt.serverKeepAlive == 60)
-        #expect(configuration.mqtt.maximumQueueLength == .infinity)
-        #expect(configuration.sysTopics.messageInterval == .infinity)
+        #expect(configuration.mqtt.queueLimits.messages == .max)
+        #expect(configuration.sysTopics.messageInterval == 0)
         #expect(configuration.rules.testsOnLoad == .warn)
         #expect(!configuration.rules.ignoresSysMessages)
         #expect(!"\(configuration)".contains("hush"))
@@ -132,10 +132,10 @@ struct BrokerConfigurationTests {
 
     @Test func `topic extensions are read with EMQX's keys and defaults`() throws {
         let plain = try #require(load(nil).configuration)
-        #expect(plain.delayed.isEnabled)
-        #expect(plain.delayed.maximumMessages == .at(100_000))
-        #expect(!plain.mqtt.exclusiveSubscription)
-        #expect(plain.sysTopics.tellsConnected && !plain.sysTopics.tellsSubscribed)
+        #expect(plain.mqtt.topics.delayedEnabled)
+        #expect(plain.mqtt.topics.delayedLimit == 100_000)
+        #expect(!plain.mqtt.topics.exclusiveSubscription)
+        #expect(plain.mqtt.topics.events.connected && !plain.mqtt.topics.events.subscribed)
         let loaded = load(
             """
             delayed: {enable: false, max_delayed_messages: 0}
@@ -145,13 +145,13 @@ struct BrokerConfigurationTests {
             sys_topics: {sys_event_messages: {client_subscribed: true}}
             """)
         let configuration = try #require(loaded.configuration, "\(loaded.problems.map(\.headline))")
-        #expect(!configuration.delayed.isEnabled)
-        #expect(configuration.delayed.maximumMessages == .infinity)
-        #expect(configuration.rewrites.map(\.destination) == ["y/$1"])
-        #expect(configuration.rewrites.map(\.action) == [.publish])
-        #expect(configuration.autoSubscriptions.map(\.topic) == ["c/${clientid}"])
-        #expect(configuration.autoSubscriptions.map(\.noLocal) == [true])
-        #expect(configuration.sysTopics.tellsSubscribed)
+        #expect(!configuration.mqtt.topics.delayedEnabled)
+        #expect(configuration.mqtt.topics.delayedLimit == 0)
+        #expect(configuration.mqtt.topics.rewrites.map(\.destination) == ["y/$1"])
+        #expect(configuration.mqtt.topics.rewrites.map(\.action) == [.publish])
+        #expect(configuration.mqtt.topics.autoSubscriptions.map(\.topic) == ["c/${clientid}"])
+        #expect(configuration.mqtt.topics.autoSubscriptions.map(\.noLocal) == [true])
+        #expect(configuration.mqtt.topics.events.subscribed)
     }
 
     @Test func `two listeners cannot bind one address`() {
@@ -192,7 +192,7 @@ struct BrokerConfigurationTests {
                 "tcp:my-name [::1]:2", "ws:default \(everywhere(8083))",
             ])
         #expect(configuration.rules.paths == ["x", "y"])
-        #expect(configuration.mqtt.maximumPacketSize == .megabytes(2))
+        #expect(configuration.mqtt.maxPacketSize == 2 << 20)
     }
 
     @Test func `an unknown variable is an error with a suggestion`() {

@@ -27,12 +27,6 @@ import Testing
         }
     }
 
-    @Test func `what is said of EMQX's names is said of keys that there are`() {
-        for name in ConfigReference.emqxNames.keys {
-            #expect(paths.contains { $0 == name || $0.hasSuffix("." + name) }, "\(name)")
-        }
-    }
-
     @Test func `no secret has a default to show`() {
         for row in ConfigReference.sections.flatMap(\.rows) where row.field.isSecret {
             #expect(row.field.defaultText == nil, "\(row.path)")

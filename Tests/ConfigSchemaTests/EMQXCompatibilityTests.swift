@@ -62,7 +62,7 @@ struct EMQXCompatibilityTests {
         #expect(loaded.problems.allSatisfy { $0.severity == .warning })
         #expect(!ProblemRenderer().render(loaded.problems).contains("canary"))
         let configuration = try #require(loaded.configuration)
-        #expect(configuration.mqtt.maximumInflight == 7 && !configuration.retainer.isEnabled)
+        #expect(configuration.mqtt.maxInflight == 7 && !configuration.mqtt.retainerEnabled)
     }
 
     @Test func `variables of Kubernetes and variables that the file refers to are not settings`() {

@@ -17,17 +17,36 @@ import Testing
         let loaded = load(
             "mqtt: {max_inflight: 5, max_topic_levels: 9}\n", shared, variables: ["SLUICE_MQTT__MAX_QOS_ALLOWED": "0"])
         let mqtt = try #require(loaded.configuration).mqtt
-        #expect((mqtt.maximumInflight, mqtt.maximumTopicLevels, mqtt.maximumQoS) == (7, 9, 0))
+        #expect((mqtt.maxInflight, mqtt.maxTopicLevels, mqtt.maxQoS) == (7, 9, 0))
         #expect(loaded.configuration?.shared == shared)
+    }
+
+    @Test func `a running node adopts live keys and no others`() throws {
+        let started = try #require(load("mqtt: {max_mqueue_len: 5}\n", SharedSettings()).configuration)
+        let shared = SharedSettings([
+            "mqtt.max_inflight": "7", "mqtt.keepalive_backoff": "2", "retainer.max_payload_size": "9",
+            "mqtt.max_qos_allowed": "1", "log.level": "debug",
+        ])
+        let active = started.adoptingLiveKeys(of: try #require(load("{}\n", shared).configuration))
+        #expect(active.mqtt.maxInflight == 7 && active.report.json("mqtt.max_inflight") == "7")
+        #expect(active.mqtt.keepAliveMultiplier == 4 && active.mqtt.retainedPayloadLimit == 9)
+        #expect(active.mqtt.queueLimits.messages == 10_000)
+        #expect(active.mqtt.maxQoS == 2 && active.report.json("mqtt.max_qos_allowed") == "2")
+        #expect(active.log.level == .warning)
+    }
+
+    @Test func `only keys that reach the shards are live`() {
+        let roots = Set(BrokerConfiguration.liveKeys.map { $0.prefix { $0 != "." } })
+        #expect(roots == ["mqtt", "retainer"])
     }
 
     @Test func `a node starts with what its data directory has`() throws {
         let shared = SharedSettings(["mqtt.max_inflight": "7"])
         let loaded = load("node: {data_dir: /d}\n", nil, directory: ["/d/settings.yaml": shared.yaml])
-        #expect(try #require(loaded.configuration).mqtt.maximumInflight == 7)
+        #expect(try #require(loaded.configuration).mqtt.maxInflight == 7)
         #expect(
             load("node: {data_dir: /d}\n", SharedSettings(), directory: ["/d/settings.yaml": shared.yaml])
-                .configuration?.mqtt.maximumInflight == 128)
+                .configuration?.mqtt.maxInflight == 128)
     }
 
     @Test func `the file is read as it was written`() throws {

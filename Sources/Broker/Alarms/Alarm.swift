@@ -21,16 +21,3 @@ package struct Alarm: Sendable, Equatable {
     /// Milliseconds that it has lasted.
     package func duration(now: Int64) -> Int64 { max(0, ((deactivatedAt ?? now) - activatedAt) / 1000) }
 }
-
-/// What happens with alarms besides the rules that listen to them. [EMQX configuration: alarm]
-package struct AlarmOptions: Sendable {
-    package var logs = true
-    /// On `$SYS/brokers/<node>/alarms/…`.
-    package var publishes = true
-    /// Alarms that are over and kept.
-    package var historyLimit = 1000
-    /// How long these are kept, in microseconds.
-    package var historyPeriod: Int64 = 24 * 3600 * 1_000_000
-
-    package init() {}
-}

@@ -167,7 +167,7 @@ package final class BrokerNode: @unchecked Sendable {
         let zone = adoptedZone.withLock { $0 }
         for shard in shards {
             shard.rules.install(rules)
-            if let zone { shard.settings.adopt(zone) }
+            if let zone { shard.settings = zone }
         }
     }
 

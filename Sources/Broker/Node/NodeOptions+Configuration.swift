@@ -8,20 +8,17 @@ extension NodeOptions {
         self.init(version: version, shards: configuration.node.shards ?? Self.cores)
         name = configuration.node.name
         listeners = configuration.listeners.map { ListenerOptions($0) }
-        mqtt = MQTTZone(configuration)
+        mqtt = configuration.mqtt
         ignoresSystemTopics = configuration.rules.ignoresSysMessages
-        heartbeatInterval = configuration.sysTopics.heartbeatInterval.finite?.milliseconds ?? 0
-        systemMessageInterval = configuration.sysTopics.messageInterval.finite?.milliseconds ?? 0
+        heartbeatInterval = configuration.sysTopics.heartbeatInterval
+        systemMessageInterval = configuration.sysTopics.messageInterval
         ruleEnvironment = Self.ruleEnvironment(environment)
-        alarm.logs = configuration.alarm.actions.contains(.log)
-        alarm.publishes = configuration.alarm.actions.contains(.publish)
+        alarm = configuration.alarm
         if let durability = Durability(rawValue: configuration.durability.rawValue), durability != .none {
             var storage = StorageOptions(directory: configuration.node.dataDirectory + "/store")
             storage.durability = durability
             self.storage = storage
         }
-        alarm.historyLimit = configuration.alarm.historyLimit
-        alarm.historyPeriod = configuration.alarm.historyPeriod.milliseconds * 1000
     }
 
     /// Processors that this process may run on, or as much time of theirs as its container gets.
@@ -119,47 +116,6 @@ extension ReceiveRates {
 extension TokenBucket.Rate {
     fileprivate init(_ rate: Rate) {
         self.init(burst: Double(rate.count), perMillisecond: rate.perSecond / 1000)
-    }
-}
-
-extension MQTTZone {
-    package init(_ configuration: BrokerConfiguration) {
-        self.init()
-        let mqtt = configuration.mqtt
-        idleTimeout = mqtt.idleTimeout.finite?.milliseconds ?? .max / 4
-        maxPacketSize = mqtt.maximumPacketSize.bytes
-        maxClientIDLength = mqtt.maximumClientIDLength
-        maxTopicLevels = mqtt.maximumTopicLevels
-        maxTopicAlias = mqtt.topicAliasMaximum
-        maxQoS = UInt8(clamping: mqtt.maximumQoS)
-        retainAvailable = mqtt.retainAvailable
-        wildcardSubscription = mqtt.wildcardSubscription
-        sharedSubscription = mqtt.sharedSubscription
-        sharedStrategy = SharedStrategy(rawValue: mqtt.sharedStrategy.rawValue) ?? .roundRobin
-        sessionExpiryInterval = UInt32(clamping: mqtt.sessionExpiryInterval.milliseconds / 1000)
-        messageExpiryInterval = mqtt.messageExpiryInterval.finite?.milliseconds ?? .max
-        maxInflight = mqtt.maximumInflight
-        receiveMaximum = min(65_535, mqtt.maximumAwaitingRelease.finite ?? 65_535)
-        awaitReleaseTimeout = mqtt.awaitReleaseTimeout.finite?.milliseconds ?? .max
-        retryInterval = mqtt.retryInterval.finite?.milliseconds ?? .max
-        totalQueueBytes = mqtt.maximumTotalQueueBytes.finite?.bytes ?? .max
-        queueLimits = QueueLimits(messages: mqtt.maximumQueueLength.finite ?? .max, bytes: mqtt.maximumQueueBytes.bytes)
-        queuesQoS0 = mqtt.queuesQoS0
-        maxSubscriptions = mqtt.maximumSubscriptions.finite ?? .max
-        upgradesQoS = mqtt.upgradesQoS
-        ignoresLoopDelivery = mqtt.ignoresLoopDelivery
-        serverKeepAlive = mqtt.serverKeepAlive.map { UInt16(clamping: $0) }
-        keepAliveMultiplier = mqtt.keepAliveMultiplier
-        responseInformation = mqtt.responseInformation
-        useUsernameAsClientID = mqtt.usesUsernameAsClientID
-        certificateAsUsername = CertificateName(rawValue: mqtt.certificateAsUsername.rawValue) ?? .disabled
-        certificateAsClientID = CertificateName(rawValue: mqtt.certificateAsClientID.rawValue) ?? .disabled
-        retainerEnabled = configuration.retainer.isEnabled
-        retainedExpiryInterval = configuration.retainer.messageExpiryInterval.milliseconds
-        retainedPayloadLimit = configuration.retainer.maximumPayloadSize.bytes
-        retainedLimit = configuration.retainer.maximumMessages.finite ?? 0
-        retainedByteLimit = configuration.retainer.maximumBytes.finite?.bytes ?? 0
-        topics = TopicOptions(configuration)
     }
 }
 

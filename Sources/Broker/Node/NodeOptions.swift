@@ -3,17 +3,17 @@ package import Storage
 
 /// What a node is made of, in the form that the broker works with; made from the configuration file.
 package struct NodeOptions: Sendable {
-    package var name = "sluice@127.0.0.1"
+    package var name = BrokerConfiguration.defaults.node.name
     package var version: String
     /// Threads that carry connections; a TLS or WebSocket listener adds as many event loops. At most 64 in all count.
     package var shards: Int
     package var listeners: [ListenerOptions] = []
     package var mqtt = MQTTZone()
-    package var ignoresSystemTopics = true
+    package var ignoresSystemTopics = BrokerConfiguration.defaults.rules.ignoresSysMessages
     /// Milliseconds.
-    package var heartbeatInterval: Int64 = 30_000
+    package var heartbeatInterval = BrokerConfiguration.defaults.sysTopics.heartbeatInterval
     /// Milliseconds.
-    package var systemMessageInterval: Int64 = 60_000
+    package var systemMessageInterval = BrokerConfiguration.defaults.sysTopics.messageInterval
     package var alarm = AlarmOptions()
     /// Where sessions and retained messages are kept; nil keeps them in memory alone.
     package var storage: StorageOptions?

@@ -62,7 +62,7 @@ extension BrokerConfiguration {
     /// What is wrong with a part of a configuration by itself, where it stands. It may have dotted names.
     package static func problems(in part: YAMLNode) -> [ConfigProblem] {
         var context = ReadContext()
-        _ = BrokerFields.all.read(part.unfolded, &context)
+        _ = fields.read(part.unfolded, &context)
         return context.problems.filter { $0.severity == .error }
     }
 
@@ -106,16 +106,19 @@ extension BrokerConfiguration {
             root = root.withoutUnresolved
         }
         var context = ReadContext()
-        guard let values = BrokerFields.all.read(root, &context) else {
+        guard let values = fields.read(root, &context) else {
             return Loaded(
                 configuration: nil,
                 problems: (problems + context.problems.refusingLiteralSecrets()).sortedByPlace().withoutSecretLines())
         }
-        var configuration = BrokerConfiguration(values)
+        let keys = KeySection(values)
+        var configuration = BrokerConfiguration(keys)
         configuration.shared = shared ?? SharedSettings()
-        checkListeners(values[BrokerFields.listeners], environment, &context)
-        checkLinks(values[BrokerFields.cluster][BrokerFields.Cluster.tls], environment, &context)
-        checkAnonymous(values, &context)
+        configuration.checkAddresses(&context)
+        for file in keys.files where environment.readFile(file.path) == nil {
+            context.report(file.node.problem(.unreadableFile, "the file \(file.path) cannot be read"))
+        }
+        configuration.checkAnonymous(&context)
         problems = (problems + context.problems.refusingLiteralSecrets()).sortedByPlace().withoutSecretLines()
         return Loaded(configuration: problems.hasErrors ? nil : configuration, problems: problems)
     }
@@ -149,83 +152,31 @@ extension BrokerConfiguration {
         return Interpolator(environment: environment, node: ["name": name, "host": host]).resolve(root, &problems)
     }
 
-    /// Two listeners on one address, and certificates that are not there.
-    private static func checkListeners(
-        _ listeners: ConfigValues, _ environment: Environment, _ context: inout ReadContext
-    ) {
-        typealias Fields = BrokerFields.Listeners
-        var taken: [(address: BindAddress, id: String)] = []
-        for (kind, field) in Fields.kinds {
-            for listener in listeners[field] where listener.value[Fields.enable] {
-                let id = "\(kind.rawValue):\(listener.name)"
-                let bind = listener.value[Fields.bind]
-                if let other = taken.first(where: { $0.address.overlaps(bind) }) {
-                    let place = other.address == bind ? "\(bind)" : "\(bind), the other one as \(other.address)"
-                    context.report(
-                        listener.value.problem(.conflict, "\(id) and \(other.id) both bind \(place)", at: Fields.bind))
-                }
-                taken.append((bind, id))
-                if kind.usesTLS { checkFiles(listener.value[Fields.tlsOptions], environment, &context) }
-            }
-        }
-    }
-
-    /// The files of the links between nodes.
-    private static func checkLinks(_ tls: ConfigValues, _ environment: Environment, _ context: inout ReadContext) {
-        for field in [BrokerFields.LinkTLS.ca, BrokerFields.LinkTLS.certificate, BrokerFields.LinkTLS.key] {
-            if let path = tls[field], environment.readFile(path) == nil {
-                context.report(tls.problem(.unreadableFile, "the file \(path) cannot be read", at: field))
-            }
+    /// Reports two listeners on one address.
+    private func checkAddresses(_ context: inout ReadContext) {
+        for (index, listener) in listeners.enumerated() {
+            let bind = listener.bind
+            guard let other = listeners[..<index].first(where: { $0.bind.overlaps(bind) }),
+                let node = listener.bindNode
+            else { continue }
+            let place = other.bind == bind ? "\(bind)" : "\(bind), the other one as \(other.bind)"
+            context.report(node.problem(.conflict, "\(listener.id) and \(other.id) both bind \(place)"))
         }
     }
 
     /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
-    private static func checkAnonymous(_ values: ConfigValues, _ context: inout ReadContext) {
-        typealias Fields = BrokerFields.Listeners
-        let authenticates = values[BrokerFields.authentication].contains {
-            $0.values[BrokerFields.Authentication.enable]
-        }
-        for (kind, field) in Fields.kinds {
-            for listener in values[BrokerFields.listeners][field] where listener.value[Fields.enable] {
-                let asks = authenticates && listener.value[Fields.authentication] != .off
-                let allows = listener.value[Fields.allowAnonymous] ?? values[BrokerFields.allowAnonymous]
-                guard !asks, !allows, !listener.value[Fields.bind].isLoopback else { continue }
-                context.report(
-                    listener.value.problem(
-                        .openListener,
-                        "\(kind.rawValue):\(listener.name) listens on \(listener.value[Fields.bind]) and nobody asks its clients "
-                            + "who they are",
-                        hint: "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\"",
-                        at: Fields.bind))
-            }
+    private func checkAnonymous(_ context: inout ReadContext) {
+        for listener in listeners {
+            let authenticates = !access.authenticators.isEmpty && listener.authentication != .off
+            let allows = listener.allowsAnonymous ?? access.allowsAnonymous
+            guard !authenticates, !allows, !listener.bind.isLoopback, let node = listener.bindNode else { continue }
+            context.report(
+                node.problem(
+                    .openListener,
+                    "\(listener.id) listens on \(listener.bind) and nobody asks its clients who they are",
+                    hint: "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\""))
         }
     }
-
-    private static func checkFiles(_ tls: ConfigValues, _ environment: Environment, _ context: inout ReadContext) {
-        func check(_ path: String?, _ field: some ConfigField) {
-            if let path, environment.readFile(path) == nil {
-                context.report(tls.problem(.unreadableFile, "the file \(path) cannot be read", at: field))
-            }
-        }
-        check(tls[BrokerFields.TLS.certificate], BrokerFields.TLS.certificate)
-        check(tls[BrokerFields.TLS.key], BrokerFields.TLS.key)
-        check(tls[BrokerFields.TLS.ca], BrokerFields.TLS.ca)
-        check(tls[BrokerFields.TLS.revocationList], BrokerFields.TLS.revocationList)
-        for host in tls[BrokerFields.TLS.serverNames] {
-            typealias Fields = BrokerFields.ServerName
-            for (path, field) in [
-                (host.value[Fields.certificate], Fields.certificate), (host.value[Fields.key], Fields.key),
-            ] where environment.readFile(path) == nil {
-                context.report(host.value.problem(.unreadableFile, "the file \(path) cannot be read", at: field))
-            }
-        }
-    }
-}
-
-extension BrokerFields.Listeners {
-    static let kinds: [(ListenerSettings.Kind, Field<[Named<ConfigValues>]>)] = [
-        (.tcp, tcp), (.ssl, ssl), (.ws, ws), (.wss, wss),
-    ]
 }
 
 extension YAMLNode {

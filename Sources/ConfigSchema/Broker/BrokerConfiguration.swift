@@ -1,312 +1,135 @@
-import Synchronization
-
-/// What a node is told at its start: plain values, read once. Keys, defaults and docs are in `BrokerFields`.
+/// A node's configuration as plain values. Each key is declared in the initializer of the type that holds it: see
+/// ``KeySection``. [EMQX configuration]
 package struct BrokerConfiguration: Sendable {
     package var node: NodeSettings
     package var cluster: ClusterSettings
     package var listeners: [ListenerSettings]
-    package var access: AccessSettings
-    package var mqtt: MQTTSettings
-    package var retainer: RetainerSettings
-    package var delayed: DelayedSettings
-    package var rewrites: [RewriteSettings]
-    package var autoSubscriptions: [AutoSubscribeSettings]
+    package var mqtt: MQTTZone
     package var sysTopics: SysTopicSettings
-    package var alarm: AlarmSettings
+    package var alarm: AlarmOptions
     package var durability: DurabilityMode
     package var rules: RuleFileSettings
     package var log: LogSettings
     /// How long queued work may go on after SIGTERM.
     package var drainTimeout: Duration
-    /// Nil: load balancers are told nothing over HTTP.
+    /// Nil: no health endpoint.
     package var healthListen: BindAddress?
-    /// Nil: Prometheus is told nothing.
+    /// Nil: no metrics endpoint of its own.
     package var prometheusListen: BindAddress?
     /// Whether the metrics need a credential on the API's port.
     package var prometheusNeedsKey: Bool
     package var api: APISettings
-    /// What of it is set for all nodes of the cluster.
+    package var access: AccessSettings
+    /// The part that is set for all nodes of the cluster.
     package var shared = SharedSettings()
-    /// All of this as a person may see it.
-    package var report: ConfigReport
+    /// Every key with its value and origin, without secrets.
+    package let report: ConfigReport
+    private let values: ConfigValues
 
     /// Whether the node waits for others: a configuration without a cluster has no port for them.
     package var isClustered: Bool { cluster.isConfigured || node.role == .replicant || rules.source == .cluster }
+
+    /// Every key at its default, and no listener.
+    package static let defaults = BrokerConfiguration(KeySection())
+
+    /// Every key.
+    static let fields = KeySection.fields("the configuration") { BrokerConfiguration($0) }
+
+    init(_ keys: KeySection) {
+        values = keys.values ?? .defaults
+        report = ConfigReport(values)
+        node = NodeSettings(keys.group("node", doc: "This node."))
+        cluster = ClusterSettings(
+            keys.group(
+                "cluster",
+                doc: "The nodes that work together. A node whose configuration has one of these keys lets others in."),
+            isConfigured: keys.isSet("cluster"))
+        listeners = ListenerSettings.all(keys.group("listeners", doc: "Where clients connect."))
+        mqtt = MQTTZone(root: keys)
+        let system = keys.group("sys_topics", doc: "What `$SYS` tells.")
+        sysTopics = SysTopicSettings(system)
+        mqtt.topics.events = SystemEventOptions(
+            system.group("sys_event_messages", doc: "Which events are told on `$SYS/brokers/<node>/clients/…`."))
+        alarm = AlarmOptions(keys.group("alarm", doc: "What happens with alarms."))
+        durability = keys.declare(
+            "durability", FieldType<DurabilityMode>.choice, default: .process, emqx: .other("durable_sessions.enable"),
+            doc:
+                "What must have happened before a message is acknowledged: `process` (written to the kernel: survives the death "
+                + "of the process), `fsync` (synced to the disk: survives power loss), `none` (memory only: a restart loses all "
+                + "sessions, their queues, retained and delayed messages).")
+        rules = RuleFileSettings(root: keys)
+        log = LogSettings(keys.group("log", doc: "What the node writes down."))
+
+        let shutdown = keys.group("shutdown", doc: "How the node ends.")
+        drainTimeout = shutdown.declare(
+            "drain_timeout", .duration, default: .seconds(10), emqx: .absent,
+            doc:
+                "How long clients and sessions may take to other nodes after SIGTERM, and sinks then to empty their queues."
+        )
+
+        let health = keys.group("health", doc: "Answers for load balancers and supervisors.")
+        healthListen = health.declare(
+            "listen", .bindAddress,
+            doc:
+                "Where HTTP requests for `/healthz` (the process answers) and `/readyz` (503 when clients should go elsewhere) are "
+                + "taken, without authentication; nowhere by default.")
+
+        let prometheus = keys.group("prometheus", doc: "Counters for Prometheus.")
+        prometheusListen = prometheus.declare(
+            "listen", .bindAddress,
+            doc:
+                "Where `/metrics` is served over HTTP, without authentication; nowhere by default. It may be where `health.listen` is."
+        )
+        prometheusNeedsKey = prometheus.declare(
+            "enable_basic_auth", .bool, default: false,
+            doc: "Whether `/api/v5/prometheus/…` needs an API key on the API's port. `prometheus.listen` never does.")
+        prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus read from `prometheus.listen`"))
+
+        api = APISettings(root: keys)
+        access = AccessSettings(root: keys)
+        for name in Self.unsupportedRoots { keys.accept(UnsupportedField(name)) }
+    }
+
+    /// EMQX's other roots, which are reported as "not supported yet" rather than "unknown".
+    private static let unsupportedRoots = [
+        "rpc", "opentelemetry", "exhook", "durable_sessions", "slow_subs", "force_shutdown", "force_gc",
+        "conn_congestion", "overload_protection", "sysmon", "broker", "zones", "connectors", "actions",
+    ]
+
+    // MARK: Changes at run time
+
+    /// The dotted keys that are declared `live`.
+    package static let liveKeys = Set(livePaths(in: fields))
+
+    /// This configuration with the ``liveKeys`` of another.
+    package func adoptingLiveKeys(of other: BrokerConfiguration) -> BrokerConfiguration {
+        var adopted = BrokerConfiguration(KeySection(Self.merge(other.values, into: values)))
+        adopted.shared = other.shared
+        return adopted
+    }
+
+    private static func livePaths(in set: FieldSet) -> [String] {
+        set.fields.flatMap { field -> [String] in
+            if field.isHotReloadable { return [field.name] }
+            return field.nested.map { livePaths(in: $0).map { "\(field.name).\($0)" } } ?? []
+        }
+    }
+
+    private static func merge(_ changed: ConfigValues, into active: ConfigValues) -> ConfigValues {
+        var merged = active
+        for field in active.fields {
+            if field.isHotReloadable {
+                merged.storage[field.name] = changed.storage[field.name]
+                merged.nodes[field.name] = changed.nodes[field.name]
+            } else if let group = active.storage[field.name] as? ConfigValues,
+                let changedGroup = changed.storage[field.name] as? ConfigValues
+            {
+                merged.storage[field.name] = merge(changedGroup, into: group)
+            }
+        }
+        return merged
+    }
 }
 
 /// What must have happened before a message is acknowledged.
 package enum DurabilityMode: String, Sendable, CaseIterable { case none, process, fsync }
-
-package struct NodeSettings: Sendable {
-    package enum Role: String, Sendable, CaseIterable { case core, replicant }
-
-    /// `name@host`.
-    package var name: String
-    /// Nil: the node makes one at its first start.
-    package var cookie: SecretString?
-    package var role: Role
-    package var dataDirectory: String
-    /// Nil: one per core.
-    package var shards: Int?
-
-    /// The part behind the `@`.
-    package var host: String {
-        name.split(separator: "@", maxSplits: 1).last.map(String.init) ?? name
-    }
-}
-
-package struct ListenerSettings: Sendable {
-    package enum Kind: String, Sendable, CaseIterable {
-        case tcp, ssl, ws, wss
-
-        package var usesTLS: Bool { self == .ssl || self == .wss }
-        package var usesWebSocket: Bool { self == .ws || self == .wss }
-    }
-
-    package enum Transport: String, Sendable, CaseIterable { case epoll, nio }
-
-    /// Whether the authenticators are asked about a listener's clients. [EMQX enable_authn]
-    package enum ListenerAuthentication: String, Sendable, CaseIterable {
-        case on = "true"
-        case off = "false"
-        /// Clients without credentials are refused before anybody is asked.
-        case quickDeny = "quick_deny_anonymous"
-    }
-
-    package var kind: Kind
-    package var name: String
-    package var bind: BindAddress
-    package var authentication: ListenerAuthentication
-    package var maximumConnections: Limit<Int>
-    package var maximumConnectionsPerAddress: Limit<Int>
-    package var transport: Transport
-    package var proxy: ProxySettings
-    package var rates: RateSettings
-    /// By which clients are sent here from other nodes; `none` for nothing, nil for where it listens.
-    package var serverReference: String?
-    package var tcp: TCPSettings
-    /// There for `ssl` and `wss`.
-    package var tls: TLSSettings?
-    /// There for `ws` and `wss`.
-    package var webSocket: WebSocketSettings?
-
-    /// `tcp:default`, as in EMQX's commands.
-    package var id: String { "\(kind.rawValue):\(name)" }
-}
-
-/// Who may speak for a client's address.
-package struct ProxySettings: Sendable {
-    package enum Mode: String, Sendable { case off, on, auto }
-
-    package var mode: Mode
-    /// From the accept to the end of the header.
-    package var timeout: Duration
-    package var trustedAddresses: [AddressRange]
-}
-
-/// What a listener takes in a time: connections in all, messages and bytes of each client.
-package struct RateSettings: Sendable {
-    /// What is taken from clients.
-    package struct Receiving: Sendable {
-        package var messages: Limit<Rate>
-        package var bytes: Limit<Rate>
-    }
-
-    package var connections: Limit<Rate>
-    /// From each client.
-    package var client: Receiving
-    /// From all of a listener together.
-    package var total: Receiving
-}
-
-package struct TCPSettings: Sendable {
-    package struct KeepAlive: Sendable, Equatable {
-        package var idleSeconds: Int
-        package var intervalSeconds: Int
-        package var probes: Int
-    }
-
-    package var backlog: Int
-    package var noDelay: Bool
-    package var keepAlive: KeepAlive?
-    /// Bytes a connection may hold unsent before reading from its publishers stops.
-    package var highWatermark: ByteSize
-    /// How long a client may take nothing while bytes wait for it.
-    package var sendTimeout: Limit<Duration>
-    /// Nil: the system's.
-    package var receiveBuffer: ByteSize?
-    package var sendBuffer: ByteSize?
-}
-
-package struct TLSSettings: Sendable {
-    package enum Verify: String, Sendable, CaseIterable {
-        case none = "verify_none"
-        case peer = "verify_peer"
-    }
-
-    package var certificateFile: String
-    package var keyFile: String
-    package var keyPassword: SecretString?
-    package var caCertificateFile: String?
-    package var verify: Verify
-    package var failsWithoutPeerCertificate: Bool
-    package var versions: [Version]
-    package var handshakeTimeout: Limit<Duration>
-    package var revocationListFile: String?
-    package var serverNames: [ServerName]
-
-    package enum Version: String, Sendable, CaseIterable {
-        case v12 = "tlsv1.2"
-        case v13 = "tlsv1.3"
-    }
-
-    /// The certificate for clients that ask for a name.
-    package struct ServerName: Sendable {
-        /// Lower case; `*.example.org` for all one level below.
-        package var pattern: String
-        package var certificateFile: String
-        package var keyFile: String
-        package var keyPassword: SecretString?
-    }
-}
-
-package struct WebSocketSettings: Sendable {
-    package var path: String
-    package var failsWithoutSubprotocol: Bool
-    package var subprotocols: [String]
-    package var maximumFrameSize: Limit<ByteSize>
-    /// Between two frames of the client.
-    package var idleTimeout: Limit<Duration>
-    package var allowsMissingOrigin: Bool
-    /// Empty: every origin.
-    package var origins: [String]
-    /// Lower case; what a trusted proxy says about the client.
-    package var addressHeader: String
-    package var portHeader: String
-}
-
-/// The `mqtt.*` zone with EMQX's meaning.
-package struct MQTTSettings: Sendable {
-    package enum SharedStrategy: String, Sendable, CaseIterable {
-        case random
-        case roundRobin = "round_robin"
-        case roundRobinPerGroup = "round_robin_per_group"
-        case sticky, local
-        case hashTopic = "hash_topic"
-        case hashClientID = "hash_clientid"
-    }
-
-    /// What of a client's certificate becomes its name. [EMQX peer_cert_as_username]
-    package enum CertificateName: String, Sendable, CaseIterable { case disabled, cn, dn, san }
-
-    /// From the connection to its CONNECT.
-    package var idleTimeout: Limit<Duration>
-    package var maximumPacketSize: ByteSize
-    package var maximumClientIDLength: Int
-    package var maximumTopicLevels: Int
-    package var topicAliasMaximum: Int
-    package var maximumQoS: Int
-    package var retainAvailable: Bool
-    package var wildcardSubscription: Bool
-    package var sharedSubscription: Bool
-    package var exclusiveSubscription: Bool
-    package var sharedStrategy: SharedStrategy
-    package var ignoresLoopDelivery: Bool
-    /// For 3.1.1 clients with clean_session=0, and the bound for MQTT 5 ones.
-    package var sessionExpiryInterval: Duration
-    package var messageExpiryInterval: Limit<Duration>
-    package var maximumInflight: Int
-    package var maximumAwaitingRelease: Limit<Int>
-    /// For PUBREL, after PUBREC.
-    package var awaitReleaseTimeout: Limit<Duration>
-    package var retryInterval: Limit<Duration>
-    package var maximumQueueLength: Limit<Int>
-    package var maximumQueueBytes: ByteSize
-    package var maximumTotalQueueBytes: Limit<ByteSize>
-    package var queuesQoS0: Bool
-    package var maximumSubscriptions: Limit<Int>
-    package var upgradesQoS: Bool
-    /// Seconds the server imposes; nil leaves it to the client.
-    package var serverKeepAlive: Int?
-    package var keepAliveMultiplier: Double
-    package var responseInformation: String
-    package var usesUsernameAsClientID: Bool
-    package var certificateAsUsername: CertificateName
-    package var certificateAsClientID: CertificateName
-}
-
-package struct RetainerSettings: Sendable {
-    package var isEnabled: Bool
-    /// Zero: kept until replaced.
-    package var messageExpiryInterval: Duration
-    package var maximumPayloadSize: ByteSize
-    package var maximumMessages: Limit<Int>
-    package var maximumBytes: Limit<ByteSize>
-}
-
-package struct SysTopicSettings: Sendable {
-    package var messageInterval: Limit<Duration>
-    package var heartbeatInterval: Limit<Duration>
-    package var tellsConnected: Bool
-    package var tellsDisconnected: Bool
-    package var tellsSubscribed: Bool
-    package var tellsUnsubscribed: Bool
-}
-
-package struct AlarmSettings: Sendable {
-    package enum Action: String, Sendable, CaseIterable { case log, publish }
-
-    /// What happens when an alarm begins or ends.
-    package var actions: [Action]
-    /// Alarms that are over and kept.
-    package var historyLimit: Int
-    /// How long these are kept.
-    package var historyPeriod: Duration
-}
-
-package struct RuleFileSettings: Sendable {
-    package enum TestsOnLoad: String, Sendable, CaseIterable { case require, warn, off }
-    /// Where rules come from: this node's files, or the cluster alone.
-    package enum Source: String, Sendable, CaseIterable { case files, cluster }
-
-    /// Files and directories, relative to the folder of the configuration file.
-    package var paths: [String]
-    /// True when nobody named them: a missing directory is no mistake then.
-    package var pathsAreDefault: Bool
-    package var source: Source
-    package var testsOnLoad: TestsOnLoad
-    /// Whether a node that starts with wrong files, on the cluster's rules, is not ready until they are right.
-    package var requiresValid: Bool
-    package var ignoresSysMessages: Bool
-    package var deadLetters: DeadLetterSettings
-}
-
-package struct DeadLetterSettings: Sendable {
-    package var maxAge: Duration
-    package var maxBytes: Int
-
-    package init(maxAge: Duration = .seconds(7 * 86_400), maxBytes: Int = 1 << 30) {
-        self.maxAge = maxAge
-        self.maxBytes = maxBytes
-    }
-}
-
-package struct LogSettings: Sendable {
-    package enum Level: String, Sendable, CaseIterable {
-        case debug, info, notice, warning, error
-
-        private static let inForce = Atomic(Level.info.rank)
-
-        /// What this process logs by now: the configuration's, until somebody wants to see more, or less. Any thread.
-        package static var current: Level {
-            get { allCases[inForce.load(ordering: .relaxed)] }
-            set { inForce.store(newValue.rank, ordering: .relaxed) }
-        }
-
-        private var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
-    }
-    package enum Format: String, Sendable, CaseIterable { case text, json }
-
-    package var level: Level
-    package var format: Format
-}

@@ -36,28 +36,96 @@ package struct ClusterSettings: Sendable {
     /// Whether the configuration says anything about the cluster.
     package var isConfigured: Bool
 
-    init(_ values: ConfigValues, isConfigured: Bool) {
-        typealias Fields = BrokerFields.Cluster
-        name = values[Fields.name]
-        discovery = values[Fields.strategy]
-        listen = values[Fields.listen]
-        advertise = values[Fields.advertise]
-        seeds = values[Fields.staticSeeds][BrokerFields.Static.seeds].flatMap { text in
-            text.split { $0 == "," || $0 == " " }.map(String.init)
-        }
-        dnsName = values[Fields.dns][BrokerFields.DNS.name]
-        recordType = values[Fields.dns][BrokerFields.DNS.recordType]
-        dnsServer = values[Fields.dns][BrokerFields.DNS.server]
-        autoclean = values[Fields.autoclean]
-        snapshotAfter = values[Fields.snapshotAfter]
-        featureLevel = values[Fields.featureLevel]
-        let files = values[Fields.tls]
-        if let ca = files[BrokerFields.LinkTLS.ca], let certificate = files[BrokerFields.LinkTLS.certificate],
-            let key = files[BrokerFields.LinkTLS.key]
-        {
-            tls = TLS(authorityFile: ca, certificateFile: certificate, keyFile: key)
-        }
+    init(_ keys: KeySection, isConfigured: Bool) {
         self.isConfigured = isConfigured
+        name = keys.declare(
+            "name", .nonEmptyString, default: "sluicecl",
+            doc: "Nodes join only a cluster of this name. [EMQX: emqxcl by default]")
+        discovery = keys.declare(
+            "discovery_strategy", FieldType<Discovery>.choice, default: .manual,
+            doc:
+                "How a node that is on its own finds others: `manual` and `singleton` (by `sluice ctl cluster join` alone), "
+                + "`static` (a list), `dns` (the addresses of a name).")
+        listen = keys.declare(
+            "listen", .bindAddress,
+            doc:
+                "Where other nodes reach this one. By default the host of `node.name` (all addresses when that is a name), port 5370 "
+                + "and the number at the end of the name's first part: 5371 for `n1@…`.")
+        advertise = keys.declare(
+            "advertise", .nonEmptyString,
+            doc:
+                "`host:port` by which others reach this node where that is not the host of `node.name` with the port of `listen`."
+        )
+        autoclean = keys.declare(
+            "autoclean", .durationOr("disabled"), default: .at(.seconds(24 * 3600)),
+            doc:
+                "A replicant that has been away for so long is removed from the cluster. A core never is: its vote counts."
+        )
+        snapshotAfter = keys.declare(
+            "snapshot_after", .byteSize(.kilobytes(4)...(.megabytes(256))), default: .megabytes(8), emqx: .absent,
+            doc:
+                "After so many bytes of changes the cluster's state takes their place in the log, unless it is larger itself. Four times as much, "
+                + "32MB at most, is kept for nodes that come back; one that was away for longer gets the state.")
+        featureLevel = keys.declare(
+            "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
+            doc:
+                "Keeps this node, and with it the cluster, at what an older version can, to rehearse an upgrade or to put off its last step. "
+                + "By default what this version can; `sluice ctl cluster status --json` shows the cluster's. A cluster never goes back."
+        )
+
+        let list = keys.group("static", doc: "For `discovery_strategy: static`.")
+        let texts: [String] = list.declare(
+            "seeds", .list(.nonEmptyString), default: [],
+            doc: "Nodes, as `name@host` or `name@host:port`; a list, or one text with commas between them.")
+        seeds = texts.flatMap { text in text.split { $0 == "," || $0 == " " }.map(String.init) }
+
+        let dns = keys.group("dns", doc: "For `discovery_strategy: dns`.")
+        dnsName = dns.declare("name", .nonEmptyString, default: "localhost", doc: "The name whose addresses are nodes.")
+        recordType = dns.declare(
+            "record_type", FieldType<RecordType>.choice, default: .a,
+            doc: "`a` and `aaaa`: addresses, with the port of this node's `listen`; `srv`: hosts and ports.")
+        dnsServer = dns.declare(
+            "server",
+            FieldType<BindAddress>.scalar(
+                "an IPv4 address such as 127.0.0.1 or 127.0.0.1:8600", show: { "\($0)" }
+            ) { text, _ in
+                guard let address = BindAddress(text.contains(":") ? text : text + ":53"), address.path == nil,
+                    (1...65_535).contains(address.port), NetworkAddress(address.host)?.isV4 ?? false,
+                    !address.isIPv6
+                else { return nil }
+                return address
+            }, doc: "Asked instead of the system's name servers.")
+
+        tls = Self.declareTLS(
+            keys.group(
+                "tls",
+                doc:
+                    "An authority of your own for the links between nodes, besides the cookie. Without it each node makes a certificate for itself."
+            ))
+        keys.accept(UnsupportedField("autoheal", accepts: "true"), UnsupportedField("proto_dist", accepts: "inet_tcp"))
+        for name in ["etcd", "k8s", "core_nodes", "links"] { keys.accept(UnsupportedField(name)) }
+    }
+
+    /// All three files or none.
+    private static func declareTLS(_ keys: KeySection) -> TLS? {
+        let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: who signs the nodes' certificates.")
+        let certificate = Field(
+            "certfile", .nonEmptyString, doc: "PEM: this node's certificate and its chain, for client and server.")
+        let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
+        keys.check { values, context in
+            let fields = [ca, certificate, key]
+            guard let given = fields.first(where: { values.isSet($0) }) else { return }
+            for field in fields where !values.isSet(field) {
+                context.report(
+                    values.problem(
+                        .missingKey,
+                        "cluster.tls needs \"\(field.name)\", too: cacertfile, certfile and keyfile together",
+                        at: given))
+            }
+        }
+        let (authorityFile, certificateFile, keyFile) = (keys.file(ca), keys.file(certificate), keys.file(key))
+        guard let authorityFile, let certificateFile, let keyFile else { return nil }
+        return TLS(authorityFile: authorityFile, certificateFile: certificateFile, keyFile: keyFile)
     }
 
     /// Where the node of that name waits for others.

@@ -25,6 +25,8 @@ package struct FieldSet: Sendable {
     /// As in messages: `actions.http`.
     package let name: String
     package let fields: [any ConfigField]
+    /// By field name, for the reference; a missing one is the same as here.
+    var emqxNames: [String: EMQXName] = [:]
     /// Checks over several fields, run when each alone is right.
     private let check: @Sendable (ConfigValues, inout ReadContext) -> Void
     /// Then nobody reads the other values, and none has to be there.
@@ -166,6 +168,12 @@ package struct ConfigValues: Sendable {
         self.node = node
         self.path = path
     }
+
+    /// What an empty mapping gives, for sets without required keys.
+    package static let defaults = ConfigValues(
+        node: YAMLNode(
+            .mapping([]), style: .block, source: SourceFile(name: "defaults", bytes: []),
+            start: SourcePosition(line: 1, column: 1), end: SourcePosition(line: 1, column: 1)), path: [], fields: [])
 
     /// The value or its default. The field must belong to the set that was read.
     package subscript<Value>(_ field: Field<Value>) -> Value {

@@ -28,7 +28,7 @@ struct EMQXVariables {
         let path = EnvironmentOverrides.path((Self.aliases[name] ?? name).dropFirst(Self.prefix.count))
         let source = SourceFile(name: name, text: text, isVariable: true)
         let variable = Override(path: path, value: EnvironmentOverrides.value(source, text))
-        if path.count == 1, BrokerFields.all.field(named: path[0]) == nil, isReferenced(name) { return }
+        if path.count == 1, BrokerConfiguration.fields.field(named: path[0]) == nil, isReferenced(name) { return }
         if let problem = Self.unreadable(variable, text) ?? variable.erasesAccessSetting(in: root) {
             return problems.append(problem)
         }
@@ -73,7 +73,7 @@ struct EMQXVariables {
     /// Why the override cannot be obeyed; nil if it can, or if only its value is wrong, which is an error as in the file.
     private static func warning(about override: Override, in tree: YAMLNode) -> ConfigProblem? {
         var context = ReadContext()
-        _ = BrokerFields.all.read(tree, &context)
+        _ = BrokerConfiguration.fields.read(tree, &context)
         let source = override.value.source
         // A name such as `EMQX_NODE` may belong to a script rather than to the broker.
         let codes: [ProblemCode] = [.unknownKey, .notSupported] + (override.path.count == 1 ? [.wrongType] : [])

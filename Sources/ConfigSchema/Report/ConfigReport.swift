@@ -8,19 +8,13 @@ package struct ConfigReport: Sendable {
         case list([Item])
     }
 
-    private var root: Item
+    private let root: Item
 
     init(_ values: ConfigValues) { root = Item(values) }
 
     /// The keys of the first level whose values are others than here. Secrets are not compared.
     package func changes(to other: ConfigReport) -> [String] {
         Set(roots + other.roots).filter { json($0) != other.json($0) }.sorted()
-    }
-
-    /// Shows a key as another configuration has it.
-    package mutating func take(_ key: String, from other: ConfigReport) {
-        guard let item = other.item(at: key) else { return }
-        root.replace(key.split(separator: ".")[...], by: item)
     }
 
     /// The keys of the first level.
@@ -48,18 +42,6 @@ package struct ConfigReport: Sendable {
 }
 
 extension ConfigReport.Item {
-    fileprivate mutating func replace(_ path: ArraySlice<Substring>, by item: Self) {
-        guard let name = path.first else {
-            self = item
-            return
-        }
-        guard case .group(var members) = self, let index = members.firstIndex(where: { $0.name == name }) else {
-            return
-        }
-        members[index].item.replace(path.dropFirst(), by: item)
-        self = .group(members)
-    }
-
     fileprivate init(_ values: ConfigValues) {
         self = .group(
             values.fields.compactMap { field in
@@ -74,7 +56,7 @@ extension ConfigReport.Item {
         case let map as [Named<ConfigValues>] where !map.isEmpty:
             return .group(map.map { ($0.name, Self($0.value)) })
         case let list as [ConfigValues] where !list.isEmpty: return .list(list.map { Self($0) })
-        case let list as [BrokerFields.Authenticator] where !list.isEmpty: return .list(list.map { Self($0.values) })
+        case let list as [VariantValues] where !list.isEmpty: return .list(list.map { Self($0.values) })
         default: break
         }
         if let node = values.nodes[field.name] {

@@ -28,7 +28,8 @@ package final class SettingsDeployment: Sendable {
     private struct State {
         /// The cluster-wide settings that this node has applied.
         var shared: SharedSettings
-        var report: ConfigReport
+        /// The configuration that the node started with, and the live keys changed since.
+        var active: BrokerConfiguration
         /// Why it has not applied the others, as last logged.
         var refusal = ""
         var isContributing = false
@@ -55,11 +56,11 @@ package final class SettingsDeployment: Sendable {
         self.logger = logger
         follower = StateFollower("settings", store: store, nodeName: node.name, memberID: memberID)
         path = configuration.node.dataDirectory + "/" + SharedSettings.fileName
-        state = Mutex(State(shared: configuration.shared, report: configuration.report))
+        state = Mutex(State(shared: configuration.shared, active: configuration))
     }
 
     /// The active configuration.
-    var report: ConfigReport { state.withLock { $0.report } }
+    var report: ConfigReport { state.withLock { $0.active.report } }
 
     /// The settings for all nodes.
     var shared: SharedSettings {
@@ -96,7 +97,7 @@ package final class SettingsDeployment: Sendable {
                 ))
         }
         try follower.sync { () throws(Failure) in try commit(changes) }
-        return changes.keys.filter { !MQTTZone.liveKeys.contains($0) }.sorted()
+        return changes.keys.filter { !BrokerConfiguration.liveKeys.contains($0) }.sorted()
     }
 
     /// On the follower's queue, like everything below.
@@ -148,11 +149,12 @@ package final class SettingsDeployment: Sendable {
                 try SecretFile.replace(path, with: Array(shared.yaml.utf8))
             }
         } catch { throw .other(ControlError(error)) }
-        state.withLock { state in
+        let zone = state.withLock { state in
             state.shared = shared
-            for key in MQTTZone.liveKeys { state.report.take(key, from: configuration.report) }
+            state.active = state.active.adoptingLiveKeys(of: configuration)
+            return state.active.mqtt
         }
-        node.adopt(MQTTZone(configuration))
+        node.adopt(zone)
     }
 
     // MARK: Cluster
@@ -172,7 +174,7 @@ package final class SettingsDeployment: Sendable {
 
     private func warnAboutRestart(_ shared: SharedSettings, _ before: SharedSettings) {
         let keys = Set(shared.values.keys).union(before.values.keys)
-            .filter { shared.values[$0] != before.values[$0] && !MQTTZone.liveKeys.contains($0) }
+            .filter { shared.values[$0] != before.values[$0] && !BrokerConfiguration.liveKeys.contains($0) }
         guard !keys.isEmpty else { return }
         logger.warning(
             "Settings of the cluster have changed; these take effect when the node starts again.",

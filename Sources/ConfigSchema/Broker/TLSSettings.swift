@@ -1,0 +1,104 @@
+package struct TLSSettings: Sendable {
+    package enum Verify: String, Sendable, CaseIterable {
+        case none = "verify_none"
+        case peer = "verify_peer"
+    }
+
+    package var certificateFile: String
+    package var keyFile: String
+    package var keyPassword: SecretString?
+    package var caCertificateFile: String?
+    package var verify: Verify
+    package var failsWithoutPeerCertificate: Bool
+    package var versions: [Version]
+    package var handshakeTimeout: Limit<Duration>
+    package var revocationListFile: String?
+    package var serverNames: [ServerName]
+
+    package enum Version: String, Sendable, CaseIterable {
+        case v12 = "tlsv1.2"
+        case v13 = "tlsv1.3"
+    }
+
+    /// The certificate for clients that ask for a name.
+    package struct ServerName: Sendable {
+        /// Lower case; `*.example.org` for all one level below.
+        package var pattern: String
+        package var certificateFile: String
+        package var keyFile: String
+        package var keyPassword: SecretString?
+    }
+
+    init(_ keys: KeySection) {
+        certificateFile = keys.file(
+            Field("certfile", .nonEmptyString, .required, doc: "PEM: the server's certificate and chain."),
+            placeholder: "")
+        keyFile = keys.file(Field("keyfile", .nonEmptyString, .required, doc: "PEM: the private key."), placeholder: "")
+        keyPassword = keys.declare("password", .secret, doc: "Of the private key.")
+        let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: who may sign client certificates.")
+        caCertificateFile = keys.file(ca)
+        let verify = Field(
+            "verify", FieldType<TLSSettings.Verify>.choice, default: .none,
+            doc: "Whether client certificates are checked.")
+        self.verify = keys.declare(verify)
+        let failWithoutCertificate = Field(
+            "fail_if_no_peer_cert", .bool, default: false, doc: "Whether clients must show one; with verify_peer.")
+        failsWithoutPeerCertificate = keys.declare(failWithoutCertificate)
+        let versions = Field(
+            "versions", .list(FieldType<TLSSettings.Version>.choice), default: [.v13, .v12],
+            doc: "TLS 1.2 is the oldest there is.")
+        self.versions = keys.declare(versions)
+        handshakeTimeout = keys.declare(
+            "handshake_timeout", .durationOrInfinity, default: .at(.seconds(10)),
+            doc: "From the connection, or its PROXY header, to the end of the TLS handshake.")
+        let revocationList = Field(
+            "crlfile", .nonEmptyString,
+            doc: "PEM or DER: certificates that their authority has revoked. One list for each authority whose clients "
+                + "may come; a client whose authority has none, or an outdated one, is refused.")
+        revocationListFile = keys.file(revocationList, emqx: .absent)
+        serverNames = keys.map(
+            "sni_hosts", emqx: .absent,
+            doc: "Other certificates, by the name that the client asks for; `*.example.org` for all one level below.",
+            of: { ServerName($0, $1) })
+        keys.accept(
+            UnsupportedField("ciphers"), UnsupportedField("depth", accepts: "10"),
+            UnsupportedField("ocsp"), UnsupportedField("enable_crl_check", accepts: "false"),
+            UnsupportedField("reuse_sessions", accepts: "true"),
+            UnsupportedField("honor_cipher_order", accepts: "true"))
+        for name in ["gc_after_handshake", "hibernate_after", "log_level", "secure_renegotiate"] {
+            keys.accept(IgnoredField(name, because: "it is about Erlang's TLS"))
+        }
+        keys.check { values, context in
+            if values[verify] == .peer, values[ca] == nil {
+                context.report(
+                    values.problem(
+                        .missingKey, "verify_peer needs \"cacertfile\": who signs the clients' certificates", at: verify
+                    ))
+            }
+            if values[failWithoutCertificate], values[verify] == .none {
+                context.report(
+                    values.problem(
+                        .conflict, "fail_if_no_peer_cert needs \"verify: verify_peer\"", at: failWithoutCertificate))
+            }
+            if values[revocationList] != nil, values[verify] == .none {
+                context.report(
+                    values.problem(.conflict, "crlfile needs \"verify: verify_peer\"", at: revocationList))
+            }
+            if values[versions].isEmpty {
+                context.report(values.problem(.badValue, "versions needs tlsv1.2, tlsv1.3 or both", at: versions))
+            }
+        }
+    }
+}
+
+extension TLSSettings.ServerName {
+    fileprivate init(_ name: String, _ keys: KeySection) {
+        pattern = name.lowercased()
+        certificateFile = keys.file(
+            Field("certfile", .nonEmptyString, .required, doc: "PEM: the certificate for this name, and its chain."),
+            placeholder: "", emqx: .absent)
+        keyFile = keys.file(
+            Field("keyfile", .nonEmptyString, .required, doc: "PEM: its private key."), placeholder: "", emqx: .absent)
+        keyPassword = keys.declare("password", .secret, emqx: .absent, doc: "Of the private key.")
+    }
+}
