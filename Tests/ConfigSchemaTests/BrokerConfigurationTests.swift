@@ -80,14 +80,13 @@ struct BrokerConfigurationTests {
         #expect(configuration.alarm.historyLimit == 10)
         #expect(configuration.alarm.historyPeriod == 3_600_000_000)
         #expect(configuration.listeners.map(\.id) == ["tcp:default", "tcp:local", "ssl:default", "ws:default"])
-        #expect(configuration.listeners[0].transport == .nio)
-        #expect(configuration.listeners[0].maximumConnections == .at(1000))
+        #expect(configuration.listeners[0].maxConnections == 1000)
         #expect(
-            configuration.listeners[1].tcp.keepAlive.map { [$0.idleSeconds, $0.intervalSeconds, $0.probes] } == [
+            configuration.listeners[1].keepAlive.map { [$0.idle, $0.interval, $0.probes] } == [
                 60, 30, 5,
             ])
         #expect(configuration.listeners[2].tls?.certificateFile == "c.pem")
-        #expect(configuration.listeners[3].webSocket?.path == "/ws")
+        #expect(configuration.listeners[3].webSocketPath == "/ws")
         #expect(configuration.mqtt.serverKeepAlive == 60)
         #expect(configuration.mqtt.queueLimits.messages == .max)
         #expect(configuration.sysTopics.messageInterval == 0)

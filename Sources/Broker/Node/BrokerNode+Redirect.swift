@@ -1,3 +1,5 @@
+package import ConfigSchema
+import Listeners
 import MQTTCodec
 
 /// Where clients may go instead of this node. [MQTT5 §4.11]

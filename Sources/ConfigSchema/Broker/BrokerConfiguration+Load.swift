@@ -126,7 +126,7 @@ extension BrokerConfiguration {
     /// Where nobody says anything of listeners there is one, which this machine alone reaches.
     private static func withListener(_ root: YAMLNode) -> YAMLNode {
         let listeners = root["listeners"]
-        let isSilent = ListenerSettings.Kind.allCases.allSatisfy { kind in
+        let isSilent = ListenerOptions.Kind.allCases.allSatisfy { kind in
             guard let named = listeners?[kind.rawValue] else { return true }
             return named.isNull || named.entries?.isEmpty == true
         }

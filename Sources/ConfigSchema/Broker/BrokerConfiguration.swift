@@ -3,7 +3,7 @@
 package struct BrokerConfiguration: Sendable {
     package var node: NodeSettings
     package var cluster: ClusterSettings
-    package var listeners: [ListenerSettings]
+    package var listeners: [ListenerOptions]
     package var mqtt: MQTTZone
     package var sysTopics: SysTopicSettings
     package var alarm: AlarmOptions
@@ -44,7 +44,7 @@ package struct BrokerConfiguration: Sendable {
                 "cluster",
                 doc: "The nodes that work together. A node whose configuration has one of these keys lets others in."),
             isConfigured: keys.isSet("cluster"))
-        listeners = ListenerSettings.all(keys.group("listeners", doc: "Where clients connect."))
+        listeners = ListenerOptions.all(keys.group("listeners", doc: "Where clients connect."))
         mqtt = MQTTZone(root: keys)
         let system = keys.group("sys_topics", doc: "What `$SYS` tells.")
         sysTopics = SysTopicSettings(system)

@@ -53,7 +53,7 @@ package struct ClientTLSSettings: Sendable {
         keyFile = keys.declare("keyfile", .nonEmptyString, doc: "PEM: its private key.")
         verifies =
             keys.declare(
-                "verify", FieldType<TLSSettings.Verify>.choice, default: .peer, doc: "Whether the server is verified.")
+                "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Whether the server is verified.")
             == .peer
         keys.accept(
             Field(

@@ -1,7 +1,9 @@
+import ConfigSchema
 package import Broker
 package import Cluster
 import Dispatch
 import JSONTree
+import Listeners
 package import Logging
 import Synchronization
 

@@ -1,5 +1,7 @@
+import ConfigSchema
 import Broker
 import Cluster
+import Listeners
 import Logging
 import Storage
 
