@@ -96,6 +96,17 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(name: "MQTTCodec", dependencies: ["Topics", "Buffers"], swiftSettings: settings),
+        .target(
+            name: "Bench",
+            dependencies: [
+                "MQTTCodec", "Topics", "Buffers",
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOWebSocket", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ],
+            swiftSettings: settings),
         .target(name: "ConfigSchema", dependencies: ["CYAML"], swiftSettings: settings),
         .target(
             name: "RuleEngine",
@@ -170,7 +181,7 @@ let package = Package(
                 "Archive", "Broker", "Cluster", "Control", "Management", "RuleFiles", "RuleEngine", "ConfigSchema",
                 "Access",
                 "Buffers",
-                "CHangUp", "JSONTree",
+                "CHangUp", "JSONTree", "Bench", "MQTTCodec", "Topics",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

@@ -9,7 +9,9 @@ struct Sluice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sluice", abstract: "An MQTT broker whose messages pass SQL rules.",
         version: sluiceVersion,
-        subcommands: [Start.self, Ctl.self, Rules.self, ArchiveCommands.self, TraceCommands.self, Config.self])
+        subcommands: [
+            Start.self, Ctl.self, Rules.self, ArchiveCommands.self, TraceCommands.self, Config.self, BenchCommands.self,
+        ])
 
     /// As the library does it, but for the exit code of wrong usage, which is 2 with all commands.
     static func main() async {

@@ -1,0 +1,47 @@
+import NIOCore
+import NIOHTTP1
+import NIOWebSocket
+
+/// Turns WebSocket frames into a byte stream and back. Packets need not align with frames. [MQTT-6.0.0-2]
+final class WebSocketStreamHandler: ChannelDuplexHandler {
+    typealias InboundIn = WebSocketFrame
+    typealias InboundOut = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = WebSocketFrame
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let frame = Self.unwrapInboundIn(data)
+        switch frame.opcode {
+        case .binary, .continuation: context.fireChannelRead(Self.wrapInboundOut(frame.unmaskedData))
+        case .ping: context.writeAndFlush(masked(.pong, frame.unmaskedData), promise: nil)
+        case .pong: break
+        case .connectionClose: context.close(promise: nil)
+        // [MQTT-6.0.0-1]
+        default: context.fireErrorCaught(BenchError("The broker sent a WebSocket frame that is not binary."))
+        }
+    }
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        context.write(masked(.binary, Self.unwrapOutboundIn(data)), promise: promise)
+    }
+
+    private func masked(_ opcode: WebSocketOpcode, _ data: ByteBuffer) -> NIOAny {
+        Self.wrapOutboundOut(WebSocketFrame(fin: true, opcode: opcode, maskKey: .random(), data: data))
+    }
+}
+
+/// Fails the connection when the answer to the upgrade request is anything but an upgrade.
+final class UpgradeRefusalHandler: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = HTTPClientResponsePart
+
+    private let connection: ClientConnection
+
+    init(_ connection: ClientConnection) { self.connection = connection }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard case .head(let head) = Self.unwrapInboundIn(data) else { return }
+        connection.fail(BenchError("The WebSocket upgrade was answered with HTTP \(head.status.code). Check --path."))
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.fail(error) }
+}
