@@ -129,10 +129,15 @@ rule-vectors: test-build ## run the rule-SQL vectors in DIR; skipped without it
 	RULE_VECTORS="$(abspath $(DIR))" $(UNIT_TESTS) --filter 'Rule vectors' --verbose
 
 .PHONY: bench
-bench: ## measure beside Mosquitto (ROWS="p2p-q0 …" BENCH_ARGS=--quick)
+bench: ## measure beside Mosquitto (ROWS="p2p-q0 …" BENCH_ARGS=--quick; ROWS=fleet also takes FLASHMQ=… BASELINE=…)
 	@scripts/setup.sh build bench
 	$(BUILD) -c release --product sluice
-	python3 scripts/bench.py $(foreach row,$(ROWS),--only $(row)) $(BENCH_ARGS)
+ifneq ($(if $(ROWS),$(filter-out fleet%,$(ROWS)),all),)
+	python3 scripts/bench.py $(foreach row,$(filter-out fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
+endif
+ifneq ($(filter fleet%,$(ROWS)),)
+	python3 scripts/fleet-bench.py $(foreach row,$(filter fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
+endif
 
 .PHONY: bench-rules
 bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; `--only 'star small'`)
