@@ -170,6 +170,8 @@ class Fleet:
     def measure(self, row: Row) -> tuple[dict[str, list[Result]], bool]:
         """The runs of each broker, and whether all succeeded. The order of the brokers reverses with each round."""
         names = [name for name in self.brokers if not row.has_rule or name in (SLUICE, BASELINE)]
+        if row.name.endswith("-1m") and self.options.seconds <= 1:  # subscribing would take most of a quick run
+            names = [name for name in names if name != MOSQUITTO]
         runs: dict[str, list[Result]] = {}
         succeeded = True
         for number in range(self.options.runs):
@@ -259,7 +261,13 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--without", action="append", default=[], choices=[BASELINE, FLASHMQ, MOSQUITTO])
     parser.add_argument("--runs", type=int, default=1, help="rounds over the brokers; the table has the medians")
     parser.add_argument("--seconds", type=float, default=3, help="the measured time of a run")
-    parser.add_argument("--quick", action="store_const", dest="seconds", const=1, help="the same as --seconds 1")
+    parser.add_argument(
+        "--quick",
+        action="store_const",
+        dest="seconds",
+        const=1,
+        help="--seconds 1, which skips Mosquitto at a million topics",
+    )
     parser.add_argument("--shards", type=int, default=0, help="node.shards (default: the product's)")
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write every result to FILE")
     parser.add_argument("--list", action="store_true", help="list the rows")
