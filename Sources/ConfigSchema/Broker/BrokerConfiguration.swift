@@ -24,7 +24,8 @@ package struct BrokerConfiguration: Sendable {
     package var shared = SharedSettings()
     /// Every key with its value and origin, without secrets.
     package let report: ConfigReport
-    private let values: ConfigValues
+    /// A closure, so that printing a configuration does not print the secrets among its raw values.
+    private let values: @Sendable () -> ConfigValues
 
     /// Whether the node waits for others: a configuration without a cluster has no port for them.
     package var isClustered: Bool { cluster.isConfigured || node.role == .replicant || rules.source == .cluster }
@@ -36,7 +37,8 @@ package struct BrokerConfiguration: Sendable {
     static let fields = KeySection.fields("the configuration") { BrokerConfiguration($0) }
 
     init(_ keys: KeySection) {
-        values = keys.values ?? .defaults
+        let values = keys.values ?? .defaults
+        self.values = { values }
         report = ConfigReport(values)
         node = NodeSettings(keys.group("node", doc: "This node."))
         cluster = ClusterSettings(
@@ -103,7 +105,7 @@ package struct BrokerConfiguration: Sendable {
 
     /// This configuration with the ``liveKeys`` of another.
     package func adoptingLiveKeys(of other: BrokerConfiguration) -> BrokerConfiguration {
-        var adopted = BrokerConfiguration(KeySection(Self.merge(other.values, into: values)))
+        var adopted = BrokerConfiguration(KeySection(Self.merge(other.values(), into: values())))
         adopted.shared = other.shared
         return adopted
     }
