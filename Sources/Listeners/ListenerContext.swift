@@ -1,6 +1,6 @@
 import Access
 import Buffers
-import ConfigSchema
+package import ConfigSchema
 package import Logging
 package import Synchronization
 
@@ -35,7 +35,7 @@ package final class ListenerContext: Sendable {
     let proxyMode: ListenerOptions.ProxyMode
     /// Milliseconds.
     let proxyTimeout: Int64
-    let connectionRate: TokenBucket.Rate?
+    let connectionRate: TokenRate?
     private let trustedAddresses: [AddressRange]
     private let clientRates: ReceiveRates
     /// Nil where all clients together may send what they like.

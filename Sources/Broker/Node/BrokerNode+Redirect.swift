@@ -1,4 +1,5 @@
-package import Listeners
+package import ConfigSchema
+import Listeners
 import MQTTCodec
 
 /// Where clients may go instead of this node. [MQTT5 §4.11]

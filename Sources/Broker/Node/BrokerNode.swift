@@ -1,3 +1,4 @@
+import ConfigSchema
 package import Access
 import Buffers
 import Glibc
@@ -155,7 +156,7 @@ package final class BrokerNode: @unchecked Sendable {
         let zone = adoptedZone.withLock { $0 }
         for shard in shards {
             shard.rules.install(rules)
-            if let zone { shard.settings.adopt(zone) }
+            if let zone { shard.settings = zone }
         }
     }
 

@@ -1,3 +1,4 @@
+import ConfigSchema
 import CSSL
 
 /// An `SSL_CTX` with one certificate chain, its key and the listener's settings.

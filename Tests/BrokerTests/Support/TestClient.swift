@@ -1,3 +1,4 @@
+import ConfigSchema
 import Broker
 import Buffers
 import Glibc

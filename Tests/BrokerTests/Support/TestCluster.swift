@@ -1,3 +1,4 @@
+import ConfigSchema
 import Broker
 import Cluster
 import Listeners
