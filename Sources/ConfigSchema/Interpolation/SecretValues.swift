@@ -53,15 +53,6 @@ package final class SecretValues: Sendable {
         }
     }
 
-    /// A text that was read from these nodes, with asterisks where it would show one of the values.
-    package func hidden(in text: String, from nodes: [YAMLNode]) -> String {
-        let (long, short) = current
-        let near = nodes.flatMap { short[SourceLine(file: $0.source.name, line: $0.start.line)] ?? [] }
-        return (long + near.sorted { ($0.count, $0) > ($1.count, $1) }).reduce(text) {
-            $0.replacing($1, with: "******")
-        }
-    }
-
     /// The long values with the longest first, and the short ones.
     private var current: (long: [String], short: [SourceLine: Set<String>]) {
         values.withLock { values in
