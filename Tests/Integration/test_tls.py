@@ -1,8 +1,10 @@
 """MQTT over TLS, with and without client certificates."""
 
+import contextlib
 import datetime
 import functools
 import os
+import select
 import shutil
 import signal
 import socket
@@ -13,7 +15,7 @@ import pytest
 
 from support.broker import free_port
 from support.certificates import Authority
-from support.mqtt import Client, Closed, unique
+from support.mqtt import PINGREQ, Client, Closed, packet, unique
 from support.tls import TLSClient, trusting
 from support.waiting import wait_for
 from support.websocket import WebSocketClient
@@ -245,8 +247,9 @@ def test_a_certificate_that_has_expired_ends_its_tls_sessions_too(sluice, tmp_pa
             return opened.sock.session_reused, opened.sock.session
 
     _, session = connect()
-    resumed, session = connect(session)
+    resumed, renewed = connect(session)
     assert resumed, "what this is about"
+    assert renewed.id == session.id, "another ticket would let the session outlive the client's chain"
     wait_for(lambda: is_refused(port, trusting(tmp_path, "short")), 10, "the certificate's end")
     with pytest.raises((OSError, Closed)):
         connect(session)
@@ -325,6 +328,62 @@ def test_the_broker_answers_close_notify(sluice, certificates):
     with TLSClient(port, trusting(certificates)) as secure:
         secure.sock.settimeout(10)
         secure.sock = secure.sock.unwrap()  # Raises unless the broker sends its own close_notify.
+
+
+def test_bytes_before_the_websocket_request_are_limited(sluice, certificates):
+    _, port = start(sluice, certificates, mqtt={"idle_timeout": "1h"}, kind="wss")
+    plain = socket.create_connection(("127.0.0.1", port), timeout=30)
+    with trusting(certificates).wrap_socket(plain, server_hostname="127.0.0.1") as secure:
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            secure.sendall(b"\r\n" * 200_000)
+            assert secure.recv(1) == b""
+
+
+@pytest.mark.parametrize("version", [4, 5])
+@pytest.mark.parametrize("send_buffer", ["4KB", "200KB"])
+def test_a_slow_client_that_still_sends_gets_the_last_bytes(sluice, certificates, version, send_buffer):
+    port = free_port()
+    files = {"certfile": str(certificates / "server.pem"), "keyfile": str(certificates / "server.key")}
+    listener = {"bind": f"127.0.0.1:{port}", "ssl_options": files, "tcp_options": {"sndbuf": send_buffer}}
+    broker = sluice({"listeners": {"ssl": {"default": listener}}})
+    plain = socket.socket()
+    plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    plain.settimeout(30)
+    plain.connect(("127.0.0.1", port))
+    with TLSClient(port, trusting(certificates), sock=plain, version=version) as slow:
+        slow.subscribe("last")
+        with Client(broker.port, unique()) as publisher:
+            publisher.publish("last", b"x" * 60_000, qos=1)
+        assert select.select([slow.sock], [], [], 30)[0]
+        Client(broker.port, slow.client_id).close()
+        while not slow.messages:
+            slow.send(packet(PINGREQ, 0, b""))
+            slow.read(30)
+        assert len(slow.message().payload) == 60_000
+        disconnect = slow.wait_closed()
+        assert version == 4 or disconnect[0] == 0x8E
+
+
+@pytest.mark.parametrize("problem", ["critical extension", "signature algorithm"])
+def test_a_list_with_a_critical_entry_or_a_weak_digest_stops_the_start(sluice, tmp_path, problem):
+    authority = Authority(tmp_path)
+    authority.issue("server")
+    signing = ["ca", "-config", "ca.cnf", "-keyfile", "ca.key", "-cert", "ca.pem"]
+    authority.run(*signing, "-revoke", "server.pem", "-crl_compromise", "20200101000000Z")
+    authority.run(*signing, "-gencrl", "-md", "sha1" if problem == "signature algorithm" else "sha256", "-out", "crl")
+    authority.run("crl", "-in", "crl", "-outform", "DER", "-out", "crl.der")
+    file = tmp_path / "crl.der"
+    if problem == "critical extension":
+        # openssl cannot write one, so it replaces the invalidity date. Extensions are checked before the signature.
+        date = bytes.fromhex("551d18 0411 180f") + b"20200101000000Z"
+        file.write_bytes(file.read_bytes().replace(date, bytes.fromhex("551d63 0101ff 040e 040c") + bytes(12)))
+    names = {"certfile": "server.pem", "keyfile": "server.key", "cacertfile": "ca.pem", "crlfile": "crl.der"}
+    options = {key: str(tmp_path / name) for key, name in names.items()} | {"verify": "verify_peer"}
+    listener = {"bind": f"127.0.0.1:{free_port()}", "ssl_options": options}
+    broker = sluice({"listeners": {"ssl": {"default": listener}}}, run=False)
+    broker.launch()
+    assert broker.exit_code() != 0
+    assert problem in broker.output
 
 
 def test_more_handshakes_than_one_tick_takes_all_finish(sluice, certificates):

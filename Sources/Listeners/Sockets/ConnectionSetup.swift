@@ -23,6 +23,10 @@ final class ConnectionSetup {
         case finished
     }
 
+    /// Room for the largest PROXY header, certificate chain and HTTP request. It also covers bytes that no stage stores,
+    /// such as refused renegotiations and empty lines.
+    private static let maxReceived = 256 * 1024
+
     let expectsProxyHeader: Bool
     private(set) var endpoints: Endpoints
     private(set) var place: AddressPlace?
@@ -41,6 +45,7 @@ final class ConnectionSetup {
     private var proxyParser = ProxyHeaderParser(isRequired: false)
     private var requestReader = UpgradeRequestReader(maxSize: ListenerContext.maximumConnectSize)
     private var tls: TLSSession?
+    private var received = 0
 
     init(_ accepted: Accepted, requestTimeout: Int64, buffers: SocketBuffers, lines: LogThrottle) {
         listener = accepted.listener
@@ -64,6 +69,13 @@ final class ConnectionSetup {
     }
 
     func feed(_ bytes: Bytes, now: Int64) -> Progress {
+        received += bytes.count
+        let progress = advance(bytes, now: now)
+        if case .needsMore = progress, received > Self.maxReceived { return .refused }
+        return progress
+    }
+
+    private func advance(_ bytes: Bytes, now: Int64) -> Progress {
         switch stage {
         case .proxyHeader: readProxyHeader(bytes, now: now)
         case .handshake(let session, let context):
@@ -117,7 +129,7 @@ final class ConnectionSetup {
         } else {
             startProtocol(now: now)
         }
-        return bytes.withUnsafeBytes { feed($0, now: now) }
+        return bytes.withUnsafeBytes { advance($0, now: now) }
     }
 
     /// Whether the HTTP request may name the client, whose address then counts instead of the peer's.
@@ -149,7 +161,7 @@ final class ConnectionSetup {
             tls = session
             needsHandshake = false
             startProtocol(now: now)
-            return feed(rest, now: now)
+            return advance(rest, now: now)
         } catch {
             logHandshakeFailure(error)
             return .refused

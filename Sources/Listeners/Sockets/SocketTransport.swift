@@ -8,7 +8,7 @@ import Logging
 /// without a copy. TLS and WebSocket pass them through a ``StreamCodec``, a chunk at a time, and stop when the socket is
 /// full, so that the backlog stays with the delegate, which bounds it.
 final class SocketTransport: Transport {
-    /// Milliseconds that a closed transport waits for its peer to take the unsent bytes.
+    /// Milliseconds that a closed transport waits for its peer to take the unsent bytes and to close.
     private static let lingerTimeout: Int64 = 5000
     /// Pings go unanswered while this many bytes are unsent.
     private static let maxUnsentForPongs = 2 * SocketBuffers.chunkSize
@@ -30,6 +30,8 @@ final class SocketTransport: Transport {
     private var hasSentUnsent = false
     /// Bytes that ``isExhausted()`` had to decode, for ``readRest(into:)``.
     private var decodedRest: OutputBuffer?
+    /// The socket is half-closed as soon as nothing is unsent.
+    private var hasEndedWriting = false
     private var isClosing = false
     /// Milliseconds that a WebSocket may be silent; `.max` for no limit.
     private var idleTimeout = Int64.max
@@ -59,7 +61,7 @@ final class SocketTransport: Transport {
     }
 
     private func apply(_ progress: ConnectionSetup.Progress, of setup: ConnectionSetup, now: Int64) {
-        guard sendWire() else { return abort() }
+        guard sendWire(), (unsent?.count ?? 0) <= Self.maxUnsent else { return abort() }
         switch progress {
         case .needsMore: setDeadline(setup.deadline)
         case .refused: close()
@@ -90,7 +92,8 @@ final class SocketTransport: Transport {
     // MARK: Reading
 
     func read(now: Int64) {
-        guard socket.isOpen, !isClosing else { return }
+        guard socket.isOpen else { return }
+        guard !isClosing else { return discardInput() }
         if let setup, setup.needsHandshake, !table.takeHandshakeStep() { return }
         let buffer = table.buffers.received
         guard let count = socket.receive(into: buffer) else { return peerGone() }
@@ -106,6 +109,12 @@ final class SocketTransport: Transport {
         } else if let setup {
             continueSetup(setup, Bytes(bytes), now: now)
         }
+    }
+
+    private func discardInput() {
+        guard socket.receive(into: table.buffers.received) == nil else { return }
+        // A peer that has half-closed may still be reading.
+        if unsent == nil { abort() } else { socket.isReading = false }
     }
 
     private func deliver(_ bytes: Bytes, from codec: StreamCodec) {
@@ -190,7 +199,11 @@ final class SocketTransport: Transport {
             guard unsent.isEmpty else { return }
             self.unsent = nil
         }
-        if isClosing { abort() } else { delegate?.transportWritable() }
+        guard hasEndedWriting else {
+            delegate?.transportWritable()
+            return
+        }
+        if !halfClose() { peerGone() }
     }
 
     override func hasSentMore() -> Bool { exchange(&hasSentUnsent, with: false) }
@@ -200,9 +213,15 @@ final class SocketTransport: Transport {
     override func endWriting() -> Bool {
         guard socket.isOpen, !isClosing else { return false }
         codec?.finish()
-        guard sendWire(), unsent == nil, socket.shutDownWriting() else { return false }
-        resumeReading()
-        return true
+        return sendWire() && halfClose()
+    }
+
+    /// Keeps reading, and shuts down writing once nothing is unsent.
+    /// - Returns: false when the connection has ended.
+    private func halfClose() -> Bool {
+        hasEndedWriting = true
+        socket.isReading = true
+        return unsent != nil || socket.shutDownWriting()
     }
 
     func peerGone() {
@@ -220,12 +239,13 @@ final class SocketTransport: Transport {
         if !delegate.isKeptWaiting { delegate.peerEnded("idle_timeout") }
     }
 
+    /// Closing a socket with unread input resets the connection and drops what the kernel has not delivered. So TLS and
+    /// WebSocket linger, discarding input, until the peer closes.
     override func close() {
         guard socket.isOpen, !isClosing else { return }
         codec?.finish()
-        guard sendWire(), unsent != nil else { return abort() }
+        guard sendWire(), unsent != nil || codec?.expectsInput == true, halfClose() else { return abort() }
         isClosing = true
-        socket.isReading = false
         setDeadline(MonotonicClock.milliseconds + Self.lingerTimeout)
         (setup, codec, delegate) = (nil, nil, nil)
     }

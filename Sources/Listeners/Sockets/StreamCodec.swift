@@ -27,6 +27,9 @@ final class StreamCodec {
 
     var isWebSocket: Bool { frames != nil }
 
+    /// False once the peer has ended the stream in good order.
+    var expectsInput: Bool { ending == nil || ending?.error != nil }
+
     /// - Returns: the MQTT bytes, which lie in `bytes` or in `plaintext`.
     func decode(_ bytes: MutableBytes, plaintext: OutputBuffer, answersPings: Bool) -> Bytes {
         guard ending == nil else { return Bytes(start: nil, count: 0) }

@@ -14,8 +14,12 @@ final class RevocationList: @unchecked Sendable {
     /// lists carry a critical extension.
     func validate(authorities: [Certificate]) throws(TLSError) {
         defer { ERR_clear_error() }
-        guard X509_CRL_get_ext_by_critical(pointer, 1, -1) < 0 else {
+        guard X509_CRL_get_ext_by_critical(pointer, 1, -1) < 0, !hasCriticalEntry else {
             throw TLSError("it has a critical extension: only complete lists of one authority are supported")
+        }
+        guard hasStrongSignature else {
+            throw TLSError(
+                "its signature algorithm is not supported: use RSA PKCS #1 or ECDSA with SHA-256 or stronger, or EdDSA")
         }
         let issuers = authorities.filter { isIssued(by: X509_get_subject_name($0.pointer)) }
         guard !issuers.isEmpty else { throw TLSError("no certificate in cacertfile is its issuer's") }
@@ -36,6 +40,22 @@ final class RevocationList: @unchecked Sendable {
     }
 
     func revokes(_ certificate: Certificate) -> Bool { X509_CRL_get0_by_cert(pointer, nil, certificate.pointer) != 0 }
+
+    private var hasCriticalEntry: Bool {
+        guard let entries = X509_CRL_get_REVOKED(pointer) else { return false }
+        return (0..<OPENSSL_sk_num(entries)).contains {
+            X509_REVOKED_get_ext_by_critical(OpaquePointer(OPENSSL_sk_value(entries, $0)), 1, -1) >= 0
+        }
+    }
+
+    /// `X509_CRL_verify` accepts any digest, whatever the security level.
+    private var hasStrongSignature: Bool {
+        let algorithm = X509_CRL_get_signature_nid(pointer)
+        if algorithm == NID_ED25519 || algorithm == NID_ED448 { return true }
+        var digest = NID_undef
+        guard OBJ_find_sigid_algs(algorithm, &digest, nil) == 1 else { return false }
+        return [NID_sha256, NID_sha384, NID_sha512, NID_sha3_256, NID_sha3_384, NID_sha3_512].contains(digest)
+    }
 
     private func isIssued(by name: OpaquePointer?) -> Bool { X509_NAME_cmp(X509_CRL_get_issuer(pointer), name) == 0 }
 }

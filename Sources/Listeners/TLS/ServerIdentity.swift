@@ -49,14 +49,11 @@ final class ServerIdentity: @unchecked Sendable {
         else { throw .fromLibrary("TLS cannot be set up") }
     }
 
-    /// Without authorities, the system's are trusted.
     private func verifyClients(_ authorities: [Certificate], isRequired: Bool) throws(TLSError) {
+        guard !authorities.isEmpty else { throw TLSError("verify_peer needs the authorities of a cacertfile") }
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER | (isRequired ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0), nil)
         let store = SSL_CTX_get_cert_store(pointer)
-        let isTrusted =
-            authorities.isEmpty
-            ? SSL_CTX_set_default_verify_paths(pointer) == 1
-            : authorities.allSatisfy { X509_STORE_add_cert(store, $0.pointer) == 1 }
+        let isTrusted = authorities.allSatisfy { X509_STORE_add_cert(store, $0.pointer) == 1 }
         guard isTrusted else { throw .fromLibrary("the certificate authorities cannot be used") }
     }
 }

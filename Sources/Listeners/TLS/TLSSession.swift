@@ -41,7 +41,11 @@ final class TLSSession {
             ERR_clear_error()
         }
         if SSL_do_handshake(ssl) == 1 { return input }
-        if SSL_want(ssl) == SSL_READING { return nil }
+        if SSL_want(ssl) == SSL_READING {
+            // A resumption does not verify the client's chain, so it must not extend the session with another ticket.
+            if SSL_session_reused(ssl) == 1, peerCertificate != nil { SSL_set_num_tickets(ssl, 0) }
+            return nil
+        }
         let result = SSL_get_verify_result(ssl)
         guard result != Int(X509_V_OK) else { throw .fromLibrary("protocol error") }
         throw TLSError("the client's certificate is invalid: \(String(cString: X509_verify_cert_error_string(result)))")
