@@ -109,6 +109,20 @@ package struct SubscriberOptions: Sendable {
         self.filters = filters
         self.qos = qos
     }
+
+    /// Two filters of one subscriber that match a common topic. Their deliveries cannot be told from duplicates.
+    package func overlappingFilters(client: ClientOptions) -> (String, String)? {
+        guard filters.count > 1 else { return nil }
+        for number in 1...(filters.contains { $0.contains("%") } ? max(1, count) : 1) {
+            let expanded = filters.map { client.expand($0, number: number) }
+            for (index, filter) in expanded.enumerated() {
+                if let earlier = expanded[..<index].first(where: { Subscription.overlap($0, filter) }) {
+                    return (earlier, filter)
+                }
+            }
+        }
+        return nil
+    }
 }
 
 /// A sentence that says what went wrong and what to try.

@@ -27,7 +27,7 @@ package final class BenchRun: @unchecked Sendable {
     private var connections: [ClientConnection] = []
     private var subscribers: [Subscriber] = []
     /// The receiver number of each shared subscription.
-    private var groups: [[String]: Int] = [:]
+    private var groups: [String: Int] = [:]
     private var counts = BenchReport.Connections()
     private var errors: [(text: String, clients: Int)] = []
     private var openTime = Nanoseconds(0)
@@ -145,10 +145,13 @@ package final class BenchRun: @unchecked Sendable {
             return ClientConnection(connect, role: publishers?[index], shared: shared)
         }
         connect.clientID = options.client.identifier(index + 1) + (publishers == nil ? "" : "_sub")
-        let filters = wanted.filters.map { options.client.expand($0, number: index + 1) }
-        if filters.contains(where: ReceiverTable.isShared), groups[filters] == nil { groups[filters] = index }
-        let subscriber = Subscriber(
-            filters: filters, qos: wanted.qos, receiver: groups[filters] ?? index, audit: audit, publishers: publishers)
+        var subscriptions: [Subscription] = []
+        for template in wanted.filters {
+            let filter = options.client.expand(template, number: index + 1)
+            if Subscription.isShared(filter), groups[filter] == nil { groups[filter] = index }
+            subscriptions.append(Subscription(filter: filter, receiver: groups[filter] ?? index))
+        }
+        let subscriber = Subscriber(subscriptions: subscriptions, qos: wanted.qos, audit: audit, publishers: publishers)
         subscribers.append(subscriber)
         return ClientConnection(connect, role: subscriber, shared: shared)
     }
@@ -156,7 +159,7 @@ package final class BenchRun: @unchecked Sendable {
     private func startRunning() {
         var table = ReceiverTable()
         for (subscriber, connection) in zip(subscribers, connections) where connection.isEstablished {
-            for filter in subscriber.filters { table.add(filter, receiver: subscriber.receiver) }
+            for entry in subscriber.subscriptions { table.add(entry.filter, receiver: entry.receiver) }
         }
         let now = shared.clock.now
         publishers?.start(now: now, fanOut: table.fanOut)
@@ -176,14 +179,19 @@ package final class BenchRun: @unchecked Sendable {
 
     private func drain() {
         guard phase == .connecting || phase == .running else { return }
-        guard phase == .running, let publishers else { return finish() }
+        // A gap in a shared subscription may be a message that is still on its way to another member.
+        guard phase == .running, publishers != nil || !groups.isEmpty else { return finish() }
         phase = .draining
         drained.time = shared.clock.now
-        publishers.stop(now: drained.time)
+        if let publishers { publishers.stop(now: drained.time) } else { audit.freeze() }
     }
 
     private func isDrained(now: Nanoseconds) -> Bool {
-        guard let publishers else { return true }
+        guard let publishers else {
+            if arrived != drained.answers { drained = (arrived, now) }
+            return audit.hasClosedGaps || counts.dropped == counts.established
+                || now - drained.time >= options.drainTimeout
+        }
         let answers = arrived + publishers.counts.acknowledged + publishers.counts.rejected
         if answers != drained.answers { drained = (answers, now) }
         let isComplete = publishers.isSettled && arrived >= publishers.expectedDeliveries

@@ -22,6 +22,8 @@ final class DeliveryAudit {
     /// Messages arrive in batches from one publisher, so this saves most look-ups.
     private var recent: (key: Key, tracker: SequenceTracker)?
     private var spareGaps = 4_000_000
+    /// Set by ``freeze()``: the count of distinct messages at which no gap is left.
+    private var completeAt: Int?
     private(set) var counts = BenchReport.Receiving()
 
     init(run: UInt32?) { self.run = run }
@@ -29,6 +31,7 @@ final class DeliveryAudit {
     /// - Parameter receiver: identifies a subscriber, or all members of a shared subscription.
     /// - Returns: the stamp of a message that arrived for the first time.
     func record(_ message: PublishView, receiver: Int, now: Nanoseconds) -> Stamp? {
+        if completeAt != nil, !isInsideStream(message, receiver: receiver) { return nil }
         if counts.received == 0 { counts.firstTime = now }
         counts.lastTime = now
         counts.received += 1
@@ -68,6 +71,17 @@ final class DeliveryAudit {
         streams.values.reduce((0, 0)) { sum, stream in
             (sum.0 + stream.tracker.missing, sum.1 + (stream.isReliable ? stream.tracker.missing : 0))
         }
+    }
+
+    /// Ignores all further messages except those inside the streams, so that gaps can close but not open.
+    func freeze() { completeAt = counts.distinct + gaps().all }
+
+    var hasClosedGaps: Bool { counts.distinct == completeAt }
+
+    private func isInsideStream(_ message: PublishView, receiver: Int) -> Bool {
+        guard let stamp = Stamp(message.payload) else { return false }
+        let key = Key(receiver: receiver, run: stamp.run, publisher: stamp.publisher)
+        return streams[key]?.tracker.spans(stamp.sequence) ?? false
     }
 
     private func tracker(_ key: Key, qos: QoS) -> SequenceTracker? {

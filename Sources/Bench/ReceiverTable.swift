@@ -6,11 +6,8 @@ struct ReceiverTable {
     /// Receivers by filter, under the filter's levels before its first wildcard.
     private var filters: [[Substring]: [String: Set<Int>]] = [:]
 
-    static func isShared(_ filter: String) -> Bool { filter.hasPrefix("$share/") || filter.hasPrefix("$queue/") }
-
     mutating func add(_ filter: String, receiver: Int) {
-        let prefixLevels = filter.hasPrefix("$share/") ? 2 : Self.isShared(filter) ? 1 : 0
-        let levels = Self.levels(filter).dropFirst(prefixLevels)
+        let levels = Subscription.levels(of: filter)
         let literal = Array(levels.prefix { $0 != "+" && $0 != "#" })
         filters[literal, default: [:]][levels.joined(separator: "/"), default: []].insert(receiver)
     }

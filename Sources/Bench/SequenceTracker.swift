@@ -20,6 +20,9 @@ final class SequenceTracker {
     /// Numbers missing between the lowest and the highest received.
     var missing: Int { distinct == 0 ? 0 : next - lowest - distinct }
 
+    /// Whether the number lies between the lowest and the highest received.
+    func spans(_ sequence: Int) -> Bool { sequence >= lowest && sequence < next }
+
     /// - Parameter spareGaps: the gaps that all trackers together may still store.
     func record(_ sequence: Int, spareGaps: inout Int) -> Verdict {
         if sequence == next {

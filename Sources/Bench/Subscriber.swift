@@ -3,24 +3,25 @@ import MQTTCodec
 
 /// Subscribes, acknowledges deliveries and passes them to the audit. Confined to the run's event loop.
 final class Subscriber: ClientRole {
-    let filters: [String]
-    let receiver: Int
+    /// At least one. No two of them overlap.
+    let subscriptions: [Subscription]
     private let qos: QoS
     private let audit: DeliveryAudit
     private let publishers: PublisherPool?
     /// One bit for each QoS 2 packet identifier that awaits its PUBREL; allocated on first use.
     private var unreleased: [UInt64] = []
 
-    init(filters: [String], qos: QoS, receiver: Int, audit: DeliveryAudit, publishers: PublisherPool?) {
-        self.filters = filters
+    init(subscriptions: [Subscription], qos: QoS, audit: DeliveryAudit, publishers: PublisherPool?) {
+        self.subscriptions = subscriptions
         self.qos = qos
-        self.receiver = receiver
         self.audit = audit
         self.publishers = publishers
     }
 
     func start(_ connection: ClientConnection, limits: Properties) -> Bool {
-        let entries = filters.map { SubscribePacket.Entry(filter: $0, options: SubscriptionOptions(qos: qos)) }
+        let entries = subscriptions.map {
+            SubscribePacket.Entry(filter: $0.filter, options: SubscriptionOptions(qos: qos))
+        }
         SubscribePacket(packetIdentifier: 1, subscriptions: entries)
             .encode(to: connection.output, version: connection.version)
         return false
@@ -35,7 +36,7 @@ final class Subscriber: ClientRole {
             let message = try PublishView.parse(body: body, flags: header.flags, version: version, from: .server)
             // A QoS 2 packet that is repeated before its PUBREL is not a second delivery. [MQTT-4.3.3-10]
             let isRepeat = message.qos == .exactlyOnce && mark(message.packetIdentifier, unreleased: true)
-            if !isRepeat, let stamp = audit.record(message, receiver: receiver, now: now) {
+            if !isRepeat, let stamp = audit.record(message, receiver: receiver(of: message.topic), now: now) {
                 publishers?.delivered(stamp, now: now)
             }
             if message.qos != .atMostOnce {
@@ -52,6 +53,10 @@ final class Subscriber: ClientRole {
             return true
         }
         return false
+    }
+
+    private func receiver(of topic: Bytes) -> Int {
+        (subscriptions.dropFirst().first { $0.matches(topic) } ?? subscriptions[0]).receiver
     }
 
     private func check(_ reason: ReasonCode) throws {

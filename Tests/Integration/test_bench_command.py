@@ -149,7 +149,7 @@ class ScriptedClient(socketserver.StreamRequestHandler):
                 server.subscriber = self.wfile
                 self.wfile.write(b"\x90\x03" + body[:2] + body[-1:] + server.greeting)
             elif first == 0xC0:
-                self.wfile.write(b"\xd0\x00")
+                self.wfile.write(b"\xd0\x00" + server.after_ping)
                 if server.ends_at_ping:
                     return
             elif first >> 4 == 3:
@@ -162,11 +162,11 @@ class ScriptedClient(socketserver.StreamRequestHandler):
 
 
 @contextlib.contextmanager
-def scripted(order=(), greeting=b"", connack=CONNACK, ack=b"", ends_at_ping=False):
+def scripted(order=(), greeting=b"", connack=CONNACK, ack=b"", ends_at_ping=False, after_ping=b""):
     """A broker that collects ten messages and delivers those numbered in `order`; `greeting` follows its SUBACK."""
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), ScriptedClient) as server:
         vars(server).update(order=order, greeting=greeting, connack=connack, ack=ack, ends_at_ping=ends_at_ping)
-        server.published, server.daemon_threads = [], True
+        server.published, server.daemon_threads, server.after_ping = [], True, after_ping
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server.server_address[1]
@@ -191,6 +191,39 @@ def test_sub_counts_the_gaps_between_its_first_and_last_message():
     with scripted(greeting=b"".join(map(stamped, [101, 100, 102, 106, 104, 104, 107]))) as port:
         report = bench("sub", port, "-V 3.1.1 -c 1 -q 1 -L 7", code=1)
     assert delivery(report) == (7, 2, 1, 2)
+
+
+def test_sub_waits_for_the_gaps_of_a_shared_subscription_and_opens_no_further_ones():
+    with scripted(greeting=stamped(0) + stamped(2), after_ping=stamped(9) + stamped(1)) as port:
+        report = bench("sub", port, "-V 3.1.1 -c 1 -q 1 -k 2 -L 2 -t $share/g/t --drain-timeout 30")
+    assert delivery(report) == (3, 0, 0, None)
+
+
+def test_sub_reports_a_gap_of_a_shared_subscription_that_stays_open():
+    with scripted(greeting=stamped(0) + stamped(2)) as port:
+        report = bench("sub", port, "-V 3.1.1 -c 1 -q 1 -L 2 -t $share/g/t --drain-timeout 0.1", code=1)
+    assert delivery(report) == (2, 1, 0, None)
+
+
+def test_sub_counts_a_plain_filter_beside_a_shared_one_for_each_client(shared_broker, opened):
+    publisher = opened("publisher")
+    flags = "-c 3 -q 2 -L 4 -I mixed%i -t mixed/a/# $share/g/mixed/b/# --json"
+    command = [binary(), *arguments("sub", shared_broker.port, flags)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        try:
+            wait_for(lambda: shared_broker.ctl("subscriptions", "list").stdout.count("mixed/") == 6)
+            for number, topic in enumerate(["mixed/a/1", "mixed/b/1"]):
+                publisher.publish(topic, b"SLB1" + struct.pack(">IIQQ", 7, number, 0, time.time_ns()), qos=2)
+            assert delivery(json.loads(process.communicate(timeout=60)[0])) == (4, 0, 0, None)
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize("filters", ["a/# a", "a/+ +/b", "$share/g/a $share/h/a", "a/%i a/2"])
+def test_sub_refuses_overlapping_filters(filters):
+    with scripted() as port:
+        result = run_sluice(*arguments("sub", port, f"-c 3 --duration 0 -t {filters}"), check=False)
+    assert (result.returncode, "overlap" in result.stderr) == (2, True)
 
 
 def test_a_qos_2_packet_repeated_before_its_release_is_no_duplicate_but_a_second_delivery_is():

@@ -114,7 +114,13 @@ struct BenchArguments: ParsableArguments {
                 throw ValidationError("'\(filter)' is not a valid topic filter.")
             }
         }
-        return SubscriberOptions(count: count, filters: filters, qos: try level(qos))
+        guard !filters.isEmpty else { throw ValidationError("--topic needs a topic filter.") }
+        let options = SubscriberOptions(count: count, filters: filters, qos: try level(qos))
+        if let (first, second) = options.overlappingFilters(client: client) {
+            throw ValidationError(
+                "'\(first)' and '\(second)' overlap, so duplicates cannot be counted. Use one run for each.")
+        }
+        return options
     }
 
     static func level(_ qos: Int) throws -> QoS {

@@ -41,9 +41,13 @@ struct BenchCommands: ParsableCommand {
         @Option(name: .shortAndLong, help: "0, 1 or 2.") var qos = 0
         @Option(name: [.customShort("L"), .long], help: "End after this many messages in total; 0 for no limit.")
         var limit = 0
+        @Option(help: "Seconds that the end of the run waits for the next message missing in a shared subscription.")
+        var drainTimeout = 5.0
 
         func run() throws {
             var options = try common.options(limit: limit)
+            options.drainTimeout = try BenchArguments.nanoseconds(
+                "--drain-timeout", drainTimeout, unit: 1e9, max: 86400)
             options.subscribers = try BenchArguments.subscribers(common.count, topic, qos: qos, client: options.client)
             try common.execute(options)
         }
