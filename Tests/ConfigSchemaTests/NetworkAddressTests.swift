@@ -50,16 +50,16 @@ struct NetworkAddressTests {
         let configuration = try #require(
             BrokerConfiguration.load(file: "sluice.yaml", environment: environment).configuration)
         let listeners = configuration.listeners
-        #expect(listeners.map(\.proxy.mode) == [.on, .auto, .off])
-        #expect(listeners[0].proxy.timeout == .seconds(5))
+        #expect(listeners.map(\.proxyMode) == [.on, .auto, .off])
+        #expect(listeners[0].proxyTimeout == 5000)
         #expect(
-            listeners.map { $0.proxy.trustedAddresses.description }
+            listeners.map { $0.trustedAddresses.description }
                 == ["[10.0.0.0/8]", "[127.0.0.0/8, ::1/128]", "[127.0.0.0/8, ::1/128]"])
         #expect(listeners[1].bind.description == "unix:/run/b.sock")
-        #expect(listeners[1].rates.connections == .at(Rate(count: 100, per: .seconds(1))))
-        #expect(listeners[1].rates.client.bytes == .at(Rate(count: 1 << 20, per: .seconds(1))))
-        #expect(listeners[2].rates.client.messages == .at(Rate(count: 10, per: .seconds(60))))
-        #expect(listeners[2].rates.connections == .infinity)
+        #expect(listeners[1].connectionRate == TokenRate(burst: 100, perMillisecond: 0.1))
+        #expect(listeners[1].clientRates.bytes == TokenRate(burst: 1_048_576, perMillisecond: 1048.576))
+        #expect(listeners[2].clientRates.messages == TokenRate(burst: 10, perMillisecond: 10.0 / 60 / 1000))
+        #expect(listeners[2].connectionRate == nil)
     }
 
     @Test(arguments: [

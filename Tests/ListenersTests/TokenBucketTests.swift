@@ -1,10 +1,11 @@
+import ConfigSchema
 import Listeners
 import Buffers
 import Testing
 
 @Suite struct TokenBucketTests {
     /// 10 in a second.
-    private let rate = TokenBucket.Rate(burst: 10, perMillisecond: 0.01)
+    private let rate = TokenRate(burst: 10, perMillisecond: 0.01)
 
     /// Whether the bucket gives exactly so many.
     private func takes(_ count: Int, _ bucket: inout TokenBucket, now: Int64) -> Bool {

@@ -1,3 +1,4 @@
+import ConfigSchema
 package import Broker
 package import Cluster
 import Dispatch

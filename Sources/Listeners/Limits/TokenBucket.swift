@@ -1,27 +1,16 @@
+package import ConfigSchema
 import Synchronization
 
 /// So many in a time: tokens that come at an even rate, up to as many as the rate says for its time.
 package struct TokenBucket: Sendable {
-    /// A rate as the configuration says it.
-    package struct Rate: Sendable {
-        /// Tokens that a full bucket holds.
-        package var burst: Double
-        package var perMillisecond: Double
-
-        package init(burst: Double, perMillisecond: Double) {
-            self.burst = burst
-            self.perMillisecond = perMillisecond
-        }
-    }
-
-    private let rate: Rate
+    private let rate: TokenRate
     /// Below zero after more has come than there were tokens for.
     private var tokens: Double
     private var updatedAt: Int64
 
     /// Full at first.
     /// - Parameter now: monotonic milliseconds, as everywhere here.
-    package init(_ rate: Rate, now: Int64) {
+    package init(_ rate: TokenRate, now: Int64) {
         self.rate = rate
         tokens = rate.burst
         updatedAt = now
@@ -49,14 +38,6 @@ package struct TokenBucket: Sendable {
         tokens = min(rate.burst, tokens + Double(now - updatedAt) * rate.perMillisecond)
         updatedAt = now
     }
-}
-
-/// How much may be received: by one client, or by all of a listener together.
-package struct ReceiveRates: Sendable {
-    package var messages: TokenBucket.Rate?
-    package var bytes: TokenBucket.Rate?
-
-    package init() {}
 }
 
 /// What is left of ``ReceiveRates``.
