@@ -230,8 +230,9 @@ conformance-page: ## write docs/conformance.md: MQTT's statements, the code and 
 	@python3 scripts/conformance-page.py
 
 .PHONY: check-imports
-check-imports: ## compare the imports in the sources with the arrows in Package.swift
+check-imports: ## compare the imports in the sources with the arrows in Package.swift, and check the order of Broker's folders
 	@SWIFT="$(SWIFT)" python3 scripts/check-imports.py
+	@python3 scripts/check-folders.py
 
 .PHONY: format-check
 format-check: ## say what `make format` would change

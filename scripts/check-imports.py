@@ -38,6 +38,10 @@ FORBIDDEN = [
     ("Sources/Broker/Session", [FOUNDATION_NAME], "the session is on the message path"),
     ("Sources/Broker/Router", [FOUNDATION_NAME], "the router is on the message path"),
     ("Sources/Broker/Publish", [FOUNDATION_NAME], "the pipeline is on the message path"),
+    ("Sources/Broker/Messages", [FOUNDATION_NAME], "it is on the message path"),
+    ("Sources/Broker/Output", [FOUNDATION_NAME], "it is on the message path"),
+    ("Sources/Broker/Delivery", [FOUNDATION_NAME], "it is on the message path"),
+    ("Sources/Broker/Lifecycle", [FOUNDATION_NAME], "it is on the message path"),
 ]
 
 IMPORT = re.compile(

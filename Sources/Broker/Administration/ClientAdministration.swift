@@ -26,15 +26,17 @@ package struct ClientAdministration: Sendable {
     /// - Returns: false if it has no session here.
     package func kick(_ clientID: String) throws(ShardTimeout) -> Bool {
         try !withSessions(of: [clientID]) { shard, session in
-            shard.kick(session, reason: .kicked)
+            shard.sessions.kick(session, reason: .kicked, publishesWill: true)
         }.isEmpty
     }
 
     /// Subscribes a connected client. No authorization source is asked.
     /// - Returns: nil if it is not connected here; otherwise why each subscription was refused, or nil for one that was not.
     package func subscribe(_ clientID: String, to wanted: [SubscriptionStatus]) throws(ShardTimeout) -> [String?]? {
-        try withSessions(of: [clientID], stores: true) { _, session in
-            session.connection.map { connection in wanted.map { connection.subscribe($0, session: session) } }
+        try withSessions(of: [clientID], stores: true) { shard, session in
+            (session.connection as? Connection).map { connection in
+                wanted.map { Self.subscribe(connection, to: $0, session: session, on: shard) }
+            }
         }.first ?? nil
     }
 
@@ -42,13 +44,32 @@ package struct ClientAdministration: Sendable {
     package func unsubscribe(_ clientID: String, from filters: [String]) throws(ShardTimeout) -> Bool {
         try !withSessions(of: [clientID], stores: true) { shard, session in
             for filter in filters {
-                if let connection = session.connection {
-                    _ = connection.unsubscribe(filter, session: session, properties: Properties())
+                if let connection = session.connection as? Connection {
+                    _ = shard.handlers.subscriptions.unsubscribe(filter, for: connection, properties: Properties())
                 } else if let subscription = session.subscriptions[ByteString(filter)] {
-                    shard.end(subscription, of: session)
+                    shard.sessions.end(subscription, of: session)
                 }
             }
         }.isEmpty
+    }
+
+    /// - Returns: why the subscription was refused; nil if it was not.
+    private static func subscribe(
+        _ connection: Connection, to wanted: SubscriptionStatus, session: Session, on shard: Shard
+    ) -> String? {
+        guard ExclusiveFilter.inner(wanted.filter) == nil else { return "only the client can subscribe exclusively" }
+        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength,
+            !wanted.filter.hasPrefix("$share/") || SharedFilter(wanted.filter) != nil
+        else { return ReasonCode.topicFilterInvalid.eventName }
+        if let refusal = shard.handlers.subscriptions.refusal(of: wanted.filter, in: session) {
+            return refusal.eventName
+        }
+        let options = DeliveryOptions(
+            qos: min(UInt8(clamping: wanted.qos), shard.context.settings.maxQoS), noLocal: wanted.noLocal,
+            retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
+        let subscription = Subscription(session: session, filter: wanted.filter, options: options)
+        return shard.handlers.subscriptions.add(subscription, for: connection)
+            ? nil : "the subscription cannot be stored"
     }
 
     /// Runs `body` for each session on the shard that owns it, following sessions that are moving between shards.
@@ -67,7 +88,7 @@ package struct ClientAdministration: Sendable {
             let calls = Dictionary(grouping: found, by: \.2).map { owner, sessions in
                 let work: @Sendable (Shard) -> [(Int, Value)] = { shard in
                     sessions.compactMap { index, session, _ in
-                        shard.sessions[ObjectIdentifier(session)].map { (index, body(shard, $0)) }
+                        shard.sessions.contains(session) ? (index, body(shard, session)) : nil
                     }
                 }
                 return stores
@@ -78,25 +99,6 @@ package struct ClientAdministration: Sendable {
             }
         }
         return clientIDs.indices.compactMap { values[$0] }
-    }
-}
-
-extension Connection {
-    /// - Returns: why the subscription was refused; nil if it was not.
-    fileprivate func subscribe(_ wanted: SubscriptionStatus, session: Session) -> String? {
-        guard ExclusiveFilter.inner(wanted.filter) == nil else { return "only the client can subscribe exclusively" }
-        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength,
-            !wanted.filter.hasPrefix("$share/") || SharedFilter(wanted.filter) != nil
-        else { return ReasonCode.topicFilterInvalid.eventName }
-        if let refusal = refusal(of: wanted.filter, session: session) { return refusal.eventName }
-        let options = DeliveryOptions(
-            qos: min(UInt8(clamping: wanted.qos), shard.settings.maxQoS), noLocal: wanted.noLocal,
-            retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
-        let subscription = Subscription(session: session, filter: wanted.filter, options: options)
-        guard shard.save(subscription, of: session) else { return "the subscription cannot be stored" }
-        sendRetained(
-            subscription, isNew: install(subscription, in: session, properties: Properties()), session: session)
-        return nil
     }
 }
 

@@ -1,4 +1,5 @@
 import Access
+import Listeners
 import Topics
 
 /// A copy of a session's state, for administration. Making it takes constant time.
@@ -28,7 +29,7 @@ package struct ClientStatus: Sendable {
     private let subscriptionTable: [ByteString: Subscription]
 
     init(_ session: Session, shard: Shard) {
-        let connection = session.connection
+        let connection = session.connection as? Connection
         clientID = session.clientID
         rawUsername = session.username
         peerHost = session.publisher.peerHost
@@ -36,15 +37,15 @@ package struct ClientStatus: Sendable {
         listener = connection?.listener.id
         protocolVersion = connection.map { Int($0.version.rawValue) } ?? 0
         cleanStart = session.isCleanStart
-        keepAlive = connection?.connect.map { Int($0.keepAlive) } ?? 0
+        keepAlive = connection?.terms.connect.map { Int($0.keepAlive) } ?? 0
         sessionExpiryInterval = session.expiryInterval
         subscriptionTable = session.subscriptions
-        inflight = session.inflight.count + (session.durable?.resend.count ?? 0)
-        queued = session.queue.count + (session.durable?.waiting ?? 0)
+        inflight = session.inflight.count + (session.persisted?.resendCount ?? 0)
+        queued = session.queue.count + (session.persisted?.queuedCount ?? 0)
         awaitingRelease = session.awaitingRelease.count
         statistics = session.statistics
-        received = connection?.received ?? ConnectionTraffic()
-        sent = connection?.sent ?? ConnectionTraffic()
+        received = connection?.reader.traffic ?? ConnectionTraffic()
+        sent = connection?.writer.traffic ?? ConnectionTraffic()
         createdAt = session.createdAt
         connectedAt = connection?.connectedAt
         self.shard = shard.index

@@ -119,22 +119,19 @@ package struct MessageInjector: Sendable {
         _ batch: ArraySlice<Prepared>, _ publisher: Publisher, _ stopsAtFailure: Bool, on shard: Shard,
         _ finish: @escaping @Sendable ([Outcome]) -> Void
     ) {
-        guard !shard.isDraining, shard.node.letsClientsIn, !shard.isAnyBehind() else { return finish([]) }
+        guard !shard.context.isDraining, shard.persistence?.acceptsClients ?? true, !shard.handlers.flow.isAnyBehind()
+        else { return finish([]) }
         var outcomes: [Outcome] = []
         for message in batch {
             guard let outcome = publish(message, publisher, on: shard) else { break }
             outcomes.append(outcome)
             if stopsAtFailure, outcome.isFailure { break }
         }
-        shard.forgetStorageTouch()
-        guard let durable = shard.durable, batch.contains(where: { $0.draft.qos > 0 }) else { return finish(outcomes) }
-        durable.whenStored { [unowned shard, outcomes] isStored in
-            guard isStored else { return finish(outcomes.map { _ in notStored }) }
-            // The other shards have committed their parts to the same WAL.
-            shard.execute { shard in
-                shard.durable?.requireCommitted()
-                shard.durable?.whenLogged { finish(outcomes) }
-            }
+        guard let persistence = shard.persistence, batch.contains(where: { $0.draft.qos > 0 }) else {
+            return finish(outcomes)
+        }
+        persistence.whenStoredAndLogged { [outcomes] isStored in
+            finish(isStored ? outcomes : outcomes.map { _ in notStored })
         }
     }
 
@@ -142,27 +139,30 @@ package struct MessageInjector: Sendable {
 
     private static func publish(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Outcome? {
         let draft = prepared.draft
-        let route = withBytes(draft.topic) { topic in
-            let hash = topicHash(topic)
-            return shard.cachedRoute(topic, hash: hash)?.takeUnretainedValue() ?? shard.readRoute(topic, hash: hash)
-        }
+        let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
         guard route.rules == nil || draft.bypassesRules || !shard.rules.isCongested else { return nil }
-        if draft.qos > 0, shard.durable?.refuses == true, route.isStored || draft.isRetained && !draft.payload.isEmpty {
+        if draft.qos > 0, shard.persistence?.refusesWrites == true,
+            route.isStored || draft.isRetained && !draft.payload.isEmpty
+        {
             shard.counters.storageRefused.add(1)
             return notStored
         }
         let message = makeMessage(
-            draft, prepared.properties, publisher, id: shard.nextMessageID(), receivedAt: shard.wall, on: shard)
-        let (invalid, full) = (shard.counters.topicsRefused.current, shard.counters.delayedFull.current)
-        shard.forgetStorageTouch()
+            draft, prepared.properties, publisher, id: shard.context.nextMessageID(), receivedAt: shard.context.wall,
+            on: shard)
         shard.counters.injected.add(1)
         // Bypassing the rules bypasses the retainer, too.
-        if draft.bypassesRules, draft.isRetained { withExtendedLifetime(message) { shard.retain(message.view) } }
-        let hadSubscribers = shard.publish(message)
-        if shard.counters.topicsRefused.current != invalid { return .invalid("the special topic is invalid") }
-        if shard.counters.delayedFull.current != full { return .failed("the store of delayed messages is full") }
-        if shard.durable?.takeRefusal() == true, draft.qos > 0 { return notStored }
-        return .accepted(id: message.header.id.hex, hadSubscribers: hadSubscribers)
+        let retained =
+            draft.bypassesRules && draft.isRetained
+            ? withExtendedLifetime(message) { shard.retained.retain(message.view) } : []
+        let outcome = shard.pipeline.publish(message)
+        switch outcome.rejection {
+        case .invalidTopic: return .invalid("the special topic is invalid")
+        case .delayedStoreFull: return .failed("the store of delayed messages is full")
+        case nil: break
+        }
+        if retained.union(outcome.storage).contains(.refused), draft.qos > 0 { return notStored }
+        return .accepted(id: message.header.id.hex, hadSubscribers: outcome.hadSubscribers)
     }
 
     /// - Parameter id: nil for a new one.
@@ -170,7 +170,8 @@ package struct MessageInjector: Sendable {
         -> Message
     {
         makeMessage(
-            draft, encoded(draft.properties), publisher, id: id ?? shard.nextMessageID(), receivedAt: receivedAt,
+            draft, encoded(draft.properties), publisher, id: id ?? shard.context.nextMessageID(),
+            receivedAt: receivedAt,
             on: shard)
     }
 
@@ -182,7 +183,8 @@ package struct MessageInjector: Sendable {
         traits.bypassesHooks = draft.bypassesRules
         let lifetime = draft.properties.messageExpiryInterval.map { Int64($0) * 1000 }
         if let lifetime = lifetime
-            ?? (shard.settings.messageExpiryInterval == .max ? nil : shard.settings.messageExpiryInterval)
+            ?? (shard.context.settings.messageExpiryInterval == .max
+                ? nil : shard.context.settings.messageExpiryInterval)
         {
             traits.expiresAt = receivedAt + lifetime
         }

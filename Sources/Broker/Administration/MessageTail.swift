@@ -2,52 +2,6 @@ import Buffers
 import MQTTCodec
 import Topics
 
-/// A copy of a message, for administration.
-package struct MessageStatus: Sendable {
-    package let id: String
-    package let topic: String
-    package let payload: [UInt8]
-    package let qos: Int
-    package let isRetained: Bool
-    /// Milliseconds since 1970.
-    package let receivedAt: Int64
-    /// Nil where the publisher did not travel with the message.
-    package let clientID: String?
-
-    init(_ message: Message, withPayload: Bool) {
-        (topic, payload) = withExtendedLifetime(message) {
-            (String(decoding: message.view.topic, as: UTF8.self), withPayload ? Array(message.view.payload) : [])
-        }
-        id = message.header.id.hex
-        qos = Int(message.traits.qos)
-        isRetained = message.traits.isRetained
-        receivedAt = message.traits.receivedAt
-        clientID = message.header.publisher?.clientID
-    }
-}
-
-/// Holds the messages for a ``MessageTail`` until they are read; what does not fit is skipped. Confined to the first shard.
-final class TailBuffer {
-    private static let maxMessages = 1000
-    private static let maxBytes = 4 << 20
-
-    private var messages: [Message] = []
-    private var bytes = 0
-    private var skipped = 0
-
-    func append(_ message: MessageView, shared: Message?) {
-        guard messages.count < Self.maxMessages, bytes < Self.maxBytes else { return skipped += 1 }
-        let message = shared ?? Message.make(copying: message)
-        messages.append(message)
-        bytes += message.byteCount
-    }
-
-    func take() -> (messages: [MessageStatus], skipped: Int) {
-        defer { (messages, bytes, skipped) = ([], 0, 0) }
-        return (messages.map { MessageStatus($0, withPayload: true) }, skipped)
-    }
-}
-
 /// Receives a filter's messages from the whole cluster, as a subscriber without a connection, until it is released.
 package final class MessageTail: Sendable {
     private let node: BrokerNode
@@ -66,9 +20,9 @@ package final class MessageTail: Sendable {
             returning: { shard in
                 let name = "http_api"
                 let session = Session(
-                    id: shard.nextSessionID(), clientID: name,
+                    id: shard.context.nextSessionID(), clientID: name,
                     publisher: Publisher(clientID: name, username: nil, peerHost: "", peerName: ""), shard: shard.index,
-                    now: shard.wall)
+                    now: shard.context.wall)
                 session.tail = TailBuffer()
                 return Subscription(session: session, filter: filter, options: DeliveryOptions(qos: 2))
             }
@@ -76,12 +30,12 @@ package final class MessageTail: Sendable {
         self.node = node
         self.subscription = subscription
         // After both properties are set, so that `deinit` removes the subscription if this times out.
-        try ShardCall(on: shard, returning: { $0.router.add(subscription) }).wait()
+        try ShardCall(on: shard, returning: { _ in node.router.add(subscription) }).wait()
     }
 
     deinit {
-        node.shards.first?.execute { [subscription] shard in
-            shard.router.remove(subscription)
+        node.shards.first?.execute { [subscription, router = node.router] _ in
+            router.remove(subscription)
             subscription.session.isTerminated = true
             subscription.session.tail = nil
         }
@@ -90,7 +44,10 @@ package final class MessageTail: Sendable {
     /// The messages since the last call. Blocks; not for a shard's thread.
     package func read() throws(ShardTimeout) -> (messages: [MessageStatus], skipped: Int) {
         guard let shard = node.shards.first else { throw ShardTimeout(shard: 0) }
-        return try ShardCall(on: shard, returning: { [subscription] _ in subscription.session.tail?.take() ?? ([], 0) })
-            .wait()
+        let call = ShardCall(on: shard) { [subscription] _, finish in
+            let (messages, skipped) = subscription.session.tail?.take() ?? ([], 0)
+            finish((messages.map { MessageStatus($0, withPayload: true) }, skipped))
+        }
+        return try call.wait()
     }
 }

@@ -88,7 +88,7 @@ package struct QueuedMessageSearch {
 
     private static func candidate(_ session: Session, topic: String) -> Candidate? {
         let count = session.queue.count + session.inflight.count
-        guard count > 0 || session.durable?.hasWaiting == true else { return nil }
+        guard count > 0 || session.persisted?.hasWaiting == true else { return nil }
         // This only sets the order, so a session with very many subscriptions need not be matched in full.
         let subscribes = session.subscriptions.values.prefix(64).contains { subscription in
             withBytes(subscription.topicFilter) { filter in
@@ -118,7 +118,9 @@ package struct QueuedMessageSearch {
         if isInflight || session.queue.contains(id) {
             return .holder(Holder(clientID: session.clientID, isInflight: isInflight, isConnected: isConnected))
         }
-        guard let stage = shard.durable, let stored = session.durable, stored.hasWaiting else { return .nothing }
+        guard let stage = (shard.persistence as? PersistentShard)?.durable, let stored = DurableSession.of(session),
+            stored.hasWaiting
+        else { return .nothing }
         stage.commit()
         return .stored(
             StoredPart(

@@ -1,169 +1,366 @@
 import Access
 import Buffers
 import Listeners
+import Logging
 import MQTTCodec
 
-struct AwaitedAnswers: OptionSet {
-    let rawValue: UInt8
-    static let decision = AwaitedAnswers(rawValue: 1)
-    static let nodes = AwaitedAnswers(rawValue: 2)
-    static let room = AwaitedAnswers(rawValue: 4)
-}
-
-/// One network connection: bytes → packets → what they ask for. Confined to its shard's thread.
+/// One client connection: its state, its pause reasons and its deadlines. Confined to its shard.
 ///
-/// The packet handlers stand in the extensions, one file a concern. PUBLISH and its acknowledgements are read in place;
-/// everything else is decoded into values.
-final class Connection: Hashable, TransportDelegate {
-    enum Phase {
-        case awaitingConnect
-        /// Somebody else is asked who the client is; nothing is read meanwhile.
-        case authenticating
-        /// The client has to answer a challenge with an AUTH before it is let in.
-        case exchanging
-        /// The session is on its way from another shard; nothing is read meanwhile.
-        case awaitingSession
-        case connected
-        case closed
-    }
+/// A ``PacketReader`` frames its input and a ``PacketWriter`` encodes its output. The shard's ``PacketHandlers`` act on
+/// the packets; each keeps its per-connection state in a value here that only it can change.
+final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, SessionClient {
+    /// Milliseconds that a closing connection may take to write its output, and then to wait for the peer's close.
+    private static let flushTimeout: Int64 = 5000
+    private static let lingerTimeout: Int64 = 2000
 
-    /// Held, since a constant costs no counting of references where it is used. The shard's list, which holds the connection, is emptied
-    /// at the latest when its thread has ended.
-    let shard: Shard
-    /// Set once, by the transport that made the connection.
-    var transport: Transport
-    /// Bytes that the client has not taken, from which on messages wait in its session.
-    var highWaterMark: Int
-    /// Bytes that the client has not taken, from which on nothing more is read from it: messages and answers to it.
-    var answerLimit: Int { highWaterMark + shard.settings.maxPacketSize + 64 * 1024 }
-    /// Milliseconds; `.max` for none.
-    let sendTimeout: Int64
     let endpoints: Endpoints
     let listener: ListenerContext
-    var phase = Phase.awaitingConnect
-    var version = ProtocolVersion.v5
-    /// See ``ConnectPacket/isBridge``.
-    var isBridge = false
-    var connect: ConnectPacket?
-    /// Its CONNECT is being handled, and what follows it will be read by whoever has read that.
-    var isConnecting = false
-    var hasAssignedClientID = false
-    /// What the client's DISCONNECT brought.
-    var disconnectProperties = Properties()
-    var session: Session? {
-        didSet { uncountedSession = session.map { Unmanaged.passUnretained($0) } }
-    }
-    /// The same for the message path.
-    private(set) var uncountedSession: Unmanaged<Session>?
-    var connectedAt: Int64 = 0
-    var received = ConnectionTraffic()
-    var sent = ConnectionTraffic()
-
-    // Who the client is and what it may do: `Connection+Access.swift`.
-    var access: ClientAccess?
-    var decisions: ConnectionDecisions?
-    var allowedPublishes = AllowedPublishes()
-    /// What others have been asked; nothing is read meanwhile.
-    private(set) var awaited: AwaitedAnswers = []
-    /// Somebody else is asked whether the packet at the front may be.
-    var isAwaitingDecision: Bool {
-        get { awaited.contains(.decision) }
-        set { if newValue { awaited.insert(.decision) } else { awaited.remove(.decision) } }
-    }
-    /// Other nodes are asked whether somebody has the exclusive filters that the client wants.
-    var isAwaitingNodes: Bool {
-        get { awaited.contains(.nodes) }
-        set { if newValue { awaited.insert(.nodes) } else { awaited.remove(.nodes) } }
-    }
-    /// The message at the front is for a link, or the log, that takes nothing more just now.
-    var isAwaitingRoom: Bool {
-        get { awaited.contains(.room) }
-        set { if newValue { awaited.insert(.room) } else { awaited.remove(.room) } }
-    }
-    /// Monotonic milliseconds: when the client's credentials end, and when an authentication is given up.
-    var credentialsEndAt: Int64 = .max
-    var authenticationEndsAt: Int64 = .max
-    /// Nil for a client that named no Authentication Method.
-    var authentication: EnhancedAuthentication?
-
-    // What was agreed in CONNECT and CONNACK.
-    var keepAliveLimit: Int64 = 0
-    var receiveMaximum = 0
-    /// QoS 2 messages that may wait for their PUBREL, as CONNACK said.
-    var receiveLimit = 0
-    var maximumPacketSize = Int.max
-    /// Aliases that the client lets us set; 0 before version 5.0.
-    var outboundAliasMaximum = 0
-    /// Made with the first message that gets one.
-    var outboundAliases: OutboundAliases?
-    /// Alias → topic, as the client set them. [MQTT-3.3.2-7]
-    var inboundAliases: [UInt16: [UInt8]] = [:]
-    var inboundAliasBytes = 0
-    /// What the topics of all of a client's aliases may take: 65,535 of the longest topics would be 4 GiB.
-    static let maximumAliasBytes = 4 * 1024 * 1024
-
-    // Bytes.
-    var out: OutputBuffer? {
-        didSet { uncountedOut = out.map { Unmanaged.passUnretained($0) } }
-    }
-    /// The same for the message path.
-    private(set) var uncountedOut: Unmanaged<OutputBuffer>?
-    /// Something that was written since the last tick waits for the log.
-    var isHeld = false
-    /// The first of the shard's holds that it waits for.
-    var heldSince: UInt64 = 0
-    /// Buffers that wait for the log, and their bytes: all that is written meanwhile goes behind them.
-    var heldCount = 0
-    var heldBytes = 0
-    var pending: OutputBuffer?
-    /// There when the transport has ended, and what it has brought is still being read.
-    var lastBytes: LastBytes?
-    var released: OutputBuffer?
-    var isDirty = false
-    var isPausedByPressure = false
-    /// A full sink is among the causes of that.
-    var waitsForSink = false
-    /// What waits is looked at again in a moment: see ``Shard/awaitsReunion(_:_:_:)``.
-    var isLookedAtAgain = false
-    /// Not read from until the client has taken its answers.
-    var isPausedByBacklog = false
-    /// Not read from until its rates allow it; ``limiter`` knows when.
-    var isPausedByRate = false
+    let writer: PacketWriter
+    let reader: PacketReader
     let limiter: ReceiveLimiter?
-    var closesAfterFlush = false
-    /// Has been told why it has to go.
-    var hasReason = false
-    /// Monotonic milliseconds at which the last whole packet came.
-    var lastReceived: Int64
-    let acceptedAt: Int64
-    /// What had been sent when unacknowledged messages were last looked at.
-    var retryMark: UInt64 = 0
-    /// Monotonic milliseconds at which the client last took something, while it is behind.
-    var lastTaken: Int64 = 0
-    var isStalled = false
-    /// Where the shard's wheel holds this connection.
+
+    private(set) var state = ConnectionState.awaitingConnect
+    private(set) var pauseReasons: PauseReasons = []
+    private(set) var session: Session? {
+        didSet { unretainedSession = session.map { Unmanaged.passUnretained($0) } }
+    }
+    /// Owned by ``session``. [ADR-0016]
+    private(set) var unretainedSession: Unmanaged<Session>?
+
+    var terms = ConnectTerms()
+    var authentication = AuthenticationState()
+    var authorization = AuthorizationState()
+    var inboundAliases = InboundAliases()
+    var retry = RetryState()
+    /// Where the ``DeadlineWheel`` holds this connection.
     var wheelPlace: (slot: Int, position: Int)?
 
-    /// - Parameter acceptedAt: monotonic milliseconds from which the time for its CONNECT runs, where that is not now.
-    init(shard: Shard, transport: Transport, endpoints: Endpoints, listener: ListenerContext, acceptedAt: Int64? = nil)
-    {
-        self.shard = shard
+    private let context: ShardContext
+    private let handlers: PacketHandlers
+    private let transport: Transport
+    /// Monotonic milliseconds.
+    private let acceptedAt: Int64
+
+    /// - Parameter acceptedAt: monotonic milliseconds from which the CONNECT timeout runs; nil for the current tick.
+    init(
+        transport: Transport, endpoints: Endpoints, listener: ListenerContext, acceptedAt: Int64?,
+        handlers: PacketHandlers, output: OutputQueue, context: ShardContext
+    ) {
+        self.context = context
+        self.handlers = handlers
         self.transport = transport
         self.endpoints = endpoints
         self.listener = listener
-        highWaterMark = listener.highWaterMark
-        sendTimeout = listener.sendTimeout
-        limiter = listener.makeLimiter(now: shard.now)
-        lastReceived = shard.now
-        self.acceptedAt = acceptedAt ?? shard.now
-        shard.connections.insert(self)
-        shard.keepAlive.add(self, at: self.acceptedAt + shard.settings.idleTimeout)
+        self.acceptedAt = acceptedAt ?? context.now
+        writer = PacketWriter(
+            transport: transport, highWaterMark: listener.highWaterMark, sendTimeout: listener.sendTimeout,
+            queue: output, context: context)
+        reader = PacketReader(context: context)
+        limiter = listener.makeLimiter(now: context.now)
+        writer.delegate = self
+        handlers.connections.insert(self, deadline: self.acceptedAt + context.settings.idleTimeout)
     }
 
-    deinit { allowedPublishes.deallocate() }
+    deinit { authorization.deallocate() }
 
     static func == (a: Connection, b: Connection) -> Bool { a === b }
     func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 
+    @inline(__always)
+    var version: ProtocolVersion { writer.version }
     var isV5: Bool { version == .v5 }
+
+    // MARK: State
+
+    /// Moves between the states of the handshake.
+    func advance(to next: ConnectionState) {
+        assert(next.rawValue <= ConnectionState.awaitingSession.rawValue, "Later states have their own methods.")
+        transition(to: next)
+        if next == .authenticating { transport.pauseReading() }
+    }
+
+    /// Stops reading until the session is here, unless it already is.
+    func pauseWhileAwaitingSession() { if state == .awaitingSession { transport.pauseReading() } }
+
+    func attach(_ session: Session) {
+        assert(session.attachedShard == context.index, "A session and its connection are on one shard.")
+        self.session = session
+        session.connect(self, writer: writer)
+    }
+
+    func detachSession() { session = nil }
+
+    func markConnected() {
+        transition(to: .connected)
+        reader.markActivity()
+        scheduleDeadline()
+    }
+
+    private func transition(to next: ConnectionState) {
+        context.assertConfined()
+        assert(state.canBecome(next), "A connection does not go from \(state) to \(next).")
+        state = next
+    }
+
+    // MARK: Reading
+
+    /// Takes bytes from the transport, which are valid only during this call.
+    func receive(_ bytes: Bytes) {
+        context.assertConfined()
+        guard !state.hasEnded else { return }
+        context.counters.bytesReceived.add(bytes.count)
+        if let limiter {
+            limiter.uncounted += bytes.count
+            applyByteRate()
+        }
+        reader.receive(bytes, for: self)
+        if writer.backlog > maxBacklog { pauseForBacklog() }
+    }
+
+    /// Charges the received bytes to the rate limit, once the client is connected.
+    func applyByteRate() {
+        guard state == .connected, let limiter else { return }
+        if !limiter.countBytes(now: context.now) { handlers.flow.throttle(self) }
+    }
+
+    /// Handles one whole packet.
+    @inline(__always)
+    func handle(_ header: FrameHeader, body: Bytes) throws(ProtocolViolation) {
+        switch header.type {
+        case .publish:
+            try handlers.publishes.handle(body, flags: header.flags, from: self)
+            if let limiter, !pauseReasons.containsAny(of: .repeatsPacket), !limiter.receivedMessage(now: context.now) {
+                handlers.flow.throttle(self)
+            }
+        case .puback, .pubrec, .pubrel, .pubcomp:
+            try handlers.acknowledgements.handle(body, type: header.type, from: self)
+        default: try handlers.handleControlPacket(header, body: body, from: self)
+        }
+    }
+
+    @inline(__always)
+    var parsesPackets: Bool { state.readsPackets && !pauseReasons.containsAny(of: .stopsParsing) }
+
+    func pause(for reason: PauseReasons) {
+        pauseReasons.formUnion(reason)
+        transport.pauseReading()
+    }
+
+    /// Clears pause reasons. Reading continues with ``resumeIfPossible()`` or ``resumeInNextTick()``.
+    func clearPause(_ reasons: PauseReasons) { pauseReasons.subtract(reasons) }
+
+    /// Parses what has been received, then reads from the transport again.
+    func resumeIfPossible() {
+        guard state.readsPackets, pauseReasons.isEmpty else { return }
+        reader.parsePending(for: self)
+        guard !isKeptWaiting else { return }
+        guard reader.remainder == nil else {
+            return reader.receiveRemainder(for: self) ? resumeInNextTick() : abortAbandoned()
+        }
+        if writer.backlog > maxBacklog { pauseForBacklog() } else { transport.resumeReading() }
+    }
+
+    func resumeInNextTick() { handlers.scheduler.resume { self.resumeIfPossible() } }
+
+    /// Whether the broker, and not the client, is the reason that nothing is read.
+    var isKeptWaiting: Bool { !state.readsPackets || !pauseReasons.subtracting(.backlog).isEmpty }
+
+    /// Messages stop at the high-water mark. Responses stop only when the requests are no longer read.
+    private var maxBacklog: Int { writer.highWaterMark + context.settings.maxPacketSize + 64 * 1024 }
+
+    private func pauseForBacklog() {
+        if !pauseReasons.contains(.backlog), !state.hasEnded, reader.remainder == nil { pause(for: .backlog) }
+    }
+
+    // MARK: Writing
+
+    func transportClosed(_ reason: String) { abort(reason) }
+
+    func transportWritable() { writer.transportWritable() }
+
+    func backlogEased() {
+        guard pauseReasons.contains(.backlog) else { return }
+        clearPause(.backlog)
+        resumeInNextTick()
+    }
+
+    func outputDrained() {
+        switch state {
+        // Closing a socket that still receives data sends a reset, which can discard the reason before the client reads it.
+        case .lingering where transport.endWriting():
+            handlers.connections.setDeadline(context.now + Self.lingerTimeout, of: self)
+        case .lingering, .closing: closeTransport()
+        default: sendQueued()
+        }
+    }
+
+    func sendQueued() { unretainedSession?._withUnsafeGuaranteedRef { handlers.delivery.sendQueued(of: $0) } }
+
+    // MARK: SessionClient
+
+    var owner: String? { authorization.client?.owner }
+    var connectedAt: Int64 { terms.connectedAt }
+    var isAwaitingSession: Bool { state == .awaitingSession }
+    var numberIfAbandoned: UInt64? { reader.remainder != nil || transport.hasPeerEnded() ? endpoints.number : nil }
+
+    func enter(_ session: Session, isPresent: Bool) { handlers.admission.enter(self, session, isPresent: isPresent) }
+
+    func refuse(_ reason: ReasonCode, _ packet: ConnectPacket?) { handlers.admission.refuse(self, reason, packet) }
+
+    /// [MQTT-3.1.3-8]
+    func refuseSession(_ packet: ConnectPacket) {
+        guard state == .awaitingSession else { return }
+        log("A client was refused: the session belongs to another user.", clientID: packet.clientID)
+        refuse(.clientIdentifierNotValid, packet)
+    }
+
+    func dropAsStale(_ packet: ConnectPacket) {
+        log(
+            "A client has given up a connection for a newer one before it was let in; what it has sent is dropped.",
+            clientID: packet.clientID)
+        abortAbandoned()
+    }
+
+    // MARK: Deadlines
+
+    /// Closes the connection if its CONNECT, its authentication, its keep alive or its close is overdue.
+    func checkDeadline() {
+        switch state {
+        case .awaitingConnect:
+            // Counted from the accept, so that sending a CONNECT slowly gains no time.
+            let deadline = acceptedAt + context.settings.idleTimeout
+            guard context.now >= deadline else { return handlers.connections.setDeadline(deadline, of: self) }
+            close(reason: "idle_timeout", code: nil)
+        case .authenticating, .awaitingAuth:
+            guard context.now >= authentication.deadline else { return scheduleDeadline() }
+            refuse(state == .awaitingAuth ? .notAuthorized : .serverUnavailable, nil)
+        case .awaitingSession, .connected:
+            if context.now >= authentication.credentialsExpireAt, !handlers.authenticator.expireCredentials(of: self) {
+                return
+            }
+            if isKeptWaiting { reader.markActivity() }
+            if context.now >= authentication.deadline {
+                close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
+            } else if context.now >= nextDeadline {
+                close(reason: "keepalive_timeout", code: .keepAliveTimeout)
+            } else {
+                scheduleDeadline()
+            }
+        case .closing, .lingering, .closed: closeTransport()
+        }
+    }
+
+    func scheduleDeadline() { handlers.connections.setDeadline(nextDeadline, of: self) }
+
+    /// Monotonic milliseconds; `.max` for none. [MQTT-3.1.2-22] [MQTT3-3.1.2-24]
+    private var nextDeadline: Int64 {
+        let keepAlive = terms.keepAliveTimeout > 0 ? reader.lastActivity + terms.keepAliveTimeout : .max
+        return min(keepAlive, authentication.credentialsExpireAt, authentication.deadline)
+    }
+
+    // MARK: Closing
+
+    /// Reports a protocol violation where the version allows it, and closes. [MQTT-4.13.1-1] [MQTT3-4.8.0-1]
+    func fail(_ violation: ProtocolViolation) {
+        context.lines.info(
+            "A client broke the protocol.",
+            metadata: [
+                "client.id": "\((session?.clientID ?? "").escaped)", "client.peer": "\(endpoints.peerName)",
+                "mqtt.clause": "\(violation.clause)", "error": "\(violation.message.escaped)",
+            ])
+        switch state {
+        case .awaitingConnect:
+            guard let version = violation.connackVersion else {
+                return close(reason: violation.reason.eventName, code: nil)
+            }
+            writer.version = version
+            refuse(violation.reason, nil)
+        // No DISCONNECT precedes CONNACK. [MQTT-3.14.0-1]
+        case .awaitingAuth: refuse(violation.reason, terms.connect)
+        default: close(reason: violation.reason.eventName, code: violation.reason)
+        }
+    }
+
+    func close(reason: String, code: ReasonCode?) { close(reason: reason, code: code, reference: nil) }
+
+    /// Sends DISCONNECT to a connected MQTT 5 client, writes the remaining output, and closes. [MQTT-3.14.4-1]
+    /// [MQTT-3.14.4-2] The packet has no Reason String or User Property. [MQTT-3.14.2-3] [MQTT-3.14.2-4]
+    /// - Parameter reference: the Server Reference.
+    func close(reason: String, code: ReasonCode?, reference: String?) {
+        guard !state.hasEnded else { return }
+        // [MQTT-3.14.0-1]
+        if let code, isV5, state == .connected {
+            var packet = DisconnectPacket(reason: code)
+            packet.properties.serverReference = reference
+            writer.write(.disconnect) { packet.encode(to: $0) }
+        }
+        // Before the client is connected, the output is a CONNACK.
+        let tellsReason = state == .connected ? code != nil && isV5 : writer.hasBuffer
+        end(as: tellsReason ? .lingering : .closing, reason: reason)
+        guard !writer.isDrained else { return closeTransport() }
+        handlers.connections.setDeadline(context.now + Self.flushTimeout, of: self)
+        writer.scheduleFlush()
+    }
+
+    func abort(_ reason: String) {
+        guard state != .closed else { return }
+        if !state.hasEnded { end(as: .closing, reason: reason) }
+        closeTransport()
+    }
+
+    /// What the client sent before it closed still counts, even if reading was paused: its last messages, and the
+    /// DISCONNECT that withdraws its will. It need not have waited for CONNACK. [MQTT5 §3.1.4]
+    func peerEnded(_ reason: String) {
+        guard state == .connected || state == .authenticating || state == .awaitingSession,
+            !pauseReasons.contains(.backlog)
+        else { return abort(reason) }
+        guard reader.remainder == nil else { return }
+        let remainder = PacketReader.Remainder(reason: reason)
+        transport.readRest(into: remainder.bytes)
+        let unread = remainder.bytes.count + reader.pendingBytes
+        guard unread > 0, handlers.connections.addAbandoned(self, bytes: unread + writer.backlog) else {
+            return abort(reason)
+        }
+        reader.remainder = remainder
+        // Its messages are queued in the session, and those of shared groups go to other members.
+        writer.stopMessages()
+        if let session { handlers.admission.markOffline(session) }
+        transport.close()
+        resumeInNextTick()
+    }
+
+    /// Whether the peer has closed without sending anything after its CONNECT. May make a system call.
+    var hasPeerEndedAfterConnect: Bool {
+        reader.remainder == nil && reader.pendingBytes == 0 && transport.isExhausted()
+    }
+
+    /// Discards the unread input of a client that has gone.
+    func abortAbandoned() { abort(reader.remainder?.reason ?? "tcp_closed") }
+
+    /// The shard has ended. Breaks the reference cycles without any of the effects of closing.
+    func discard() {
+        session?.disconnect()
+        writer.delegate = nil
+    }
+
+    private func end(as next: ConnectionState, reason: String) {
+        let wasConnected = state == .connected
+        transition(to: next)
+        writer.close()
+        reader.discardPending()
+        handlers.connections.remove(self)
+        if wasConnected { handlers.admission.leave(self, reason: reason) }
+    }
+
+    private func closeTransport() {
+        transition(to: .closed)
+        handlers.connections.setDeadline(.max, of: self)
+        transport.close()
+        writer.delegate = nil
+    }
+
+    private func log(_ message: Logger.Message, clientID: String) {
+        context.lines.info(
+            message, metadata: ["client.id": "\(clientID.escaped)", "client.peer": "\(endpoints.peerName)"])
+    }
 }

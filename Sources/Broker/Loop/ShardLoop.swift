@@ -4,7 +4,7 @@ import Synchronization
 
 /// A shard's thread: waits for its sockets, and runs a tick whenever it wakes.
 ///
-/// While the thread sleeps, another shard's thread may run a tick inline: see ``standIn()``.
+/// While the thread sleeps, another shard's thread may run a tick inline: see ``runTickInline()``.
 ///
 /// `@unchecked Sendable`: the shard and the sockets belong to the thread that holds `tickLock`; `spareTime` belongs to the
 /// thread that calls ``run()``.
@@ -33,19 +33,18 @@ final class ShardLoop: @unchecked Sendable {
 
     init(shard: Shard) throws(TransportError) {
         self.shard = shard
-        sockets = try SocketTable(lines: shard.lines) { transport, endpoints, listener, acceptedAt in
-            Connection(
-                shard: shard, transport: transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt)
+        sockets = try SocketTable(lines: shard.context.lines) { transport, endpoints, listener, acceptedAt in
+            shard.accept(transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt)
         }
-        shard.wake = { [unowned self] in self.wake() }
-        shard.standIn = { [unowned self] in self.standIn() }
+        shard.mailbox.wake = { [unowned self] in self.wake() }
+        shard.mailbox.runTickInline = { [unowned self] in self.runTickInline() }
         shard.rules.linger = Self.linger
     }
 
     /// Hands an accepted socket to the shard. From any thread.
     func adopt(_ accepted: Accepted) {
         shard.execute { [self] shard in
-            sockets.adopt(accepted, now: shard.now, requestTimeout: shard.settings.idleTimeout)
+            sockets.adopt(accepted, now: shard.context.now, requestTimeout: shard.context.settings.idleTimeout)
         }
     }
 
@@ -64,7 +63,7 @@ final class ShardLoop: @unchecked Sendable {
 
     /// Runs until ``stop()``; on a thread of its own.
     func run() {
-        nextTimer = shard.now + Self.timerInterval
+        nextTimer = shard.context.now + Self.timerInterval
         while let wait = tickLock.withLock({ tick() }) {
             isAwake.store(false, ordering: .sequentiallyConsistent)
             let isCalled = wakePending.load(ordering: .sequentiallyConsistent)
@@ -75,16 +74,16 @@ final class ShardLoop: @unchecked Sendable {
 
     /// - Returns: milliseconds for which the thread may sleep; nil when it is to end.
     private func tick() -> Int32? {
-        shard.readClock()
+        shard.beginTick()
         spareTime.endSleep(now: shard.rules.context.uptimeNanoseconds)
         shard.hasSpareTime = spareTime.isLeft
         // The mail first: what it brings was sent before anything that its sender's clients then said.
         if wakePending.exchange(false, ordering: .sequentiallyConsistent) { shard.drainMailbox() }
-        sockets.handleEvents(now: shard.now)
-        if shard.now >= nextTimer {
+        sockets.handleEvents(now: shard.context.now)
+        if shard.context.now >= nextTimer {
             shard.timerTick()
-            sockets.checkDeadlines(now: shard.now)
-            nextTimer = shard.now + Self.timerInterval
+            sockets.checkDeadlines(now: shard.context.now)
+            nextTimer = shard.context.now + Self.timerInterval
         }
         shard.endTick()
         shard.hasSpareTime = false
@@ -96,17 +95,17 @@ final class ShardLoop: @unchecked Sendable {
         }
         let due = min(nextTimer, shard.rules.due)
         sleepsUntil = due
-        return Int32(max(0, due - shard.now))
+        return Int32(max(0, due - shard.context.now))
     }
 
     /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0020]
     /// - Returns: false, having done nothing, unless the loop's own thread sleeps.
-    private func standIn() -> Bool {
+    private func runTickInline() -> Bool {
         guard !isAwake.load(ordering: .relaxed) else { return false }
         let hasRun = tickLock.withLockIfAvailable { () -> Bool in
             let began = MonotonicClock.nanoseconds
             guard let sleepsUntil, began >= nextStandIn else { return false }
-            shard.readClock()
+            shard.beginTick()
             shard.drainMailbox()
             shard.endTick()
             if shard.rules.due < sleepsUntil { wake() }

@@ -1,5 +1,7 @@
+import Logging
+
 /// Says in the log when bounds of the configuration have turned something away: one line for each bound and minute, however
-/// much it was. Run by the first shard.
+/// much it was. Confined to the ``Housekeeper``.
 final class BoundsReport {
     /// Milliseconds.
     static let interval: Int64 = 60_000
@@ -34,14 +36,14 @@ final class BoundsReport {
             key: "mqtt.max_total_mqueue_bytes", count: { $0.allQueuesFull.current }),
     ]
 
-    func tick(_ shard: Shard) {
-        for index in bounds.indices where shard.now >= bounds[index].next {
+    func report(_ counters: [ShardCounters], now: Int64, to logger: Logger) {
+        for index in bounds.indices where now >= bounds[index].next {
             let bound = bounds[index]
-            let total = shard.node.shards.reduce(0) { $0 + bound.count($1.counters) }
+            let total = counters.reduce(0) { $0 + bound.count($1) }
             guard total > bound.reported else { continue }
             bounds[index].reported = total
-            bounds[index].next = shard.now + Self.interval
-            shard.logger.warning(
+            bounds[index].next = now + Self.interval
+            logger.warning(
                 "\(bound.message)",
                 metadata: ["bound.key": "\(bound.key)", "bound.refused": "\(total - bound.reported)"])
         }

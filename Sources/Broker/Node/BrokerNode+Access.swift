@@ -5,7 +5,7 @@ extension BrokerNode {
     /// Has all shards look at their sessions by the rules and bans in force; returns at once. From any thread.
     package func accessChanged() {
         access?.changed()
-        for shard in shards { shard.execute { $0.reviewAccess() } }
+        for shard in shards { shard.execute { $0.review.reviewAll() } }
     }
 
     /// Reads the files of access control again. What can't be read stays as it was. Blocks on files; from any thread but
@@ -18,28 +18,11 @@ extension BrokerNode {
         return problems
     }
 
-    /// In the first shard's timer tick: an alarm for each service or file that access control can't reach, and how many
-    /// lines were left out.
-    func reportAccess() {
-        lines.flush()
-        for listener in listenerContexts { listener.context.flushLines() }
-        guard let access else { return }
-        access.flushLines()
-        let problems = access.problems
-        guard !problems.isEmpty || !accessAlarms.isEmpty else { return }
-        let now = Set(problems.map(\.source))
-        for source in accessAlarms.subtracting(now) { alarms.deactivate(source) }
-        for problem in problems {
-            alarms.activate(
-                problem.source, details: ["resource_id": .text(problem.source), "reason": .text("resource_down")],
-                message: "resource down: \(problem.reason)")
-        }
-        accessAlarms = now
-    }
-
     /// Ends the connections and sessions of users who are none any more. From any thread.
     /// - Parameter users: their names in UTF-8.
-    package func expel(users: Set<[UInt8]>) { forSessions(of: users) { $0.expel($1, reason: .kicked) } }
+    package func expel(users: Set<[UInt8]>) {
+        forSessions(of: users) { $0.sessions.kick($1, reason: .kicked, publishesWill: false) }
+    }
 
     /// Has users whom a password file has no more prove who they are once more, without their wills. Their sessions stay: another
     /// authenticator may let them in.
@@ -55,8 +38,8 @@ extension BrokerNode {
         guard !users.isEmpty else { return }
         for shard in shards {
             shard.execute { shard in
-                for session in Array(shard.sessions.values)
-                where session.owner.map({ users.contains(Array($0.utf8)) }) ?? false && !shard.isLeaving(session) {
+                for session in shard.sessions.settled
+                where session.owner.map({ users.contains(Array($0.utf8)) }) ?? false {
                     body(shard, session)
                 }
             }

@@ -1,44 +1,11 @@
 package import Listeners
 import MQTTCodec
 
-/// Where clients may go instead of this node. [MQTT5 §4.11]
-package struct Redirection: Sendable, Equatable {
-    /// `host:port` of the servers that take clients, by the listener that these came by; none leaves it to the client to know.
-    package var references: [ListenerOptions.Kind: [String]]
-    /// For good (0x9D, Server moved) rather than for now (0x9C, Use another server).
-    package var isPermanent: Bool
-
-    /// References that one client is told: more make its DISCONNECT long, and each client begins with another one.
-    private static let mostReferences = 3
-
-    package init(references: [ListenerOptions.Kind: [String]], isPermanent: Bool = false) {
-        self.references = references
-        self.isPermanent = isPermanent
-    }
-
-    /// The same for all, whichever listener they came by.
-    package init(to reference: String?, isPermanent: Bool = false) {
-        let references = reference.map { [$0] } ?? []
-        self.init(
-            references: Dictionary(uniqueKeysWithValues: ListenerOptions.Kind.allCases.map { ($0, references) }),
-            isPermanent: isPermanent)
-    }
-
-    var reason: ReasonCode { isPermanent ? .serverMoved : .useAnotherServer }
-
-    /// - Parameter turn: counts clients, so that they spread over the servers.
-    func reference(for kind: ListenerOptions.Kind, turn: Int) -> String? {
-        guard let all = references[kind], !all.isEmpty else { return nil }
-        let first = turn % all.count
-        return (all[first...] + all[..<first]).prefix(Self.mostReferences).joined(separator: " ")
-    }
-}
-
 extension BrokerNode {
     /// While it is set, who connects is sent there. From any thread.
     package var redirection: Redirection? {
-        get { redirectionInForce.withLock { $0 } }
-        set { redirectionInForce.withLock { $0 = newValue } }
+        get { services.redirector.current }
+        set { services.redirector.current = newValue }
     }
 
     /// Sends up to `count` connected clients elsewhere; their sessions stay for their time. Blocks; not for a shard's
@@ -51,8 +18,8 @@ extension BrokerNode {
             let (done, gone, most) = (DoneSignal(), Guarded(0), left)
             shard.execute { shard in
                 // Ended ones are no longer in the set, so this looks at few that stay.
-                let leaving = Array(shard.connections.lazy.filter { $0.phase == .connected }.prefix(most))
-                for connection in leaving { connection.redirect(redirection) }
+                let leaving = Array(shard.connections.lazy.filter { $0.state == .connected }.prefix(most))
+                for connection in leaving { self.services.redirector.redirect(connection, redirection) }
                 gone.withLock { $0 = leaving.count }
                 done.signal()
             }
@@ -66,9 +33,9 @@ extension BrokerNode {
     /// - Returns: false when it is not connected here.
     package func redirect(_ clientID: String, _ redirection: Redirection) throws(ShardTimeout) -> Bool {
         try !collect { shard -> [Bool] in
-            let session = shard.sessions.values.first { $0.clientID.utf8.elementsEqual(clientID.utf8) }
-            guard let connection = session?.connection else { return [] }
-            connection.redirect(redirection)
+            let session = shard.sessions.all.first { $0.clientID.utf8.elementsEqual(clientID.utf8) }
+            guard let connection = session?.connection as? Connection else { return [] }
+            self.services.redirector.redirect(connection, redirection)
             return [true]
         }.isEmpty
     }
@@ -88,7 +55,7 @@ extension BrokerNode {
     /// Offline clients that have a session here. Blocks; not for a shard's thread.
     package func offlineClients() throws(ShardTimeout) -> [String] {
         try collect { shard in
-            shard.sessions.values.filter { $0.connection == nil && !$0.isTerminated && !shard.isLeaving($0) }.map(
+            shard.sessions.settled.filter { $0.connection == nil && !$0.isTerminated }.map(
                 \.clientID)
         }
     }
@@ -126,21 +93,5 @@ extension ListenerOptions.Reference {
             }
             return isLoopback(bound) && !isLoopback(host) ? nil : bound + port
         }
-    }
-}
-
-extension Connection {
-    /// DISCONNECT with a Server Reference, and the end.
-    func redirect(_ redirection: Redirection) {
-        close(
-            reason: redirection.reason.eventName, code: redirection.reason,
-            reference: reference(of: redirection))
-    }
-
-    /// Where this client may go; nil when nothing is known, or it takes no packet with such a text. [MQTT-3.1.2-24]
-    func reference(of redirection: Redirection) -> String? {
-        let turn = shard.node.redirectionTurn.wrappingAdd(1, ordering: .relaxed).oldValue
-        let reference = redirection.reference(for: listener.kind, turn: Int(turn & 0xFFFF))
-        return reference.flatMap { $0.utf8.count + 16 <= min(maximumPacketSize, 65_535) ? $0 : nil }
     }
 }

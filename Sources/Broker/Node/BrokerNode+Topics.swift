@@ -1,5 +1,6 @@
 import Buffers
 import Glibc
+import Listeners
 
 /// What an operator asks of topics: who subscribes, and what is retained.
 extension BrokerNode {
@@ -46,7 +47,7 @@ extension BrokerNode {
         guard !topics.isEmpty else { return 0 }
         try changeStored { shard in
             guard shard.index == 0 else { return }
-            for topic in topics { withBytes(topic) { shard.deleteRetained($0) } }
+            for topic in topics { withBytes(topic) { _ = shard.retained.delete($0) } }
         }
         return topics.count
     }

@@ -17,25 +17,12 @@ package final class BrokerNode: @unchecked Sendable {
     package let name: String
     package let version: String
     let settings: MQTTZone
-    let logger: Logger
-    /// For lines that clients can cause.
-    let lines: LogThrottle
-    let router: Router
-    let registry = ClientRegistry()
-    let retained: RetainedStore
-    let delayed: DelayedStore
+    let services: NodeServices
+    let persistence: PersistentNode
     let peaks = StatisticPeaks()
-    let identity: UInt64
-    let systemTopics: SystemTopics
-    /// Nil: everybody may do everything.
-    package let access: AccessControl?
     /// What sinks have in the store.
     let records = RecordStore()
     package let alarms: AlarmTable
-    /// Run by the first shard.
-    let boundsReport = BoundsReport()
-    /// Sources of access control that have an alarm. The first shard's.
-    var accessAlarms: Set<String> = []
     package let startedAt: Int64
     /// Empty until each of them can be woken. From any thread.
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
@@ -46,49 +33,47 @@ package final class BrokerNode: @unchecked Sendable {
     private var certificates: CertificateWatcher?
     private var threads: [NamedThread] = []
     private(set) var listenerContexts: [(context: ListenerContext, address: String)] = []
-    private var store: DurableStore?
-    let recovered = RecoveredExchanges()
-    let received = ReceivedExchanges()
-    let redirectionInForce = Guarded<Redirection?>(nil)
-    /// Clients that were sent elsewhere.
-    let redirectionTurn = Atomic<UInt64>(0)
+    private var housekeeper: Housekeeper?
     /// Settings that were changed since the start.
     let adoptedZone = Mutex<MQTTZone?>(nil)
     private let ruleSnapshot = Mutex(RuleSnapshot.empty)
-    private let clientNumber = Atomic<UInt64>(0)
-    let wakeTimer = WakeTimer()
-    /// Set before the start; nil for a node without a mesh.
-    var links: NodeLinks?
 
     package init(_ options: NodeOptions, access: AccessControl? = nil, logger: Logger) {
-        self.access = access
         name = options.name
         version = options.version
         settings = options.mqtt
-        self.logger = logger
-        lines = LogThrottle(logger)
-        router = Router(strategy: options.mqtt.sharedStrategy)
-        retained = RetainedStore(limit: options.mqtt.retainedLimit, byteLimit: options.mqtt.retainedByteLimit)
-        let topics = options.mqtt.topics
-        delayed = DelayedStore(limit: topics.delayedLimit, byteLimit: topics.delayedByteLimit)
+        services = NodeServices(options, access: access, time: SystemTime(), logger: logger)
         alarms = AlarmTable(options.alarm, logger: logger)
-        identity = withBytes(options.name) { topicHash($0) } & 0xFFFF
+        persistence = PersistentNode(services, alarms: alarms)
         startedAt = MonotonicClock.milliseconds
-        systemTopics = SystemTopics(
-            node: options.name, version: options.version, heartbeatInterval: options.heartbeatInterval,
-            messageInterval: options.systemMessageInterval, startedAt: startedAt)
     }
 
-    /// Messages on this node's disk for persistent sessions of other nodes, by node: of those that are away, or have just come back. Any
-    /// thread, between start and stop.
-    package var keptForNodes: [String: Int] { store.map(Self.keptForNodes) ?? [:] }
+    /// Nil allows every client everything.
+    package var access: AccessControl? { services.access }
+    var logger: Logger { services.logger }
+    var lines: LogThrottle { services.lines }
+    var router: Router { services.router }
+    var registry: ClientRegistry { services.registry }
+    var retained: RetainedStore { services.retained }
+    var delayed: DelayedStore { services.delayed }
+    /// Nil for a node without a mesh.
+    var links: NodeLinks? { persistence.links }
 
-    /// Whether the disk has failed, so that only a new start helps. Any thread, between start and stop.
-    package var hasStorageFailed: Bool { store?.log.admission.contains(.failed) ?? false }
+    /// By node, the messages on this node's disk for other nodes' persistent sessions. Any thread, between start and stop.
+    package var keptForNodes: [String: Int] { persistence.store.map(PersistentNode.keptForNodes) ?? [:] }
 
-    /// Sessions that have ended and left messages to shared groups that no other member has yet.
-    let leftovers = Atomic<Int>(0)
-    package var hasLeftovers: Bool { leftovers.load(ordering: .relaxed) > 0 }
+    /// Whether the disk has failed, so that only a restart helps. Any thread, between start and stop.
+    package var hasStorageFailed: Bool { persistence.store?.log.admission.contains(.failed) ?? false }
+
+    /// Whether ended sessions have left messages to shared groups that no other member has yet.
+    package var hasLeftovers: Bool { persistence.leftovers.load(ordering: .relaxed) > 0 }
+
+    /// Applies the settings among ``MQTTZone/liveKeys``. Limits that a client was told stay as they are. Any thread.
+    package func adopt(_ zone: MQTTZone) {
+        // For shards that are being built.
+        adoptedZone.withLock { $0 = zone }
+        for shard in shards { shard.execute { $0.adopt(zone) } }
+    }
 
     // MARK: Start
 
@@ -108,43 +93,45 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     private func begin(_ options: NodeOptions) throws {
-        let store = KeyValueStore()
-        // Routes, outboxes and congestion name shards by the bits of one word.
-        let shards = try (0..<min(options.shards, 64)).map { try makeShard($0, store, options) }
-        for shard in shards { shard.prepareOutboxes(count: shards.count) }
-        links?.begin(shards)
+        let (shards, persistent) = try makeShards(options)
         loops = try shards.map { try ShardLoop(shard: $0) }
         build(shards)
-        if let storage = options.storage {
-            let store = try openStore(storage)
-            self.store = store
-            for shard in shards { shard.durable = DurableStage(store: store, shard: shard) }
-            router.keepsForAbsent = links != nil
-            try restore(from: store)
-            try records.open(store)
-        }
+        try persistence.start(persistent, storage: options.storage)
+        if let store = persistence.store { try records.open(store) }
         try listen(options.listeners)
         for (index, loop) in loops.enumerated() {
             threads.append(try NamedThread("shard-\(index)", orThrow: TransportError.noThread) { loop.run() })
         }
-        try wakeTimer.start()
+        try services.wakeTimer.start()
         try certificates?.start()
         let publishes = options.alarm.publishes
         if let first = shards.first {
-            alarms.open { alarm in first.execute { $0.announce(alarm, publishes: publishes) } }
+            alarms.open { alarm in
+                first.execute { AlarmAnnouncer(alarm: alarm, shard: $0).announce(publishes: publishes) }
+            }
         }
         links?.open()
+        housekeeper = Housekeeper(node: self, options: options)
+        try housekeeper?.start()
     }
 
-    private func makeShard(_ index: Int, _ store: KeyValueStore, _ options: NodeOptions) throws -> Shard {
-        let stage = RuleStage(
-            context: EvaluationContext(node: name, store: store, environment: options.ruleEnvironment),
-            ignoresSystemTopics: options.ignoresSystemTopics, logger: logger)
-        let shard = Shard(index: index, node: self, router: router, settings: settings, rules: stage, logger: logger)
-        stage.attach(to: shard)
-        stage.authorizes = access?.authorizes ?? false
-        if !settings.topics.rewrites.isEmpty { shard.rewriter = try TopicRewriter(settings.topics.rewrites) }
-        return shard
+    private func makeShards(_ options: NodeOptions) throws(RewriteError) -> ([Shard], [PersistentShard]) {
+        // Routes, outboxes and congestion name shards by the bits of one word.
+        let mailboxes = (0..<min(options.shards, 64)).map { _ in Mailbox() }
+        var (shards, persistent): ([Shard], [PersistentShard]) = ([], [])
+        for (index, mailbox) in mailboxes.enumerated() {
+            let context = services.makeContext(index: index, of: mailboxes.count, settings: settings, random: .system)
+            let side = PersistentShard(
+                context: context, node: persistence, mailbox: mailbox, wakeTimer: services.wakeTimer)
+            let shard = try Shard(
+                context: context, node: services, options: options, mailboxes: mailboxes,
+                persistence: options.storage == nil && links == nil ? nil : side, forwarding: links == nil ? nil : side)
+            side.core = shard
+            shards.append(shard)
+            persistent.append(side)
+        }
+        Shard.connect(shards)
+        return (shards, persistent)
     }
 
     /// Shows the shards to other threads, whose errands wait for the loops from here on, and takes in what was changed before.
@@ -154,8 +141,8 @@ package final class BrokerNode: @unchecked Sendable {
         let rules = activeRules
         let zone = adoptedZone.withLock { $0 }
         for shard in shards {
-            shard.rules.install(rules)
-            if let zone { shard.settings.adopt(zone) }
+            shard.install(rules)
+            if let zone { shard.adopt(zone) }
         }
     }
 
@@ -203,7 +190,7 @@ package final class BrokerNode: @unchecked Sendable {
         acceptor?.stop()
         certificates?.stop()
         forEachShard { shard in
-            shard.beginDraining()
+            shard.context.beginDraining()
             for connection in shard.connections {
                 connection.close(reason: "server_shutdown", code: .serverShuttingDown)
             }
@@ -237,16 +224,16 @@ package final class BrokerNode: @unchecked Sendable {
     private func endThreads(drainSinks: () -> Void = {}) {
         acceptor?.stop()
         certificates?.stop()
+        housekeeper?.stop()
         for loop in loops { loop.stop() }
-        wakeTimer.stop()
+        services.wakeTimer.stop()
         for thread in threads { thread.join() }
         threads = []
         acceptor?.closeListeners()
         for shard in shards { shard.end() }
         drainSinks()
         records.close()
-        store?.close()
-        store = nil
+        persistence.closeStore()
     }
 
     // MARK: Rules
@@ -275,7 +262,7 @@ package final class BrokerNode: @unchecked Sendable {
         router.replaceRules(
             removed: old.rules.filter { !kept.contains(ObjectIdentifier($0)) && $0.isEnabled },
             added: snapshot.rules.filter { !before.contains(ObjectIdentifier($0)) && $0.isEnabled })
-        for shard in shards { shard.execute { $0.rules.install(snapshot) } }
+        for shard in shards { shard.execute { $0.install(snapshot) } }
     }
 
     /// Calls `body` once every shard works with the rules that were installed before. On a shard's thread; at once
@@ -323,15 +310,6 @@ package final class BrokerNode: @unchecked Sendable {
 
     package var uptimeMilliseconds: Int64 { MonotonicClock.milliseconds - startedAt }
 
-    /// A client identifier for a client that brought none. [MQTT-3.1.3-6]
-    func makeClientID() -> String {
-        let number = clientNumber.wrappingAdd(1, ordering: .relaxed).newValue
-        let random = UInt64.random(in: .min ... .max)
-        return "sluice-" + String(random, radix: 36) + String(number, radix: 36)
-    }
-
-    /// Has a shard look again in a few milliseconds, when nothing else would wake it.
-    func scheduleWake(of shard: Shard) { wakeTimer.wake(shard) }
 }
 
 /// A listener that could not be set up.

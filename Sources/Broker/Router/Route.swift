@@ -1,23 +1,3 @@
-/// The identifiers of the subscriptions that a message matched, mostly none or one, and the shared group by which it
-/// came. [MQTT-3.3.4-3] [MQTT-3.3.4-4] [MQTT-3.3.4-5] Goes with the message into the session's queue and window.
-struct SubscriptionIdentifiers {
-    var first: UInt32 = 0
-    /// ``SharedGroup/number``; 0 when the session subscribes for itself. A number, since it is copied with each message.
-    var sharedGroup: UInt32 = 0
-    var others: [UInt32]?
-
-    /// Each once: libmosquitto, and so `mosquitto_sub` with one identifier for several filters, drops a connection that repeats it.
-    mutating func add(_ identifier: UInt32) {
-        guard identifier != 0, identifier != first, others?.contains(identifier) != true else { return }
-        if first == 0 { first = identifier } else { others = (others ?? []) + [identifier] }
-    }
-
-    mutating func add(_ identifiers: SubscriptionIdentifiers) {
-        add(identifiers.first)
-        for identifier in identifiers.others ?? [] { add(identifier) }
-    }
-}
-
 /// One session on this shard that gets the messages of a route, once, at the highest QoS of what it subscribed.
 /// [MQTT-3.3.4-2] [MQTT3-3.3.5-1]
 struct LocalTarget {
@@ -162,5 +142,13 @@ final class Route {
         }
         while let target = draft.targets.popLast() { storage.initializeElement(at: draft.targets.count, to: target) }
         draft.reset()
+    }
+}
+
+extension Route {
+    /// Whether a persistent session gets its messages, or a sink that has its rows in the WAL.
+    var isStored: Bool {
+        storedShards != 0 || rules?.isStored == true || targets.contains { $0.session.isStored }
+            || groups.contains { $0.members.contains { $0.session.isStored } }
     }
 }

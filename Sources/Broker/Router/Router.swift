@@ -24,7 +24,7 @@ final class Router: @unchecked Sendable {
     /// A bit for each other node that can be reached, by slot: routes name no others.
     let reachableNodes = Atomic<UInt64>(0)
     /// Set before the shards run; nil for a node without a mesh.
-    var links: NodeLinks?
+    var links: (any RouteAdvertiser)?
     /// Whether messages for persistent sessions of nodes that can't be reached wait on this one's disk. Set before the shards run.
     var keepsForAbsent = false
 

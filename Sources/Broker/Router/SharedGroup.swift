@@ -3,17 +3,6 @@ import Cluster
 import Synchronization
 import Topics
 
-/// How a shared group chooses the member that gets a message. Names as in EMQX's `mqtt.shared_subscription_strategy`.
-package enum SharedStrategy: String, Sendable, CaseIterable {
-    case random
-    case roundRobin = "round_robin"
-    case roundRobinPerGroup = "round_robin_per_group"
-    case sticky
-    case local
-    case hashTopic = "hash_topic"
-    case hashClientID = "hash_clientid"
-}
-
 extension SharedFilter {
     /// Group, slash, filter.
     var name: [UInt8] { Array(group.utf8) + [UInt8(ascii: "/")] + Array(filter.utf8) }

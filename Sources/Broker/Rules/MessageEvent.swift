@@ -124,24 +124,6 @@ final class MessageEvent: EventColumns {
     }
 }
 
-/// How a message goes to one of its receivers.
-struct DeliveryTraits {
-    var qos: UInt8
-    var isRetained: Bool
-    /// Of the subscription; 0 for none.
-    var identifier: UInt32 = 0
-}
-
-extension MessageID {
-    /// 32 upper-case hex digits.
-    func value(in arena: Arena) throws(EvaluationError) -> Value {
-        let text = try arena.allocate(byteCount: 32, alignment: 8)
-        HexText.store(high, at: text)
-        HexText.store(low, at: text + 16)
-        return .string(Bytes(start: text, count: 32))
-    }
-}
-
 /// MQTT 5 properties as rules see them: by their MQTT names, `User-Property` always there. [EMQX rule-sql: *_props]
 enum MessageProperties {
     /// No property at all: `{"User-Property": {}}`.

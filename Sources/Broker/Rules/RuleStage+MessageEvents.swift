@@ -2,8 +2,23 @@ import Buffers
 import MQTTCodec
 import RuleEngine
 
-/// Events of messages other than their publishing.
+/// Events other than the publishing of a message.
 extension RuleStage {
+    /// Runs the rules that listen to an event of a client or of the node; its columns are made only for them.
+    func run(_ kind: EventName, clientID: String, _ columns: () -> [(name: String, value: StoredValue)]) {
+        guard let set = eventSets[kind] else { return }
+        evaluateBacklog()
+        let common: [(name: String, value: StoredValue)] = [
+            ("event", .atom(Array(kind.rawValue.utf8))),
+            ("timestamp", .integer(Int(context.nowNanoseconds / 1_000_000))),
+            ("node", .string(Array(context.node.utf8))),
+        ]
+        let event = DictionaryEvent(common + columns())
+        withBytes(clientID) { clientID in
+            run(set, event: event, message: nil, clientID: clientID, topic: Bytes(start: nil, count: 0))
+        }
+    }
+
     func messageDropped(_ message: MessageView, reason: StaticString) {
         guard let set = eventSets[.messageDropped], !isIgnored(message) else { return }
         evaluateBacklog()

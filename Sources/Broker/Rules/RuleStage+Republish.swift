@@ -20,10 +20,6 @@ struct RepublishFailures {
 
 /// Rows that become messages. [EMQX rule-sql: republish]
 extension RuleStage {
-    /// Messages that rules make of messages of rules before those are out, beside one for each that a rule made of anything else; hops
-    /// bound how often, not how many.
-    private static let mostFollowing = 10_000
-
     /// - Returns: whether the action succeeded; a message that this very rule published is left alone, which is a success
     ///   as in EMQX.
     func republish(
@@ -36,12 +32,11 @@ extension RuleStage {
                 toRepublish: runner)
             return false
         }
-        let first = shard.republished.count - shard.followingCount
-        guard hops == 1 || shard.followingCount < Self.mostFollowing + first else {
+        guard hops == 1 || deferred.hasRoomForChained else {
             fail(
                 .badArgument(
                     function: "republish",
-                    reason: "messages of rules have set off \(shard.followingCount) others already"),
+                    reason: "messages of rules have set off \(deferred.chainedCount) others already"),
                 toRepublish: runner)
             return false
         }
@@ -58,8 +53,7 @@ extension RuleStage {
             if let problem = made.problem(maxTopicLevels: shard.settings.maxTopicLevels) {
                 throw .badArgument(function: "republish", reason: problem)
             }
-            shard.republished.append(shard.makeMessage(made, by: runner.publisher, hops: hops))
-            if hops > 1 { shard.followingCount += 1 }
+            deferred.append(made.message(by: runner.publisher, hops: hops, on: shard), isChained: hops > 1)
             return true
         } catch {
             fail(error, toRepublish: runner)

@@ -9,15 +9,18 @@ extension RuleStage {
 
     /// Runs a topic's rules over a message that was published: now, or with those that follow.
     @inline(__always)
-    func run(_ set: RuleSetRunner, message: MessageView) {
+    func run(_ set: RuleSetRunner, message: MessageView) -> StorageEffect {
         windowCount &+= 1
-        if set.isStored, message.traits.qos > 0 { awaitRows() }
+        // The publisher is acknowledged when the WAL has the rows.
+        let isStored = set.isStored && message.traits.qos > 0
+        if isStored { awaitsRows = true }
         if isBatching, set.mayWait, RuleBacklog.accepts(message) {
             backlog.append(message, set, nanoseconds: context.nowNanoseconds)
             if backlog.isFull { evaluateBacklog() }
         } else {
             evaluate(set, message: message)
         }
+        return isStored ? .written : []
     }
 
     @inline(never)
@@ -72,19 +75,12 @@ extension RuleStage {
         context.forgetProcess(of: clientID)
     }
 
-    /// Who sent the message is answered when the log has its rows.
-    @inline(never)
-    private func awaitRows() {
-        awaitsRows = true
-        shard.isStorageTouched = true
-    }
-
     /// Gives the log the rows of sinks that keep theirs there. Before the tick's commit.
-    func storeRows(in stage: DurableStage) {
+    func storeRows() {
         let areAwaited = awaitsRows
         if areAwaited { evaluateBacklog() }
         awaitsRows = false
-        for appender in dirtyAppenders where appender.isStored { stage.store(appender, areAwaited: areAwaited) }
+        for appender in dirtyAppenders where appender.isStored { rowStore?.store(appender, areAwaited: areAwaited) }
     }
 
     /// Evaluates what waits and gives what has been gathered to the sinks' workers.
@@ -92,10 +88,10 @@ extension RuleStage {
         evaluateBacklog()
         due = .max
         guard !dirtyAppenders.isEmpty else { return }
-        if storesRows, let stage = shard.durable {
-            storeRows(in: stage)
+        if storesRows, let rowStore {
+            storeRows()
             // A worker may remove them from the log at once.
-            stage.commit()
+            rowStore.commitRows()
         }
         for appender in dirtyAppenders { appender.handOver() }
         dirtyAppenders.removeAll(keepingCapacity: true)

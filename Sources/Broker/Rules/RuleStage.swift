@@ -32,8 +32,10 @@ final class RuleStage {
     var awaitsRows = false
     private var sets: [[ObjectIdentifier]: RuleSetRunner] = [:]
     var eventSets: [EventName: RuleSetRunner] = [:]
-    /// The owner.
-    unowned(unsafe) var shard: Shard!
+    let shard: ShardContext
+    let rowStore: (any RowStore)?
+    /// What republish actions have made.
+    let deferred = DeferredMessages()
     /// An action hit a bound of the evaluation with a row of the event under evaluation.
     private var hasHitBound = false
     /// By rule.
@@ -64,23 +66,22 @@ final class RuleStage {
     var isBatching = false
     let backlog = RuleBacklog()
 
-    init(context: EvaluationContext, ignoresSystemTopics: Bool, logger: Logger) {
+    init(context: EvaluationContext, ignoresSystemTopics: Bool, rowStore: (any RowStore)?, shard: ShardContext) {
         self.context = context
         templates = TemplateContext(arena: context.arena)
         self.ignoresSystemTopics = ignoresSystemTopics
-        self.logger = logger
+        self.rowStore = rowStore
+        self.shard = shard
+        logger = shard.logger
     }
 
-    func attach(to shard: Shard) { self.shard = shard }
-
-    /// Takes over a new set of rules. Runners of rules that stay are kept, with their counters and their sinks' buffers.
+    /// Takes over a set of rules, once no route retains a previous ``RuleSetRunner``.
+    /// Runners of rules that stay are kept, with their counters and their sinks' buffers.
     func install(_ snapshot: RuleSnapshot) {
         handOver()
         self.snapshot = snapshot
         let current = Set(snapshot.rules.map { ObjectIdentifier($0) })
         runners = runners.filter { current.contains($0.key) }
-        // Routes end with their sets, also those that were read since the router has these rules: the backlog does not keep a set alive.
-        shard.cache.removeAll()
         sets = [:]
         eventSets = [:]
         for (event, rules) in snapshot.byEvent { eventSets[event] = makeSet(rules) }
@@ -177,7 +178,7 @@ final class RuleStage {
         record = RecordContext(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
         if let message {
             record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
-            record.isDeadLetter = message.traits.hops == DeadLetterOutlets.hops
+            record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
         }
         context.arena.reset()
         var position = 0

@@ -16,14 +16,14 @@ final class ClientRegistry: Sendable {
     private let entries = Guarded<[ByteString: Entry]>([:])
 
     /// Finds the session of that client, or makes it here. One of two that claim at once makes it.
-    func claim(_ clientID: String, shard: Shard, make: () -> Session) -> Claim {
+    func claim(_ clientID: String, shard: Int, make: () -> Session) -> Claim {
         let key = ByteString(clientID)
         return entries.withLock { entries in
             if let entry = entries[key] {
-                return entry.owner == shard.index ? .here(entry.session) : .elsewhere(entry.session, owner: entry.owner)
+                return entry.owner == shard ? .here(entry.session) : .elsewhere(entry.session, owner: entry.owner)
             }
             let session = make()
-            entries[key] = Entry(session: session, owner: shard.index)
+            entries[key] = Entry(session: session, owner: shard)
             return .new(session)
         }
     }

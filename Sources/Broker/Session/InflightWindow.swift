@@ -27,6 +27,8 @@ struct InflightEntry {
 
     static let noPosition = UInt64.max
 
+    var delivery: DeliveryTraits { DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first) }
+
     /// Of what is sent again: the PUBRELs in the order of the PUBRECs, then the PUBLISHes in theirs. [MQTT-4.6.0-1] [MQTT-4.6.0-4]
     static func isSentBefore(_ one: InflightEntry, _ other: InflightEntry) -> Bool {
         (other.phase.rawValue, one.release, one.sequence) < (one.phase.rawValue, other.release, other.sequence)

@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import DequeModule
+import Listeners
 import MQTTCodec
 import Synchronization
 import Topics
@@ -24,13 +25,11 @@ final class Session: @unchecked Sendable {
     }
     /// The same for the message path.
     private(set) var uncountedPublisher: Unmanaged<Publisher>
-    /// Nil while the client is away.
-    var connection: Connection? {
-        get { uncountedConnection?.takeUnretainedValue() }
-        set { uncountedConnection = newValue.map { Unmanaged.passUnretained($0) } }
-    }
-    /// The same for the message path. Nobody holds it: a connection that ends takes itself out.
-    private(set) var uncountedConnection: Unmanaged<Connection>?
+    /// Nil while the client is offline, like the next two.
+    private(set) var connection: (any SessionClient)?
+    private(set) var writer: PacketWriter?
+    /// Owned by ``writer``. [ADR-0016]
+    private(set) var unretainedWriter: Unmanaged<PacketWriter>?
     private(set) var subscriptions: [ByteString: Subscription] = [:]
     /// Those to shared groups, by the groups' numbers, but for the latest: these get theirs from the router first.
     private var memberships: [UInt32: Subscription] = [:]
@@ -71,14 +70,14 @@ final class Session: @unchecked Sendable {
     var newestConnection: UInt64 = 0
     /// Milliseconds since 1970 from which on no other node can have what comes for the session, if there is a copy elsewhere.
     var keptSince: Int64 = .max
-    /// Nil unless it has come from another node since this one started.
-    var formerPlace: FormerPlace?
+    /// Set by ``SessionPersistence`` if the session has come from another node in this run.
+    var previousNode: AnyObject?
     /// Set until all of it has come from another node.
     var isArriving = false
     /// Set while another node has been offered the session: it stays, and gathers messages, until that node has it on its disk.
-    var departure: SessionDeparture?
+    var outboundMigration: AnyObject?
     /// Where it is kept on disk; nil for a session that ends with its connection.
-    var durable: DurableSession?
+    var persisted: (any PersistedSession)?
     /// Takes the messages in place of a client; see ``MessageTail``.
     var tail: TailBuffer?
 
@@ -125,7 +124,30 @@ final class Session: @unchecked Sendable {
     @inline(__always)
     var hasWaiting: Bool {
         !queue.isEmpty || !retainedBacklog.isEmpty || !retainedRequests.isEmpty
-            || (durable.map { $0.hasWaiting } ?? false)
+            || isPersistent && persisted?.hasWaiting == true
+    }
+
+    /// The same as ``isStored``, for the session's own shard.
+    @inline(__always)
+    var isPersistent: Bool { persisted != nil }
+
+    /// Whether one more QoS 1 or 2 message may be in flight. [MQTT-3.3.4-9] [MQTT-4.9.0-1] [MQTT-4.9.0-2] [MQTT-4.9.0-3]
+    @inline(__always)
+    func hasWindow(on writer: PacketWriter) -> Bool { inflight.hasRoom(limit: writer.limits.receiveMaximum) }
+
+    func connect(_ client: any SessionClient, writer: PacketWriter) {
+        assert(connection == nil && !isTerminated, "A live session has at most one connection.")
+        connection = client
+        self.writer = writer
+        unretainedWriter = Unmanaged.passUnretained(writer)
+    }
+
+    func disconnect() { (connection, writer, unretainedWriter) = (nil, nil, nil) }
+
+    /// Whether a client of that user may have the session. Any client may have an anonymous one.
+    func belongs(to user: String?) -> Bool {
+        guard let owner else { return true }
+        return user.map { $0.utf8.elementsEqual(owner.utf8) } ?? false
     }
 
     /// What a client's filters may take: a hundred thousand of the longest would be 6 GiB.
@@ -371,15 +393,5 @@ struct MessageQueue {
     /// Takes all messages out, oldest first.
     mutating func drain(_ body: (QueuedMessage) -> Void) {
         while let message = popFirst() { body(message) }
-    }
-}
-
-package struct QueueLimits: Sendable {
-    package var messages: Int
-    package var bytes: Int
-
-    package init(messages: Int, bytes: Int) {
-        self.messages = messages
-        self.bytes = bytes
     }
 }

@@ -1,271 +1,280 @@
 import Access
 import Buffers
-import Glibc
-import HeapModule
-import Logging
+import Listeners
 import RuleEngine
 
-/// One thread, one event loop, and everything that its connections need.
+/// One event loop's share of the broker: it builds the components and runs their tick. [ADR-0028]
 ///
-/// `@unchecked Sendable`: all properties belong to the thread that runs the tick, which is what "the shard's thread" means everywhere: the loop's,
-/// or one that stands in for it while it sleeps. Other threads reach a shard only through its ``Mailbox``, `wake` and `standIn`.
+/// A loop calls ``beginTick()``, then ``drainMailbox()``, its connections and ``timerTick()`` as needed, then
+/// ``endTick()``.
+///
+/// `@unchecked Sendable`: everything belongs to the thread that runs the tick, which is the loop's own or, while that
+/// sleeps, another shard's. Other threads use only ``execute(_:)``, ``mailbox`` and ``counters``.
 final class Shard: @unchecked Sendable {
-    let index: Int
-    /// The owner: it joins the shard's thread before it goes.
-    unowned(unsafe) let node: BrokerNode
-    /// Of the node, in the identities of messages.
-    private let nodeIdentity: UInt64
-    let router: Router
-    let mailbox = Mailbox()
-    let counters = ShardCounters()
-    /// Confined to the shard, as what follows: an operator may change some of them.
-    var settings: MQTTZone
-    let logger: Logger
-    /// For lines that clients can cause.
-    var lines: LogThrottle { node.lines }
+    /// Timer ticks between sweeps of the route cache and the sticky choices.
+    private static let sweepInterval = 10
 
-    var cache = RouteCache()
-    /// By shard number; the own one is never used.
-    var outboxes: [Outbox] = []
-    var usedOutboxes: UInt64 = 0
-    /// Shards whose mailbox is above its mark.
-    var congestedShards: UInt64 = 0
-    /// Congested nodes whose links have twice what they should: publishers do not finish what they have begun, since they may be many.
-    var overfullNodes: UInt64 = 0
-    /// Nil without a mesh. Set before the thread starts.
-    var links: ShardLinks? {
-        didSet { uncountedLinks = links.map { Unmanaged.passUnretained($0) } }
-    }
-    /// The same for the message path, without counting references; held by ``links``.
-    private(set) var uncountedLinks: Unmanaged<ShardLinks>?
-    var incoming: [OutputBuffer] = []
-    var postponed: [(Shard) -> Void] = []
+    let context: ShardContext
+    let mailbox: Mailbox
+    let scheduler: TaskScheduler
+    let outboxes: Outboxes
+    let rules: RuleStage
+    let drops: DropReporter
+    let moves: MovingSessions
+    let delivery: Delivery
+    let groups: SharedGroupDispatcher
+    let routes: RouteResolver
+    let retained: RetainedPublisher
+    let pipeline: PublishPipeline
+    let delayed: DelayedPublisher
+    let sessions: SessionTable
+    let opener: SessionOpener
+    let review: AccessReview
+    let handlers: PacketHandlers
+    let persistence: (any SessionPersistence)?
 
-    private(set) var dirty: [Connection] = []
-    private var pool: [OutputBuffer] = []
-    /// Publishers that are not read from until a congested shard, link or log has caught up.
-    var paused: [Connection] = []
-    /// Those of them that go on waiting, for a full sink.
-    var pausedBySinks: [Connection] = []
-    /// Clients that are ahead of their rates, and when to look at them again.
-    var throttled: [Connection] = []
-    var throttledUntil: Int64 = 0
-
-    /// Monotonic milliseconds, read once per tick.
-    private(set) var now: Int64 = 0
-    /// Wall clock in milliseconds since 1970, read once per tick.
-    private(set) var wall: Int64 = 0
-    /// Of the rules of access control, read once per tick; 0, which fits nothing, while each decision is to be told.
-    private(set) var accessGeneration: UInt64 = 0
-    /// Makes the loop's thread take the mailbox; callable from any thread.
-    var wake: @Sendable () -> Void = {}
-    /// Takes the mailbox and ends the tick on the calling thread, another shard's; false when the loop's thread has to be woken for that.
-    var standIn: @Sendable () -> Bool = { false }
-    /// The thread of this tick is the loop's own, and sleeps more than it works.
+    /// Set by the loop: this tick runs on the loop's own thread, which sleeps more than it works. [ADR-0020]
     var hasSpareTime = false
 
-    var sessions: [ObjectIdentifier: Session] = [:]
-    /// Connections whose client has not taken what is theirs: looked at until it has.
-    var stalled: [Connection] = []
-    var unfinished = UnfinishedConnections()
-    var nextRetry: Int64 = 0
-    var nextReleaseCheck: Int64 = 0
-    /// Sessions on their way here: what came for them meanwhile.
-    var arriving: [ObjectIdentifier: Arrival] = [:]
-    /// The turn of the last session that something came for while it was on its way here.
-    var lastArrival: UInt64 = 0
-    /// The turn of the first one of those that are still on their way; `.max` without any.
-    var firstArrival: UInt64 { arriving.values.lazy.map(\.turn).min() ?? .max }
-    /// Sessions that have left in name, while mail by old routes may still come.
-    var leaving: [ObjectIdentifier: Departure] = [:]
-    var connections: Set<Connection> = []
-    let keepAlive: DeadlineWheel
-    var absences = Heap<Absence>()
-    /// Messages that rules published during the current publish: they follow it.
-    var republished: [Message] = []
-    /// Those among them that were made of messages of rules.
-    var followingCount = 0
-    let rules: RuleStage
-    var sticky: [ObjectIdentifier: StickyChoice] = [:]
-    var random = RandomSource.system
-    /// Nil without rules of `rewrite`. Set before the thread starts.
-    var rewriter: TopicRewriter? {
-        didSet { rewritesPublishes = rewriter?.rewritesPublishes ?? false }
-    }
-    private(set) var rewritesPublishes = false
-    private var idCounter: UInt64
-    private var nextSessionNumber: UInt64 = 0
-    private(set) var isDraining = false
-    /// Nil where nothing is kept on disk.
-    var durable: DurableStage?
-    /// Something of the current publish is on its way to the log: its acknowledgement waits.
-    var isStorageTouched = false
-    /// What would have to be stored is refused at the moment; read once per tick.
-    var isStorageRefusing = false
-    /// Publishers of what has to be stored wait for the disk; read behind commits.
-    var isLogBehind = false
+    private let forwarding: (any NodeForwarding)?
+    private let output: OutputQueue
+    private let authorizer: Authorizer
+    private let acknowledgementTimers: AcknowledgementTimers
+    private var incoming: [OutputBuffer] = []
+    private var ticksUntilSweep = sweepInterval
 
-    init(index: Int, node: BrokerNode, router: Router, settings: MQTTZone, rules: RuleStage, logger: Logger) {
-        self.index = index
-        self.node = node
-        nodeIdentity = node.identity
-        self.router = router
-        self.settings = settings
-        self.rules = rules
-        self.logger = logger
-        idCounter = UInt64.random(in: 0..<(1 << 24))
-        keepAlive = DeadlineWheel(now: MonotonicClock.milliseconds)
+    /// - Parameter mailboxes: of all shards, by index.
+    init(
+        context: ShardContext, node: NodeServices, options: NodeOptions, mailboxes: [Mailbox],
+        persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?
+    ) throws(RewriteError) {
+        let (router, registry, access) = (node.router, node.registry, node.access)
+        self.context = context
+        self.persistence = persistence
+        self.forwarding = forwarding
+        mailbox = mailboxes[context.index]
+        scheduler = TaskScheduler(mailbox: mailbox, wakeTimer: node.wakeTimer)
+        outboxes = Outboxes(mailboxes: mailboxes, context: context)
+        output = OutputQueue(holder: persistence)
+        rules = RuleStage(
+            context: EvaluationContext(node: node.name, store: node.ruleStore, environment: options.ruleEnvironment),
+            ignoresSystemTopics: options.ignoresSystemTopics, rowStore: persistence, shard: context)
+        rules.authorizes = access?.authorizes ?? false
+
+        drops = DropReporter(counters: context.counters, rules: rules)
+        moves = MovingSessions(drops: drops, persistence: persistence, context: context)
+        delivery = Delivery(
+            rules: rules, drops: drops, moves: moves,
+            retained: RetainedLookup(store: node.retained, access: access, context: context), persistence: persistence,
+            context: context)
+        groups = SharedGroupDispatcher(
+            router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
+            persistence: persistence, forwarding: forwarding, context: context)
+
+        routes = RouteResolver(shard: context.index, router: router, rules: rules)
+        let topics = try SpecialTopics(
+            delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
+        retained = RetainedPublisher(
+            store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
+            context: context)
+        pipeline = PublishPipeline(
+            routes: routes, rules: rules, topics: topics, retained: retained, delivery: delivery, groups: groups,
+            moves: moves, outboxes: outboxes, persistence: persistence, forwarding: forwarding, context: context)
+        delayed = DelayedPublisher(
+            store: node.delayed, registry: registry, access: access, pipeline: pipeline, drops: drops,
+            scheduler: scheduler, persistence: persistence, context: context)
+
+        let wills = WillPublisher(
+            access: access, topics: topics, pipeline: pipeline, scheduler: scheduler, persistence: persistence,
+            context: context)
+        sessions = SessionTable(
+            registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
+            persistence: persistence, context: context)
+        opener = SessionOpener(
+            registry: registry, router: router, sessions: sessions, moves: moves, delivery: delivery,
+            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
+        review = AccessReview(access: access, sessions: sessions, context: context)
+
+        let connections = ConnectionTable(context: context)
+        let flow = FlowControl(
+            rules: rules, outboxes: outboxes, scheduler: scheduler, forwarding: forwarding, context: context)
+        let ruleEvents = ClientRuleEvents(rules: rules, shard: context)
+        let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
+        authorizer = Authorizer(
+            access: access, rules: rules, events: ruleEvents, scheduler: scheduler, persistence: persistence,
+            context: context)
+        let subscriptions = SubscriptionHandler(
+            router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,
+            authorizer: authorizer, review: review, ruleEvents: ruleEvents, systemEvents: systemEvents,
+            scheduler: scheduler, persistence: persistence, context: context)
+        let admission = Admission(
+            router: router, opener: opener, sessions: sessions, wills: wills, review: review, delivery: delivery,
+            subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents, systemEvents: systemEvents,
+            persistence: persistence, context: context)
+        let authenticator = Authenticator(
+            access: access, registry: registry, admission: admission, authorizer: authorizer, review: review,
+            events: ruleEvents, scheduler: scheduler, persistence: persistence, context: context)
+        let enhancedAuthenticator = EnhancedAuthenticator(
+            access: access, authenticator: authenticator, authorizer: authorizer, events: ruleEvents,
+            scheduler: scheduler, context: context)
+        handlers = PacketHandlers(
+            connects: ConnectHandler(
+                redirector: node.redirector, authenticator: authenticator,
+                enhancedAuthenticator: enhancedAuthenticator, admission: admission, events: ruleEvents,
+                context: context),
+            authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: admission,
+            publishes: PublishHandler(
+                routes: routes, pipeline: pipeline, topics: topics, rules: rules, authorizer: authorizer, flow: flow,
+                persistence: persistence, context: context),
+            acknowledgements: AcknowledgementHandler(
+                delivery: delivery, rules: rules, persistence: persistence, context: context),
+            subscriptions: subscriptions, connections: connections, flow: flow, delivery: delivery,
+            scheduler: scheduler)
+        acknowledgementTimers = AcknowledgementTimers(
+            connections: connections, delivery: delivery, persistence: persistence, context: context)
         readClock()
-        clockLead = wall - now
     }
 
-    deinit {
-        // Those that are kept and their subscriptions hold each other.
-        for session in sessions.values { session.removeAllSubscriptions() }
-        cache.deallocate()
+    /// Lets the shards of a node hand sessions to each other. Call it before they run.
+    static func connect(_ shards: [Shard]) {
+        for shard in shards { shard.opener.peers = shards.map(\.opener) }
     }
 
-    func prepareOutboxes(count: Int) { outboxes = (0..<count).map { _ in Outbox() } }
+    var index: Int { context.index }
+    var counters: ShardCounters { context.counters }
+    var connections: Set<Connection> { handlers.connections.all }
+
+    /// Runs a task in the shard's next tick. Callable from any thread.
+    func execute(_ task: @escaping @Sendable (Shard) -> Void) { scheduler.execute { [unowned self] in task(self) } }
+
+    /// Begins to serve a transport. Call it in a tick.
+    /// - Parameter acceptedAt: monotonic milliseconds from which the CONNECT timeout runs; nil for the current tick.
+    func accept(
+        _ transport: Transport, endpoints: Endpoints, listener: ListenerContext, acceptedAt: Int64? = nil
+    ) -> Connection {
+        Connection(
+            transport: transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt, handlers: handlers,
+            output: output, context: context)
+    }
+
+    func install(_ snapshot: RuleSnapshot) {
+        rules.handOver()
+        // Routes retain the previous rule sets, even those that were read after the router got these rules.
+        routes.removeAll()
+        rules.install(snapshot)
+    }
+
+    /// Applies the settings that can change at run time.
+    func adopt(_ zone: MQTTZone) {
+        context.adopt(zone)
+        acknowledgementTimers.settingsChanged()
+    }
 
     // MARK: The tick
 
-    /// Reads the clock; the first thing that a loop does when it wakes.
+    /// Reads the clock, and gives the shard to the calling thread.
     @inline(__always)
-    func readClock() {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        now = Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
-        rules.context.uptimeNanoseconds = Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-        clock_gettime(CLOCK_REALTIME, &time)
-        wall = Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
-        rules.context.nowNanoseconds = Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-        if let access = node.access { accessGeneration = rules.wantsAuthorization ? 0 : access.generation }
+    func beginTick() {
+        context.confineToCurrentThread()
+        readClock()
     }
 
-    /// Everything that was gathered during a tick leaves: one write per session, one mail per shard, one hand-over per
-    /// sink. Wills and rules may gather more meanwhile, so it goes round until nothing is left.
-    func endTick() {
-        if let durable {
-            durable.release()
-            isStorageRefusing = durable.refuses
-            if !isStorageRefusing { durable.endOverdraft() }
-        }
-        repeat {
-            // Rules on events of clients and deliveries have no publish that theirs could follow.
-            if !republished.isEmpty { publishRepublished() }
-            // The log before the mail: what other shards do with it comes later there.
-            if let durable {
-                if rules.storesRows { rules.storeRows(in: durable) }
-                durable.settle()
-            }
-            // Mail before answers: who has been answered can count on what other shards do from now on.
-            postOutboxes()
-            links?.post()
-            var position = 0
-            while position < dirty.count {
-                dirty[position].flush()
-                position += 1
-            }
-            dirty.removeAll(keepingCapacity: true)
-        } while usedOutboxes != 0 || !republished.isEmpty || (durable.map { $0.isUnsettled } ?? false)
-            || (links.map { $0.isUsed } ?? false)
-        if let durable {
-            durable.endRelays()
-            durable.awaitLog()
-            isLogBehind = durable.store.log.isBehind
-        }
-        rules.endTick(now: now)
-        if hasPaused { resumePaused() }
-        if !throttled.isEmpty { resumeThrottled() }
+    @inline(__always)
+    private func readClock() {
+        let reading = context.readClock()
+        rules.context.uptimeNanoseconds = reading.uptimeNanoseconds
+        rules.context.nowNanoseconds = reading.wallNanoseconds
+        authorizer.beginTick()
     }
 
-    /// Twice a second: keep alives, session ends, delayed wills.
+    /// Runs postponed tasks, and handles what other shards and nodes have sent.
+    func drainMailbox() {
+        context.assertConfined()
+        scheduler.runPostponed()
+        mailbox.take(into: &incoming)
+        guard !incoming.isEmpty else { return }
+        var bytes = 0
+        for stream in incoming {
+            bytes += stream.count + receive(stream)
+            stream.removeAll()
+        }
+        mailbox.recycle(incoming, bytes: bytes)
+        incoming.removeAll(keepingCapacity: true)
+        forwarding?.mailboxDrained()
+    }
+
+    /// - Returns: the size of the messages that the stream referred to.
+    private func receive(_ stream: OutputBuffer) -> Int {
+        var reader = OutboxReader(stream.bytes)
+        var referenced = 0
+        while let record = reader.next() {
+            switch record {
+            case .bytes(let view, let epoch): pipeline.receiveFromShard(view, copy: nil, epoch: epoch)
+            case .message(let message, let epoch):
+                referenced += message.byteCount
+                pipeline.receiveFromShard(message.view, copy: message, epoch: epoch)
+            case .shared(let message, let member):
+                referenced += message.byteCount
+                groups.receive(message, for: member)
+            case .task(let task): task.run()
+            case .batch(let bytes, let lane, let slot): forwarding?.receiveBatch(bytes, lane: lane, from: slot)
+            }
+        }
+        return referenced
+    }
+
+    /// Call it twice a second.
     func timerTick() {
-        keepAlive.advance(to: now) { connection in connection.checkDeadline() }
-        followClock()
-        endAbsences()
-        passOnLeftovers()
-        cacheSweepCountdown -= 1
-        if cacheSweepCountdown <= 0 {
-            cacheSweepCountdown = 10
-            cache.sweep(router: router)
-            if !sticky.isEmpty {
-                let reachable = router.reachableNodes.load(ordering: .relaxed)
-                sticky = sticky.filter { $0.value.isUsable(reachable: reachable) }
+        context.assertConfined()
+        handlers.connections.checkDeadlines()
+        sessions.followClock()
+        sessions.expireDue()
+        persistence?.timerTick()
+        ticksUntilSweep -= 1
+        if ticksUntilSweep <= 0 {
+            ticksUntilSweep = Self.sweepInterval
+            routes.sweep()
+            groups.sweep()
+        }
+        acknowledgementTimers.timerTick()
+        output.checkStalled()
+        handlers.connections.sweepAbandoned()
+        rules.reportFailures(now: context.now)
+    }
+
+    /// Sends what the tick has gathered: one commit, one batch per shard and node, one write per connection, one hand-over
+    /// per sink. It repeats while wills and rules produce more.
+    func endTick() {
+        context.assertConfined()
+        persistence?.releaseOutput()
+        repeat {
+            // Rules on client and delivery events have no PUBLISH for their messages to follow.
+            if pipeline.hasDeferred { pipeline.publishDeferred() }
+            // The commit precedes the batches, so that the other shards' writes follow it in the WAL.
+            if let persistence {
+                if rules.storesRows { rules.storeRows() }
+                persistence.commitTick()
             }
-        }
-        if settings.retryInterval != .max || settings.awaitReleaseTimeout != .max { checkExchanges() }
-        checkStalled()
-        for connection in unfinished.sweep(now: now) { connection.endAbandoned() }
-        rules.reportFailures(now: now)
-        if index == 0 {
-            sweepRetained()
-            publishDelayed()
-            node.peaks.note(node.gauges)
-            node.boundsReport.tick(self)
-            node.systemTopics.tick(self)
-            node.reportAccess()
-            node.links?.timerTick(now: now)
-            node.retained.sweepTombstones(wall: wall) { forgetRetainedDeletion($0) }
-        }
+            // The batches precede the acknowledgements, so that an acknowledged client can rely on the other shards.
+            outboxes.post(hasSpareTime: hasSpareTime, output: output)
+            forwarding?.postBatches()
+            output.flush()
+        } while !outboxes.isEmpty || pipeline.hasDeferred || persistence?.hasUncommittedWrites == true
+            || forwarding?.hasUnpostedBatches == true
+        persistence?.finishTick()
+        rules.endTick(now: context.now)
+        handlers.flow.endTick()
     }
 
-    /// Retained messages that one turn of the loop removes; the next turn goes on.
-    private static let sweepSize = 500
-
-    private func sweepRetained() {
-        let removed = node.retained.removeExpired(now: wall, most: Self.sweepSize) { topic in
-            persistRetainedRemoval(topic, nil, wasThere: true)
-        }
-        counters.retainedExpired.add(removed)
-        if removed == Self.sweepSize { execute { $0.sweepRetained() } }
-    }
-    private var cacheSweepCountdown = 10
-    /// What the system's clock was ahead of the monotonic one at the last look, in milliseconds.
-    var clockLead: Int64 = 0
-
-    @inline(__always)
-    func markDirty(_ connection: Connection) {
-        guard !connection.isDirty else { return }
-        connection.isDirty = true
-        dirty.append(connection)
-    }
-
-    // MARK: Buffers
-
-    @inline(__always)
-    func takeBuffer() -> OutputBuffer { pool.popLast() ?? OutputBuffer(capacity: 1024) }
-
-    /// Keeps up to 256 buffers of ordinary size for the next sessions that write.
-    func giveBack(_ buffer: OutputBuffer) {
-        buffer.removeAll()
-        if pool.count < 256, buffer.capacity <= 64 * 1024 { pool.append(buffer) }
-    }
-
-    // MARK: Identities
-
-    @inline(__always)
-    func nextMessageID() -> MessageID {
-        idCounter &+= 1
-        return MessageID(wall: wall, node: nodeIdentity, shard: index, number: idCounter)
-    }
-
-    func nextSessionID() -> UInt64 {
-        nextSessionNumber += 1
-        return UInt64(index + 1) << 48 | nextSessionNumber
-    }
-
-    func beginDraining() { isDraining = true }
-
-    /// Its thread has ended: lets go of the connections, which hold it.
+    /// The loop has ended. Releases what retains the components in cycles.
     func end() {
-        durable?.close()
-        durable = nil
-        (dirty, paused, pausedBySinks, throttled, stalled) = ([], [], [], [], [])
-        postponed = []
-        unfinished = UnfinishedConnections()
+        context.endConfinement()
+        persistence?.close()
+        output.removeAll()
+        handlers.flow.removeAll()
+        scheduler.cancelPostponed()
         mailbox.discard()
-        keepAlive.removeAll()
-        connections = []
+        handlers.connections.discardAll()
+        opener.peers = []
     }
 }

@@ -142,12 +142,3 @@ package struct RewriteError: Error, CustomStringConvertible {
 
     package var description: String { "rewrite.\(number).\(key): \(reason)" }
 }
-
-extension Shard {
-    /// - Parameter publisher: nil for the broker itself.
-    @inline(never)
-    func rewrite(_ action: TopicRewriter.Action, _ topic: Bytes, publisher: Publisher?) -> TopicRewriter.Outcome {
-        guard let rewriter else { return .unchanged }
-        return rewriter.rewrite(action, topic, clientID: publisher?.clientID ?? "", username: publisher?.username)
-    }
-}

@@ -1,0 +1,201 @@
+import Access
+import Buffers
+import Cluster
+import Listeners
+import Logging
+import MQTTCodec
+
+/// Joins authenticated connections to their sessions, sends CONNACK, and separates them again. Confined to its shard.
+final class Admission {
+    private let context: ShardContext
+    private let router: Router
+    private let opener: SessionOpener
+    private let sessions: SessionTable
+    private let wills: WillPublisher
+    private let review: AccessReview
+    private let delivery: Delivery
+    private let subscriptions: SubscriptionHandler
+    private let rules: RuleStage
+    private let ruleEvents: ClientRuleEvents
+    private let systemEvents: ClientSystemEvents
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher, review: AccessReview,
+        delivery: Delivery, subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
+        systemEvents: ClientSystemEvents, persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.router = router
+        self.opener = opener
+        self.sessions = sessions
+        self.wills = wills
+        self.review = review
+        self.delivery = delivery
+        self.subscriptions = subscriptions
+        self.rules = rules
+        self.ruleEvents = ruleEvents
+        self.systemEvents = systemEvents
+        self.persistence = persistence
+    }
+
+    /// Sets the limits of an authenticated client and asks for its session.
+    func admit(_ connection: Connection, _ packet: ConnectPacket) {
+        let settings = context.settings
+        // Only MQTT 5 can tell a client of another keep alive. [MQTT-3.2.2-22] [MQTT3-3.1.2-24]
+        let keepAlive = (packet.version == .v5 ? settings.serverKeepAlive : nil) ?? packet.keepAlive
+        connection.terms.connect = packet
+        connection.terms.keepAliveTimeout = Int64(Double(keepAlive) * 1000 * settings.keepAliveMultiplier)
+        let properties = packet.properties
+        connection.writer.limits.receiveMaximum = min(Int(properties.receiveMaximum ?? .max), settings.maxInflight)
+        connection.writer.limits.topicAliasMaximum = min(Int(properties.topicAliasMaximum ?? 0), settings.maxTopicAlias)
+        connection.advance(to: .awaitingSession)
+        opener.open(for: connection, packet: packet)
+        connection.pauseWhileAwaitingSession()
+    }
+
+    /// Sends a CONNACK with an error and closes; nothing after the CONNECT is read. [MQTT-3.2.2-6] [MQTT-3.2.2-7]
+    /// [MQTT-3.1.4-6] [MQTT-4.13.2-1] [MQTT3-3.2.2-4] [MQTT3-3.2.2-5] [MQTT3-3.1.4-5]
+    /// - Parameters:
+    ///   - packet: nil if it could not be decoded, in which case rules get no event.
+    ///   - reference: the Server Reference, for 0x9C and 0x9D. [MQTT5 §4.11]
+    func refuse(_ connection: Connection, _ reason: ReasonCode, _ packet: ConnectPacket?, reference: String? = nil) {
+        context.counters.connectsRefused.add(1)
+        if reason == .notAuthorized || reason == .badUserNameOrPassword { context.counters.connectsUnauthorized.add(1) }
+        var connack = ConnackPacket(sessionPresent: false, reason: reason)
+        connack.properties.serverReference = reference
+        // MQTT 3 has no return code for some reasons. [MQTT3-3.2.2-6]
+        if connection.isV5 || reason.connectReturnCode != nil {
+            connection.writer.write(.connack) { connack.encode(to: $0, version: connection.version) }
+        }
+        if var packet {
+            // The user name may still be a token.
+            packet.username = JSONWebToken.hidden(inName: packet.username)
+            ruleEvents.clientConnack(
+                connection, packet: packet, expiryInterval: context.settings.expiryInterval(of: packet), reason: reason)
+        }
+        connection.close(reason: reason.eventName, code: nil)
+    }
+
+    /// Gives the connection its session, and sends CONNACK and then the queued messages. [MQTT-3.2.2-2] [MQTT-3.2.2-3]
+    /// [MQTT-3.2.0-1] [MQTT-3.2.0-2] [MQTT-3.1.4-5] [MQTT3-3.2.0-1] [MQTT3-3.2.2-1] [MQTT3-3.2.2-2] [MQTT3-3.2.2-3]
+    /// [MQTT3-3.1.4-4]
+    func enter(_ connection: Connection, _ session: Session, isPresent: Bool) {
+        guard connection.state == .awaitingSession, let packet = connection.terms.connect else { return }
+        connection.attach(session)
+        connection.terms.connectedAt = context.wall
+        apply(packet, to: session, from: connection, isPresent: isPresent)
+        guard persistence?.clientEntered(session, writer: connection.writer) ?? true else {
+            connection.detachSession()
+            session.disconnect()
+            session.will = nil
+            sessions.terminate(session, reason: .sessionEnded)
+            return refuse(connection, .quotaExceeded, packet)
+        }
+        connection.markConnected()
+        if isPresent { review.reviewSubscriptions(of: session) }
+        session.setOnline(connection.reader.remainder == nil)
+        router.advertise(session)
+        context.counters.connected.add(1)
+        guard send(connack(packet, for: connection, isPresent: isPresent), to: connection) else { return }
+        ruleEvents.clientConnected(connection, packet: packet, session: session)
+        ruleEvents.clientConnack(connection, packet: packet, expiryInterval: session.expiryInterval, reason: .success)
+        systemEvents.connected(connection, packet: packet, session: session)
+        delivery.resume(session)
+        if isPresent || !context.settings.topics.autoSubscriptions.isEmpty {
+            subscriptions.subscribeAutomatically(connection, session)
+        }
+        connection.applyByteRate()
+        // If the session had to be waited for, nobody is parsing what followed the CONNECT.
+        if !connection.reader.isParsing { connection.resumeInNextTick() }
+    }
+
+    /// The peer has closed, although its last packets are still to be handled.
+    func markOffline(_ session: Session) {
+        session.setOnline(false)
+        router.advertise(session)
+    }
+
+    /// The connection has ended. Its session expires later or ends with it.
+    func leave(_ connection: Connection, reason: String) {
+        guard let session = connection.session, session.connection === connection else { return }
+        context.counters.disconnected.add(1)
+        ruleEvents.clientDisconnected(connection, session: session, reason: reason)
+        systemEvents.disconnected(connection, session: session, reason: reason)
+        // Its rows must precede those of its next connection, which may be on another shard.
+        rules.handOver()
+        connection.detachSession()
+        sessions.clientLeft(session)
+        rules.forgetProcess(of: session.clientID)
+        review.detectFlapping(session.clientID)
+    }
+
+    private func apply(_ packet: ConnectPacket, to session: Session, from connection: Connection, isPresent: Bool) {
+        let (endpoints, client) = (connection.endpoints, connection.authorization.client)
+        session.newestConnection = max(session.newestConnection, endpoints.number)
+        session.username = packet.username
+        session.isCleanStart = packet.cleanStart
+        session.expiryInterval = context.settings.expiryInterval(of: packet)
+        session.expiresAt = .max
+        session.claim(
+            at: HybridClock.reading(wall: context.wall), isNew: !isPresent,
+            mayHaveOther: persistence?.mayHaveUnreachableSessions ?? false)
+        // [MQTT-3.1.3-9]
+        session.willAt = nil
+        session.publisher = Publisher(
+            clientID: session.clientID, username: packet.username, peerHost: endpoints.peerHost,
+            peerName: endpoints.peerName, access: client)
+        // [MQTT-3.1.2-7]
+        session.will = packet.will.map { wills.makeWill($0, session: session) }
+        session.access = client
+        session.awaitingRelease.beginConnection(now: context.now)
+        if session.owner == nil { session.owner = client?.owner }
+    }
+
+    private func connack(_ packet: ConnectPacket, for connection: Connection, isPresent: Bool) -> ConnackPacket {
+        var connack = ConnackPacket(sessionPresent: isPresent, reason: .success)
+        guard packet.version == .v5 else { return connack }
+        let settings = context.settings
+        connack.properties.receiveMaximum = settings.receiveMaximum < 65_535 ? UInt16(settings.receiveMaximum) : nil
+        connack.properties.maximumPacketSize = UInt32(settings.maxPacketSize)
+        connack.properties.topicAliasMaximum = UInt16(settings.maxTopicAlias)
+        // [MQTT-3.2.2-9]
+        if settings.maxQoS < 2 { connack.properties.maximumQoS = settings.maxQoS }
+        if !settings.retainAvailable { connack.properties.retainAvailable = false }
+        if !settings.wildcardSubscription { connack.properties.wildcardSubscriptionAvailable = false }
+        if !settings.sharedSubscription { connack.properties.sharedSubscriptionAvailable = false }
+        // [MQTT-3.1.3-7] [MQTT-3.2.2-16]
+        if connection.terms.hasAssignedClientID { connack.properties.assignedClientIdentifier = packet.clientID }
+        if let keepAlive = settings.serverKeepAlive { connack.properties.serverKeepAlive = keepAlive }
+        // [MQTT-4.12.0-6]
+        if let enhanced = connection.authentication.enhanced {
+            // [MQTT-4.12.0-5]
+            connack.properties.authenticationMethod = enhanced.method
+            connack.properties.authenticationData = packet.properties.authenticationData
+        }
+        // [MQTT-3.1.2-28]
+        if packet.properties.requestResponseInformation == true, !settings.responseInformation.isEmpty {
+            connack.properties.responseInformation = settings.responseInformation
+        }
+        return connack
+    }
+
+    /// If the CONNACK exceeds the client's Maximum Packet Size, it is sent without the optional limits, and the Receive
+    /// Maximum is not enforced. [MQTT-3.2.2-19] [MQTT-3.2.2-20]
+    /// - Returns: false if even that is too large; the connection has been closed then.
+    private func send(_ connack: ConnackPacket, to connection: Connection) -> Bool {
+        var connack = connack
+        let (writer, version) = (connection.writer, connection.version)
+        // An MQTT 3 client cannot be told of a limit.
+        connection.terms.receiveMaximum = connection.isV5 ? context.settings.receiveMaximum : .max
+        if writer.writeWithinLimit(.connack, { connack.encode(to: $0, version: version) }) { return true }
+        connack.properties.responseInformation = nil
+        connack.properties.maximumPacketSize = nil
+        connack.properties.topicAliasMaximum = nil
+        connack.properties.receiveMaximum = nil
+        connection.terms.receiveMaximum = .max
+        if writer.writeWithinLimit(.connack, { connack.encode(to: $0, version: version) }) { return true }
+        connection.close(reason: ReasonCode.packetTooLarge.eventName, code: nil)
+        return false
+    }
+}

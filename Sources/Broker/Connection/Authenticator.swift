@@ -1,0 +1,164 @@
+import Access
+import Buffers
+import Listeners
+import MQTTCodec
+
+/// Finds out who a client is, and admits or refuses it. Every result is reported here. Confined to its shard.
+final class Authenticator {
+    private let context: ShardContext
+    private let access: AccessControl?
+    private let registry: ClientRegistry
+    private let admission: Admission
+    private let authorizer: Authorizer
+    private let review: AccessReview
+    private let events: ClientRuleEvents
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        access: AccessControl?, registry: ClientRegistry, admission: Admission, authorizer: Authorizer,
+        review: AccessReview, events: ClientRuleEvents, scheduler: TaskScheduler,
+        persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.access = access
+        self.registry = registry
+        self.admission = admission
+        self.authorizer = authorizer
+        self.review = review
+        self.events = events
+        self.scheduler = scheduler
+        self.persistence = persistence
+    }
+
+    /// Authenticates a CONNECT without an Authentication Method. Bans come first, so that they cost no password hash.
+    func authenticate(_ packet: ConnectPacket, for connection: Connection) {
+        if isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
+        let (endpoints, listener) = (connection.endpoints, connection.listener)
+        let hasCredentials = packet.username != nil || packet.password != nil || endpoints.certificate != nil
+        if listener.authentication == .quickDeny, !hasCredentials {
+            return finish(packet, .init(reason: .notAuthorized, isAnonymous: true), client: nil, for: connection)
+        }
+        guard let access, access.authenticates, listener.authentication != .off else {
+            let client = access.map { _ in
+                ClientAccess(
+                    clientID: packet.clientID, username: packet.username, peerHost: endpoints.peerHost,
+                    listenerID: listener.id, certificate: endpoints.certificate, isAnonymous: true)
+            }
+            return finish(packet, .init(reason: .success, isAnonymous: true), client: client, for: connection)
+        }
+        connection.authentication.deadline = context.now + AuthenticationState.timeout
+        connection.advance(to: .authenticating)
+        let answered = scheduler.callback { (outcome: AuthenticationOutcome) in
+            // The connection may have closed or timed out meanwhile.
+            if connection.state == .authenticating { self.conclude(packet, outcome, for: connection) }
+        }
+        access.authenticate(request(for: packet, from: connection)) { answered($0) }
+    }
+
+    /// Continues a CONNECT with the authenticators' answer.
+    func conclude(_ packet: ConnectPacket, _ outcome: AuthenticationOutcome, for connection: Connection) {
+        connection.authentication.deadline = .max
+        connection.advance(to: .awaitingConnect)
+        var packet = packet
+        switch outcome {
+        case .allowed(var client):
+            // This also removes a token that took the user name's place.
+            packet.username = client.username
+            if let username = usernameAsClientID(client.username), !username.isEmpty {
+                guard username.utf8.count <= context.settings.maxClientIDLength else {
+                    return connection.refuse(.clientIdentifierNotValid, packet)
+                }
+                packet.clientID = username
+                client = client.called(username)
+            }
+            // A certificate, a token or SCRAM has only now told who the client is.
+            if isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
+            if couldHarm(packet), connection.hasPeerEndedAfterConnect { return connection.abortAbandoned() }
+            finish(packet, .init(reason: .success, isSuperuser: client.isSuperuser), client: client, for: connection)
+        case .refused(let refusal):
+            packet.username = JSONWebToken.hidden(inName: packet.username)
+            finish(packet, .init(reason: Self.reason(for: refusal)), client: nil, for: connection)
+        }
+    }
+
+    func request(for packet: ConnectPacket, from connection: Connection) -> AuthenticationRequest {
+        let endpoints = connection.endpoints
+        return AuthenticationRequest(
+            clientID: packet.clientID, username: packet.username, password: packet.password,
+            peerHost: endpoints.peerHost, peerPort: endpoints.peerPort, listenerID: connection.listener.id,
+            protocolName: packet.version.protocolName, certificate: endpoints.certificate,
+            isUsernameCertified: context.settings.certificateAsUsername != .disabled && endpoints.certificate != nil)
+    }
+
+    func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
+        access?.bans.isBanned(
+            clientID: packet.clientID, username: packet.username, peerHost: connection.endpoints.peerHost,
+            now: context.wall / 1000) ?? false
+    }
+
+    /// The client identifier under `use_username_as_clientid`; nil if the client keeps its own. A token in the user name's
+    /// place is a secret and is not used. [EMQX use_username_as_clientid]
+    func usernameAsClientID(_ username: String?) -> String? {
+        guard context.settings.useUsernameAsClientID, let username else { return nil }
+        return JSONWebToken.stands(inName: username) ? nil : username
+    }
+
+    /// Closes a connection whose credentials have expired, or removes the rights that they granted.
+    /// [EMQX disconnect_after_expire]
+    /// - Returns: whether the client stays connected.
+    func expireCredentials(of connection: Connection) -> Bool {
+        guard let client = connection.authorization.client, client.expiry?.disconnects == false else {
+            connection.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
+            return false
+        }
+        connection.authentication.credentialsExpireAt = .max
+        guard client.isSuperuser || client.ownRules != nil else { return true }
+        context.lines.info(
+            "A client's token has expired; the rights that it granted have ended.",
+            metadata: ["client.id": "\(client.clientID.escaped)", "client.peer": "\(connection.endpoints.peerName)"])
+        authorizer.setClient(client.expired, of: connection)
+        // No HTTP authorizer was asked about the subscriptions that the token granted.
+        if let session = connection.session { review.reviewSubscriptions(of: session, endsUndecided: true) }
+        return true
+    }
+
+    private func finish(
+        _ packet: ConnectPacket, _ result: AuthenticationResult, client: ClientAccess?, for connection: Connection
+    ) {
+        events.authenticationChecked(connection, packet: packet, result: result)
+        guard result.reason == .success else {
+            context.counters.authenticationFailed.add(1)
+            context.lines.info(
+                "A client was refused.",
+                metadata: [
+                    "client.id": "\(packet.clientID.escaped)", "client.peer": "\(connection.endpoints.peerName)",
+                    "reason": "\(result.reason.eventName)",
+                ])
+            return connection.refuse(result.reason, packet)
+        }
+        context.counters.authenticated.add(1)
+        if result.isAnonymous { context.counters.authenticatedAnonymous.add(1) }
+        if let client { authorizer.setClient(client, of: connection) }
+        if let expiry = client?.expiry {
+            connection.authentication.credentialsExpireAt = context.now + max(0, expiry.seconds * 1000 - context.wall)
+        }
+        admission.admit(connection, packet)
+    }
+
+    /// Whether admitting a client that has gone would publish its will or take over its session on some node. Other such
+    /// clients may have closed only their sending half, and still wait for CONNACK.
+    private func couldHarm(_ packet: ConnectPacket) -> Bool {
+        packet.will != nil || registry.find(packet.clientID) != nil
+            || persistence?.isKnownElsewhere(packet.clientID) == true
+    }
+
+    private static func reason(for refusal: AuthenticationRefusal) -> ReasonCode {
+        switch refusal {
+        case .badCredentials: .badUserNameOrPassword
+        case .notAuthorized: .notAuthorized
+        case .unavailable: .serverUnavailable
+        case .busy: .serverBusy
+        }
+    }
+}

@@ -1,0 +1,277 @@
+import Access
+import Buffers
+import MQTTCodec
+import Topics
+
+/// Who a connection's client is, and the authorization decisions that are known for it.
+struct AuthorizationState {
+    /// Nil without access control.
+    fileprivate(set) var client: ClientAccess?
+    /// Made on first use.
+    fileprivate var decisions: Decisions?
+    fileprivate var allowedPublishes = AllowedPublishes()
+
+    func deallocate() { allowedPublishes.deallocate() }
+}
+
+private final class Decisions {
+    struct Key: Hashable {
+        var flags: UInt8
+        var topic: [UInt8]
+    }
+
+    let cache: AuthorizationCache?
+    /// Of the access rules by which the cache was filled.
+    var generation: UInt64
+    /// The external authorizers' answers about the current packet, and those that are outstanding.
+    var answers: [Key: AccessDecision] = [:]
+    var awaited: Set<Key> = []
+
+    init(_ access: AccessControl) {
+        let settings = access.settings.authorization
+        cache =
+            settings.caches
+            ? AuthorizationCache(limit: settings.cacheSize, timeToLive: settings.cacheTime.milliseconds) : nil
+        generation = access.generation
+    }
+}
+
+/// Authorizes PUBLISH and SUBSCRIBE. Every decision is reported here. Confined to its shard.
+///
+/// If an external authorizer has to be asked, the connection is paused, and the packet is parsed again with the answer.
+final class Authorizer {
+    private enum Finding {
+        /// - until: monotonic milliseconds until which it holds, if it came from the cache.
+        case decided(AccessDecision, until: Int64 = 0)
+        case asks(Int, AuthorizationChain)
+    }
+
+    /// External requests for one packet: at a time, and in all.
+    private static let maxConcurrentRequests = 64
+    private static let maxRequests = 1024
+
+    private let context: ShardContext
+    private let access: AccessControl?
+    private let rules: RuleStage
+    private let events: ClientRuleEvents
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+    /// Of the access rules, read once per tick. It is 0, which matches nothing, while a rule listens to every decision.
+    private var generation: UInt64 = 0
+
+    init(
+        access: AccessControl?, rules: RuleStage, events: ClientRuleEvents, scheduler: TaskScheduler,
+        persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.access = access
+        self.rules = rules
+        self.events = events
+        self.scheduler = scheduler
+        self.persistence = persistence
+    }
+
+    @inline(__always)
+    func beginTick() { if let access { generation = rules.wantsAuthorization ? 0 : access.generation } }
+
+    /// Sets or replaces a client's identity, and drops the decisions for the previous one.
+    func setClient(_ client: ClientAccess, of connection: Connection) {
+        connection.authorization.deallocate()
+        connection.authorization = AuthorizationState(client: client)
+        if let session = connection.session {
+            session.access = client
+            persistence?.saveRecord(of: session)
+        }
+        guard connection.pauseReasons.contains(.authorization) else { return }
+        // The waiting packet is authorized again.
+        connection.clearPause(.authorization)
+        connection.resumeInNextTick()
+    }
+
+    /// The fast path: whether the client was recently allowed to publish by this route.
+    /// - Parameter route: ``Route/number``; 0 for none.
+    @inline(__always)
+    func isKnownAllowed(_ packet: PublishView, route: UInt64, for connection: Connection) -> Bool {
+        let flags = AccessRequest.flags(.publish, qos: packet.qos.rawValue, isRetained: packet.isRetained)
+        guard
+            connection.authorization.allowedPublishes.contains(
+                route, flags: flags, generation: generation, now: context.now)
+        else { return false }
+        context.counters.authorizationKnown.add(1)
+        return true
+    }
+
+    /// - Returns: false if the PUBLISH was denied and answered, or has to wait for an answer.
+    @inline(never)
+    func mayPublish(
+        _ packet: PublishView, topic: Bytes, hash: UInt64, route: UInt64, session: Session, connection: Connection
+    ) throws(ProtocolViolation) -> Bool {
+        let request = AccessRequest(.publish, topic: topic, qos: packet.qos.rawValue, isRetained: packet.isRetained)
+        switch find(request, hash: hash, for: connection) {
+        case .asks(let source, let chain):
+            ask(request, source, chain, for: connection)
+            return false
+        case .decided(let decision, let until):
+            let decisions = connection.authorization.decisions
+            if decision.isAllowed, until > 0, route != 0, let decisions {
+                connection.authorization.allowedPublishes.insert(
+                    route, flags: request.flags, generation: decisions.generation, until: until)
+            }
+            decisions?.answers.removeAll()
+            report(decision, request, session: session, connection: connection)
+            if decision.isAllowed { return true }
+        }
+        context.counters.publishesDenied.add(1)
+        if disconnectsOnDenial {
+            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "A message to a forbidden topic came.")
+        }
+        // MQTT 3 can only acknowledge it. [MQTT3-3.3.5-2]
+        connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
+        return false
+    }
+
+    /// - Parameter isValid: whether a filter is worth authorizing.
+    /// - Returns: the refused subscriptions by their index in the packet; nil if the packet has to wait for answers.
+    func deniedSubscriptions(
+        _ packet: SubscribePacket, session: Session, connection: Connection, isValid: (String) -> Bool
+    ) throws(ProtocolViolation) -> [Int: ReasonCode]? {
+        guard rules.watchesAccess else { return [:] }
+        var denied: [Int: ReasonCode] = [:]
+        var found: [(index: Int, filter: String, qos: UInt8, decision: AccessDecision)] = []
+        var decisions: Decisions? { connection.authorization.decisions }
+        for (index, entry) in packet.subscriptions.enumerated() where isValid(entry.filter) {
+            // `$share/group/secret/#` is authorized as `secret/#`.
+            let filter = Subscription.topicFilter(of: entry.filter)
+            withBytes(filter) { bytes in
+                let request = AccessRequest(.subscribe, topic: bytes, qos: entry.options.qos.rawValue)
+                switch find(request, hash: topicHash(bytes), for: connection) {
+                case .decided(let decision, _): found.append((index, filter, request.qos, decision))
+                case .asks(let source, let chain):
+                    if decisions.map({ $0.answers.count + $0.awaited.count < Self.maxRequests }) ?? false {
+                        ask(request, source, chain, for: connection)
+                    } else {
+                        denied[index] = .quotaExceeded
+                    }
+                }
+            }
+            if let decisions, decisions.awaited.count >= Self.maxConcurrentRequests { break }
+        }
+        guard !connection.pauseReasons.contains(.authorization) else { return nil }
+        decisions?.answers.removeAll()
+        for (index, filter, qos, decision) in found {
+            withBytes(filter) {
+                report(
+                    decision, AccessRequest(.subscribe, topic: $0, qos: qos), session: session, connection: connection)
+            }
+            guard !decision.isAllowed else { continue }
+            context.counters.subscribesDenied.add(1)
+            denied[index] = .notAuthorized
+        }
+        if denied.values.contains(.notAuthorized), disconnectsOnDenial {
+            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "A forbidden subscription was asked for.")
+        }
+        return denied
+    }
+
+    private var disconnectsOnDenial: Bool { access?.settings.authorization.denyAction == .disconnect }
+
+    private func find(_ request: AccessRequest, hash: UInt64, for connection: Connection) -> Finding {
+        guard let access, access.authorizes else { return .decided(.byDefault) }
+        guard let client = connection.authorization.client else {
+            return .decided(AccessDecision(isAllowed: false, source: .byDefault))
+        }
+        if client.isSuperuser { return .decided(AccessDecision(isAllowed: true, source: .superuser)) }
+        let decisions = connection.authorization.decisions ?? Decisions(access)
+        connection.authorization.decisions = decisions
+        let generation = access.generation
+        if decisions.generation != generation {
+            decisions.generation = generation
+            decisions.cache?.removeAll()
+        }
+        let flags = request.flags
+        // The cache has this answer too, but it must not count as a hit.
+        if !decisions.answers.isEmpty, let answer = decisions.answers[.init(flags: flags, topic: Array(request.topic))]
+        {
+            return .decided(answer)
+        }
+        if let (isAllowed, until) = decisions.cache?.find(request.topic, hash: hash, flags: flags, now: context.now) {
+            return .decided(AccessDecision(isAllowed: isAllowed, source: .cache), until: until)
+        }
+        let chain = access.authorizationChain
+        switch chain.decide(client, request) {
+        case .decided(let decision):
+            cache(decision, for: request, hash: hash, in: decisions)
+            return .decided(decision)
+        case .asks(let source): return .asks(source, chain)
+        }
+    }
+
+    private func cache(_ decision: AccessDecision, for request: AccessRequest, hash: UInt64, in decisions: Decisions) {
+        guard let access, let cache = decisions.cache else { return }
+        context.counters.authorizationCacheMisses.add(1)
+        for filter in access.settings.authorization.cacheExcludes
+        where withBytes(filter, { TopicSyntax.matches(filter: $0, topic: request.topic) }) { return }
+        cache.store(request.topic, hash: hash, flags: request.flags, isAllowed: decision.isAllowed, now: context.now)
+    }
+
+    private func ask(_ request: AccessRequest, _ source: Int, _ chain: AuthorizationChain, for connection: Connection) {
+        guard let client = connection.authorization.client, let decisions = connection.authorization.decisions else {
+            return
+        }
+        let question = AccessQuestion(request)
+        let key = Decisions.Key(flags: request.flags, topic: question.topic)
+        guard decisions.awaited.insert(key).inserted else { return }
+        connection.pause(for: .authorization)
+        let answered = scheduler.callback { [self] (decision: AccessDecision) in
+            // The client may have re-authenticated meanwhile.
+            guard connection.state == .connected, connection.authorization.decisions === decisions else { return }
+            decisions.awaited.remove(key)
+            decisions.answers[key] = decision
+            if !decision.isFailure {
+                question.withRequest { cache(decision, for: $0, hash: topicHash($0.topic), in: decisions) }
+            }
+            guard decisions.awaited.isEmpty else { return }
+            connection.clearPause(.authorization)
+            connection.resumeIfPossible()
+        }
+        chain.ask(source, client, question) { answered($0) }
+    }
+
+    private func report(_ decision: AccessDecision, _ request: AccessRequest, session: Session, connection: Connection)
+    {
+        let counters = context.counters
+        if rules.authorizes {
+            if decision.isAllowed { counters.authorizationAllowed.add(1) } else { counters.authorizationDenied.add(1) }
+            switch decision.source {
+            case .cache: counters.authorizationCacheHits.add(1)
+            case .superuser: counters.authorizationSuperuser.add(1)
+            case .byDefault: counters.authorizationNoMatch.add(1)
+            default: if decision.isAllowed { counters.matchedAllow.add(1) } else { counters.matchedDeny.add(1) }
+            }
+        }
+        if rules.wantsAuthorization || !decision.isAllowed {
+            events.authorizationChecked(
+                connection, session: session, action: request.action, topic: request.topic, result: decision)
+        }
+        guard !decision.isAllowed else { return }
+        context.lines.debug(
+            "A client did what it may not.",
+            metadata: [
+                "client.id": "\((connection.authorization.client?.clientID ?? "").escaped)",
+                "action": "\(request.action.rawValue)",
+                "mqtt.topic": "\(String(decoding: request.topic, as: UTF8.self).escaped)",
+            ])
+    }
+}
+
+extension AccessRequest {
+    /// What a decision may depend on besides the topic.
+    fileprivate var flags: UInt8 { Self.flags(action, qos: qos, isRetained: isRetained) }
+
+    @inline(__always)
+    fileprivate static func flags(_ action: AccessAction, qos: UInt8, isRetained: Bool) -> UInt8 {
+        // `==` on another module's enumeration would be a generic call for each message.
+        let kind: UInt8 = if case .subscribe = action { 1 } else { 0 }
+        return kind | qos << 1 | (isRetained ? 8 : 0)
+    }
+}

@@ -1,0 +1,158 @@
+import Access
+import Buffers
+import Listeners
+import MQTTCodec
+import RuleEngine
+
+/// The events of clients, sessions and access control, with the columns that their declarations name. Nothing is built
+/// unless a rule listens. [EMQX rule-sql: events and columns]
+final class ClientRuleEvents {
+    private typealias Columns = [(name: String, value: StoredValue)]
+
+    private let rules: RuleStage
+    private let shard: ShardContext
+
+    init(rules: RuleStage, shard: ShardContext) {
+        self.rules = rules
+        self.shard = shard
+    }
+
+    var wantsPing: Bool { rules.wantsPing }
+
+    // MARK: Clients
+
+    func clientConnected(_ connection: Connection, packet: ConnectPacket, session: Session) {
+        rules.run(.clientConnected, clientID: session.clientID) {
+            client(connection, session.clientID, session.username) + protocolColumns(connection)
+                + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: session.expiryInterval) + [
+                    ("mountpoint", .undefined), ("receive_maximum", .integer(connection.writer.limits.receiveMaximum)),
+                    ("is_bridge", .boolean(connection.terms.isBridge)), connectedAt(connection), noAttributes,
+                ]
+        }
+    }
+
+    func clientDisconnected(_ connection: Connection, session: Session, reason: String) {
+        rules.run(.clientDisconnected, clientID: session.clientID) {
+            client(connection, session.clientID, session.username) + protocolColumns(connection) + [
+                ("reason", word(Self.eventReason(reason))),
+                ("disconn_props", stored(connection.terms.disconnectProperties)),
+                ("disconnected_at", .integer(Int(rules.context.nowNanoseconds / 1_000_000))), connectedAt(connection),
+                noAttributes,
+            ]
+        }
+    }
+
+    /// What cannot be parsed has no name of its own in EMQX's events.
+    private static func eventReason(_ reason: String) -> String {
+        reason == ReasonCode.malformedPacket.eventName || reason == ReasonCode.packetTooLarge.eventName
+            ? "internal_error" : reason
+    }
+
+    /// - Parameter expiryInterval: in seconds; a refused client has no session to ask.
+    func clientConnack(_ connection: Connection, packet: ConnectPacket, expiryInterval: UInt32, reason: ReasonCode) {
+        rules.run(.clientConnack, clientID: packet.clientID) {
+            client(connection, packet.clientID, packet.username) + protocolColumns(connection)
+                + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: expiryInterval) + [
+                    ("reason_code", word(reason.eventName)), connectedAt(connection),
+                ]
+        }
+    }
+
+    func clientPing(_ connection: Connection, packet: ConnectPacket, session: Session) {
+        rules.run(.clientPing, clientID: session.clientID) {
+            let keepAlive = shard.settings.serverKeepAlive ?? packet.keepAlive
+            return client(connection, session.clientID, session.username) + protocolColumns(connection)
+                + agreed(packet, keepAlive: keepAlive, expiryInterval: session.expiryInterval)
+        }
+    }
+
+    // MARK: Access control
+
+    func authenticationChecked(_ connection: Connection, packet: ConnectPacket, result: AuthenticationResult) {
+        rules.run(.clientCheckAuthnComplete, clientID: packet.clientID) {
+            client(connection, packet.clientID, packet.username) + [
+                ("reason_code", text(result.reason.eventName)), ("is_anonymous", .boolean(result.isAnonymous)),
+                ("is_superuser", .boolean(result.isSuperuser)), noAttributes,
+            ]
+        }
+    }
+
+    @inline(never)
+    func authorizationChecked(
+        _ connection: Connection, session: Session, action: AccessAction, topic: Bytes, result: AccessDecision
+    ) {
+        rules.run(.clientCheckAuthzComplete, clientID: session.clientID) {
+            client(connection, session.clientID, session.username) + [
+                ("peerhost", text(connection.endpoints.peerHost)), ("topic", .string(Array(topic))),
+                ("action", word(action.rawValue)), ("authz_source", word(result.source.rawValue)),
+                ("result", word("\(result.text)")), noAttributes,
+            ]
+        }
+    }
+
+    // MARK: Sessions
+
+    func sessionSubscribed(
+        _ connection: Connection, session: Session, subscription: Subscription, properties: Properties
+    ) {
+        rules.run(.sessionSubscribed, clientID: session.clientID) {
+            subscribed(connection, session, subscription) + [("sub_props", stored(properties))]
+        }
+    }
+
+    func sessionUnsubscribed(
+        _ connection: Connection, session: Session, subscription: Subscription, properties: Properties
+    ) {
+        rules.run(.sessionUnsubscribed, clientID: session.clientID) {
+            subscribed(connection, session, subscription) + [("unsub_props", stored(properties))]
+        }
+    }
+
+    // MARK: Columns that several have
+
+    private func client(_ connection: Connection, _ clientID: String, _ username: String?) -> Columns {
+        [
+            ("clientid", text(clientID)), ("username", username.map { text($0) } ?? .undefined),
+            ("peername", text(connection.endpoints.peerName)),
+        ]
+    }
+
+    private func protocolColumns(_ connection: Connection) -> Columns {
+        [
+            ("sockname", text(connection.endpoints.localName)), ("proto_name", text(connection.version.protocolName)),
+            ("proto_ver", .integer(Int(connection.version.rawValue))),
+        ]
+    }
+
+    private func agreed(_ packet: ConnectPacket, keepAlive: UInt16, expiryInterval: UInt32) -> Columns {
+        [
+            ("keepalive", .integer(Int(keepAlive))), ("clean_start", .boolean(packet.cleanStart)),
+            ("expiry_interval", .integer(Int(expiryInterval))), ("conn_props", stored(packet.properties)),
+        ]
+    }
+
+    private func subscribed(_ connection: Connection, _ session: Session, _ subscription: Subscription) -> Columns {
+        client(connection, session.clientID, session.username) + [
+            ("peerhost", text(connection.endpoints.peerHost)), ("topic", text(subscription.filter)),
+            ("qos", .integer(Int(subscription.options.qos))), noAttributes,
+        ]
+    }
+
+    private func connectedAt(_ connection: Connection) -> (name: String, value: StoredValue) {
+        ("connected_at", .integer(Int(connection.connectedAt)))
+    }
+
+    private var noAttributes: (name: String, value: StoredValue) { ("client_attrs", .object([])) }
+
+    private func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }
+    private func word(_ text: String) -> StoredValue { .atom(Array(text.utf8)) }
+
+    private func stored(_ properties: Properties) -> StoredValue {
+        // Built in the arena, which the evaluation that follows resets.
+        do throws(EvaluationError) {
+            return StoredValue(try MessageProperties.value(of: properties, in: rules.context.arena))
+        } catch {
+            return .object([])
+        }
+    }
+}

@@ -1,0 +1,66 @@
+/// Where a connection is in its life.
+enum ConnectionState: UInt8 {
+    case awaitingConnect
+    /// An authenticator is asked who the client is. Nothing is read.
+    case authenticating
+    /// The client has to answer a challenge with AUTH.
+    case awaitingAuth
+    /// The session is moving here from another shard or node. Nothing is read.
+    case awaitingSession
+    case connected
+    /// The remaining output is written, and then the transport is closed.
+    case closing
+    /// The same, and the output tells the client why, so the client gets time to read it.
+    case lingering
+    case closed
+
+    /// No more packets are read or written.
+    @inline(__always)
+    var hasEnded: Bool { rawValue >= Self.closing.rawValue }
+
+    @inline(__always)
+    var readsPackets: Bool { self == .connected || self == .awaitingConnect || self == .awaitingAuth }
+
+    func canBecome(_ next: ConnectionState) -> Bool {
+        switch next {
+        case .awaitingConnect, .authenticating, .awaitingAuth: rawValue <= Self.awaitingAuth.rawValue
+        case .awaitingSession: self == .awaitingConnect
+        case .connected: self == .awaitingSession
+        case .closing, .lingering: !hasEnded
+        case .closed: true
+        }
+    }
+}
+
+/// Why a connection's transport is not read.
+struct PauseReasons: OptionSet {
+    let rawValue: UInt8
+
+    /// An authorizer is asked about the current packet.
+    static let authorization = PauseReasons(rawValue: 1 << 0)
+    /// Other nodes are asked for exclusive filters.
+    static let exclusiveClaim = PauseReasons(rawValue: 1 << 1)
+    /// The current message is for a link or a WAL that has no room.
+    static let noRoom = PauseReasons(rawValue: 1 << 2)
+    /// The client exceeds a rate limit.
+    static let rateLimit = PauseReasons(rawValue: 1 << 3)
+    /// A shard, link, WAL or sink cannot keep up with its messages.
+    static let congestion = PauseReasons(rawValue: 1 << 4)
+    /// A full sink is among the causes of the congestion.
+    static let fullSink = PauseReasons(rawValue: 1 << 5)
+    /// The client does not read its responses.
+    static let backlog = PauseReasons(rawValue: 1 << 6)
+
+    /// The current packet is parsed again when reading resumes.
+    @inline(__always)
+    static var repeatsPacket: PauseReasons { PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue) }
+
+    /// Bytes that have been received are not parsed either. For the other reasons, they still are.
+    @inline(__always)
+    static var stopsParsing: PauseReasons {
+        PauseReasons(rawValue: repeatsPacket.rawValue | exclusiveClaim.rawValue | rateLimit.rawValue)
+    }
+
+    @inline(__always)
+    func containsAny(of other: PauseReasons) -> Bool { rawValue & other.rawValue != 0 }
+}

@@ -1,0 +1,131 @@
+import Listeners
+import MQTTCodec
+
+/// Pauses publishers whose messages cannot be taken fast enough, and clients that exceed a rate limit, and resumes them.
+/// Confined to its shard.
+final class FlowControl {
+    private let context: ShardContext
+    private let congestion: Congestion
+    private let rules: RuleStage
+    private let outboxes: Outboxes
+    private let scheduler: TaskScheduler
+    private let forwarding: (any NodeForwarding)?
+    /// Paused until the shards, links and WAL have caught up.
+    private var paused: [Connection] = []
+    /// Still paused, for a full sink.
+    private var pausedBySinks: [Connection] = []
+    private var throttled: [Connection] = []
+    /// Monotonic milliseconds at which the first throttled client may resume.
+    private var throttledUntil: Int64 = 0
+
+    init(
+        rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, forwarding: (any NodeForwarding)?,
+        context: ShardContext
+    ) {
+        self.context = context
+        congestion = context.congestion
+        self.rules = rules
+        self.outboxes = outboxes
+        self.scheduler = scheduler
+        self.forwarding = forwarding
+    }
+
+    /// Pauses a publisher after its current message.
+    /// - Parameter feedsSinks: whether rules see its message.
+    func pause(_ connection: Connection, feedsSinks: Bool) {
+        pause(connection, for: feedsSinks && rules.isCongested ? [.congestion, .fullSink] : .congestion)
+    }
+
+    /// Pauses a publisher before its current message.
+    func awaitRoom(_ connection: Connection) { pause(connection, for: [.congestion, .noRoom]) }
+
+    /// Whether a message is certain to reach neither an overfull link nor a WAL that lags.
+    /// - Parameter route: nil for a delayed message.
+    func hasRoom(for packet: PublishView, on route: Route?) -> Bool {
+        guard let route else { return !congestion.isLogBehind }
+        // A retained or republished message may go anywhere, and may be stored at any QoS.
+        guard !packet.isRetained, route.rules?.mayWait != false else { return false }
+        // A group may choose any member.
+        let isForGroup = !route.groups.isEmpty
+        guard (isForGroup ? .max : route.remoteNodes) & congestion.overfullNodes == 0 else { return false }
+        return !congestion.isLogBehind || packet.qos == .atMostOnce
+            || !route.isStored && route.storedNodes == 0 && !isForGroup
+    }
+
+    /// Pauses a client until its rate limit allows more.
+    func throttle(_ connection: Connection) {
+        guard !connection.pauseReasons.contains(.rateLimit), let limiter = connection.limiter else { return }
+        connection.pause(for: .rateLimit)
+        limiter.hold(now: context.now)
+        throttledUntil = throttled.isEmpty ? limiter.resumesAt : min(throttledUntil, limiter.resumesAt)
+        throttled.append(connection)
+    }
+
+    /// Whether a shard, a link or the WAL still cannot keep up.
+    func isAnyBehind() -> Bool {
+        outboxes.updateCongestion()
+        forwarding?.updateCongestion()
+        return congestion.shards != 0 || congestion.nodes != 0 || congestion.isLogBehind
+    }
+
+    /// Resumes the clients that may continue. The last step of a tick.
+    @inline(__always)
+    func endTick() {
+        if hasPaused { resumePaused() }
+        if !throttled.isEmpty { resumeThrottled() }
+    }
+
+    func removeAll() { (paused, pausedBySinks, throttled) = ([], [], []) }
+
+    private var hasPaused: Bool { !paused.isEmpty || !pausedBySinks.isEmpty }
+
+    private func pause(_ connection: Connection, for reasons: PauseReasons) {
+        guard !connection.pauseReasons.isSuperset(of: reasons) else { return }
+        if !connection.pauseReasons.contains(.congestion) { paused.append(connection) }
+        connection.pause(for: reasons)
+    }
+
+    /// Shards, links and the WAL catch up within moments. A sink may stay full for days, so it pauses only its publishers.
+    private func resumePaused() {
+        if !isAnyBehind() {
+            let isSinkFull = rules.isCongested
+            let waiting = isSinkFull ? paused : pausedBySinks + paused
+            paused.removeAll(keepingCapacity: true)
+            if !isSinkFull { pausedBySinks = [] }
+            for connection in waiting {
+                if isSinkFull, connection.pauseReasons.contains(.fullSink) {
+                    pausedBySinks.append(connection)
+                } else {
+                    resume(connection, from: [.congestion, .fullSink, .noRoom])
+                }
+            }
+        }
+        // Nothing else may wake the shard.
+        if hasPaused { scheduler.wakeSoon() }
+    }
+
+    private func resumeThrottled() {
+        if context.now >= throttledUntil {
+            let waiting = throttled
+            throttled.removeAll(keepingCapacity: true)
+            throttledUntil = .max
+            for connection in waiting where !connection.state.hasEnded {
+                let resumesAt = connection.limiter?.resumesAt ?? 0
+                if resumesAt > context.now {
+                    throttledUntil = min(throttledUntil, resumesAt)
+                    throttled.append(connection)
+                } else {
+                    resume(connection, from: .rateLimit)
+                }
+            }
+        }
+        if !throttled.isEmpty { scheduler.wakeSoon() }
+    }
+
+    private func resume(_ connection: Connection, from reasons: PauseReasons) {
+        connection.clearPause(reasons)
+        connection.resumeIfPossible()
+        // This tick has flushed already, so the output of the resumed packets needs another.
+        scheduler.wake()
+    }
+}

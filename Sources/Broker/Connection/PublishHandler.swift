@@ -1,0 +1,358 @@
+import Buffers
+import MQTTCodec
+import Topics
+
+/// Handles a client's PUBLISH: validates and authorizes it, passes it to the pipeline, and acknowledges it. Confined to
+/// its shard.
+final class PublishHandler {
+    private let context: ShardContext
+    private let congestion: Congestion
+    private let routes: RouteResolver
+    private let pipeline: PublishPipeline
+    private let topics: SpecialTopics
+    private let rules: RuleStage
+    private let authorizer: Authorizer
+    private let flow: FlowControl
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        routes: RouteResolver, pipeline: PublishPipeline, topics: SpecialTopics, rules: RuleStage,
+        authorizer: Authorizer, flow: FlowControl, persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        congestion = context.congestion
+        self.routes = routes
+        self.pipeline = pipeline
+        self.topics = topics
+        self.rules = rules
+        self.authorizer = authorizer
+        self.flow = flow
+        self.persistence = persistence
+    }
+
+    /// [MQTT-3.3.4-1] [MQTT-4.3.2-4] [MQTT-4.3.2-5] [MQTT-4.3.3-8] [MQTT3-3.3.4-1] [MQTT3-4.3.2-2] [MQTT3-4.3.3-2]
+    @inline(__always)
+    func handle(_ body: Bytes, flags: UInt8, from connection: Connection) throws(ProtocolViolation) {
+        let packet = try PublishView.parse(body: body, flags: flags, version: connection.version, from: .client)
+        guard let session = connection.unretainedSession else { return }
+        // The closure cannot throw a typed error.
+        let violation = session._withUnsafeGuaranteedRef { session -> ProtocolViolation? in
+            do throws(ProtocolViolation) {
+                try handle(packet, session, connection)
+                return nil
+            } catch { return error }
+        }
+        if let violation { throw violation }
+    }
+
+    @inline(__always)
+    private func handle(_ packet: PublishView, _ session: Session, _ connection: Connection) throws(ProtocolViolation) {
+        if packet.qos.rawValue > context.settings.maxQoS {
+            throw ProtocolViolation(
+                .qosNotSupported, clause: "MQTT-3.2.2-11", "QoS \(packet.qos.rawValue) is not offered.")
+        }
+        if packet.isRetained, !context.settings.retainAvailable {
+            throw ProtocolViolation(.retainNotSupported, clause: "MQTT-3.2.2-14", "Retained messages are not offered.")
+        }
+        if packet.isPayloadInvalid {
+            try refusePayload(packet, connection)
+        } else if packet.topicAlias != 0 {
+            try publishByAlias(packet, session, connection)
+        } else {
+            try publish(packet, topic: packet.topic, session, connection)
+        }
+    }
+
+    /// The payload is declared as UTF-8 and is not. [MQTT-3.3.2.3.2]
+    @inline(never)
+    private func refusePayload(_ packet: PublishView, _ connection: Connection) throws(ProtocolViolation) {
+        // The client will use the alias regardless.
+        if packet.topicAlias != 0, packet.topic.count > 0 { try connection.inboundAliases.set(packet) }
+        guard packet.qos != .atMostOnce else {
+            throw ProtocolViolation(
+                .payloadFormatInvalid, clause: "MQTT-3.3.2.3.2", "The payload is announced as UTF-8 and is not.")
+        }
+        connection.writer.answer(packet, .payloadFormatInvalid)
+    }
+
+    // MARK: Topics
+
+    @inline(never)
+    private func publishByAlias(
+        _ packet: PublishView, _ session: Session, _ connection: Connection
+    ) throws(ProtocolViolation) {
+        guard Int(packet.topicAlias) <= context.settings.maxTopicAlias else {
+            throw ProtocolViolation(
+                .topicAliasInvalid, clause: "MQTT-3.3.2-9", "Topic Alias \(packet.topicAlias) is beyond the maximum.")
+        }
+        if packet.topic.count > 0 {
+            try connection.inboundAliases.set(packet)
+            return try publish(packet, topic: packet.topic, session, connection)
+        }
+        guard let topic = connection.inboundAliases[packet.topicAlias] else {
+            throw ProtocolViolation(
+                .protocolError, clause: "MQTT-3.3.2-8", "Topic Alias \(packet.topicAlias) has not been set.")
+        }
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: topic.count, alignment: 8)
+        defer { copy.deallocate() }
+        copy.copyBytes(from: topic)
+        try publish(packet, topic: Bytes(copy), session, connection)
+    }
+
+    @inline(__always)
+    private func publish(
+        _ packet: PublishView, topic: Bytes, _ session: Session, _ connection: Connection
+    ) throws(ProtocolViolation) {
+        if topics.applies(to: topic) {
+            try publishSpecial(packet, topic: topic, connection)
+        } else {
+            try publish(packet, topic: topic, authorizing: topic, dueAt: nil, session, connection)
+        }
+    }
+
+    @inline(never)
+    private func publishSpecial(_ packet: PublishView, topic: Bytes, _ connection: Connection) throws(ProtocolViolation)
+    {
+        // Retained, because a refusal may close the connection and end the session.
+        guard let session = connection.session else { return }
+        defer { withExtendedLifetime(session) {} }
+        try PublishView.validate(topic: topic)
+        let authorizing = topics.authorizedTopic(topic)
+        guard topics.isOpenToClients(authorizing) else { return refuseTopic(packet, topic: topic, session, connection) }
+        let publisher = session.publisher
+        try topics.resolve(topic, publisher: publisher) { resolution throws(ProtocolViolation) in
+            guard case .topic(let resolved, let dueAt) = resolution else {
+                return refuseTopic(packet, topic: topic, session, connection)
+            }
+            if packet.isRetained, publisher.access != nil, resolved.baseAddress != authorizing.baseAddress {
+                session.publisher = Publisher(publisher, claim: authorizing)
+            }
+            defer { session.publisher = publisher }
+            try publish(packet, topic: resolved, authorizing: authorizing, dueAt: dueAt, session, connection)
+        }
+    }
+
+    private func refuseTopic(_ packet: PublishView, topic: Bytes, _ session: Session, _ connection: Connection) {
+        let traits = MessageTraits(
+            receivedAt: context.wall, publisherID: session.id, qos: packet.qos.rawValue, isRetained: packet.isRetained)
+        topics.reportRefused(
+            MessageView(
+                topic: topic, properties: packet.properties, payload: packet.payload, traits: traits,
+                id: context.nextMessageID(), publisher: session.publisher))
+        guard packet.qos != .atMostOnce else { return }
+        connection.writer.acknowledge(
+            packet.qos == .atLeastOnce ? .puback : .pubrec, packet.packetIdentifier,
+            connection.isV5 ? .topicNameInvalid : .success)
+    }
+
+    @inline(never)
+    private func validate(_ topic: Bytes, of packet: PublishView) throws(ProtocolViolation) {
+        try packet.validateTopic()
+        let limit = context.settings.maxTopicLevels
+        guard TopicSyntax.levels(topic) <= limit else {
+            throw ProtocolViolation(.topicNameInvalid, clause: "MQTT-4.7.3-3", "The topic has over \(limit) levels.")
+        }
+    }
+
+    // MARK: Publishing
+
+    /// - Parameters:
+    ///   - authorizing: the topic that the client needs the right for.
+    ///   - dueAt: for a delayed message, in milliseconds since 1970.
+    @inline(__always)
+    private func publish(
+        _ packet: PublishView, topic: Bytes, authorizing: Bytes, dueAt: Int64?, _ session: Session,
+        _ connection: Connection
+    ) throws(ProtocolViolation) {
+        let hash = topicHash(topic)
+        var cached = routes.cached(topic, hash: hash)
+        // A cached topic was validated when it was first seen.
+        if cached == nil { try validate(topic, of: packet) }
+        if congestion.overfullNodes != 0 || congestion.isLogBehind {
+            let route = (cached ?? routes.read(topic, hash: hash)).takeUnretainedValue()
+            guard flow.hasRoom(for: packet, on: dueAt == nil ? route : nil) else { return flow.awaitRoom(connection) }
+            cached = routes.cached(topic, hash: hash)
+        }
+        if rules.watchesAccess {
+            let isPlain = authorizing.baseAddress == topic.baseAddress && authorizing.count == topic.count
+            let route = isPlain ? cached.map { $0._withUnsafeGuaranteedRef { $0.number } } ?? 0 : 0
+            if !authorizer.isKnownAllowed(packet, route: route, for: connection) {
+                // An accepted message stays accepted, even if the client has lost the right since.
+                if packet.qos == .exactlyOnce, acknowledgeDuplicate(packet, session, connection) { return }
+                guard
+                    try authorizer.mayPublish(
+                        packet, topic: authorizing, hash: isPlain ? hash : topicHash(authorizing), route: route,
+                        session: session, connection: connection)
+                else { return }
+            }
+        }
+        var message = MessageView(
+            topic: topic, properties: packet.properties, payload: packet.payload,
+            traits: MessageTraits(
+                receivedAt: context.wall, publisherID: session.id, qos: packet.qos.rawValue,
+                isRetained: packet.isRetained, isDuplicate: packet.isDuplicate),
+            id: context.nextMessageID(), uncountedPublisher: session.uncountedPublisher)
+        var publication = Publication()
+        if packet.qos == .exactlyOnce {
+            guard try beginExactlyOnce(packet, message, session, connection) else { return }
+            if session.isPersistent { persistence?.beginInboundFlow(packet, &message, &publication, of: session) }
+        }
+        if congestion.isStorageRefusing, packet.qos != .atMostOnce,
+            wouldBeRefused(packet, topic: topic, hash: hash, cached: cached, session)
+        {
+            return refuseUnstored(packet, session, connection)
+        }
+        setExpiry(of: &message, packet)
+        connection.reader.countMessage(qos: packet.qos.rawValue)
+        context.counters.countReceived(qos: packet.qos.rawValue)
+        if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
+        let hadSubscribers = forward(message, &publication, hash: hash, cached: cached, connection)
+        if !publication.storage.isEmpty, !awaitStorage(packet, message, publication, session, connection) { return }
+        guard packet.qos != .atMostOnce else { return }
+        let reason: ReasonCode = hadSubscribers || !connection.isV5 ? .success : .noMatchingSubscribers
+        if packet.qos == .atLeastOnce {
+            connection.writer.acknowledge(.puback, packet.packetIdentifier, reason)
+        } else {
+            connection.writer.acknowledge(.pubrec, packet.packetIdentifier, reason)
+        }
+    }
+
+    @inline(__always)
+    private func setExpiry(of message: inout MessageView, _ packet: PublishView) {
+        if let interval = packet.messageExpiryInterval {
+            message.traits.expiresAt = context.wall + Int64(interval) * 1000
+        } else if context.settings.messageExpiryInterval != .max {
+            message.traits.expiresAt = context.wall + context.settings.messageExpiryInterval
+        }
+    }
+
+    /// Publishes the message without the properties that apply only to this connection.
+    /// - Returns: whether the topic has subscribers.
+    @inline(__always)
+    private func forward(
+        _ message: MessageView, _ publication: inout Publication, hash: UInt64, cached: Unmanaged<Route>?,
+        _ connection: Connection
+    ) -> Bool {
+        guard message.properties.count > 0, PublishView.needsRewriting(message.properties) else {
+            return dispatch(message, &publication, hash: hash, cached: cached, connection)
+        }
+        let properties = context.buffers.take()
+        defer { context.buffers.giveBack(properties) }
+        PublishView.forwardableProperties(of: message.properties, to: properties)
+        var message = message
+        message.properties = properties.bytes
+        return dispatch(message, &publication, hash: hash, cached: cached, connection)
+    }
+
+    @inline(__always)
+    private func dispatch(
+        _ message: MessageView, _ publication: inout Publication, hash: UInt64, cached: Unmanaged<Route>?,
+        _ connection: Connection
+    ) -> Bool {
+        let hadSubscribers = (cached ?? routes.read(message.topic, hash: hash))._withUnsafeGuaranteedRef { route in
+            if pipeline.isCongested(route, message) { flow.pause(connection, feedsSinks: route.rules != nil) }
+            return pipeline.dispatch(message, &publication, route: route)
+        }
+        if pipeline.hasDeferred {
+            // The publisher waits for the messages that rules derive from its own.
+            let outcome = pipeline.publishDeferred()
+            publication.storage.formUnion(outcome.storage)
+            if outcome.isCongested { flow.pause(connection, feedsSinks: true) }
+        }
+        return hadSubscribers
+    }
+
+    @inline(never)
+    private func delay(
+        _ packet: PublishView, _ message: MessageView, _ publication: Publication, until dueAt: Int64,
+        _ session: Session, _ connection: Connection
+    ) {
+        var (message, publication) = (message, publication)
+        let properties = context.buffers.take()
+        defer { context.buffers.giveBack(properties) }
+        if packet.properties.count > 0, PublishView.needsRewriting(packet.properties) {
+            PublishView.forwardableProperties(of: packet.properties, to: properties)
+            message.properties = properties.bytes
+        }
+        let effect = topics.delay(message, until: dueAt)
+        if let effect, !effect.isEmpty {
+            publication.storage.formUnion(effect)
+            guard awaitStorage(packet, message, publication, session, connection) else { return }
+        }
+        let reason: ReasonCode = effect != nil || !connection.isV5 ? .success : .quotaExceeded
+        // An error ends the QoS 2 flow and frees its identifier. [MQTT-4.3.3-9]
+        if packet.qos == .exactlyOnce, reason.isError { _ = session.awaitingRelease.remove(packet.packetIdentifier) }
+        connection.writer.answer(packet, reason)
+    }
+
+    // MARK: QoS 2
+
+    /// - Returns: whether the message was accepted earlier; it has been acknowledged again then.
+    private func acknowledgeDuplicate(_ packet: PublishView, _ session: Session, _ connection: Connection) -> Bool {
+        guard session.awaitingRelease.contains(packet.packetIdentifier) else { return false }
+        context.counters.identifiersInUse.add(1)
+        if session.isPersistent { persistence?.holdUntilAllLogged(connection.writer) }
+        connection.writer.acknowledge(.pubrec, packet.packetIdentifier, .success)
+        return true
+    }
+
+    /// Remembers the packet identifier until PUBREL. [MQTT-4.3.3-10]
+    /// - Returns: false for a duplicate.
+    private func beginExactlyOnce(
+        _ packet: PublishView, _ message: MessageView, _ session: Session, _ connection: Connection
+    ) throws(ProtocolViolation) -> Bool {
+        if acknowledgeDuplicate(packet, session, connection) { return false }
+        let limit = connection.terms.receiveMaximum
+        guard session.awaitingRelease.outstanding < limit else {
+            context.counters.receiveMaximumExceeded.add(1)
+            if rules.wantsDropped { rules.messageDropped(message, reason: "receive_maximum_exceeded") }
+            throw ProtocolViolation(
+                .receiveMaximumExceeded, clause: "MQTT-3.3.4-7",
+                "More than \(limit) QoS 2 messages wait for their PUBREL.")
+        }
+        session.awaitingRelease.insert(packet.packetIdentifier, now: context.now)
+        return true
+    }
+
+    // MARK: Storage
+
+    /// Holds the acknowledgement until the WAL has the message.
+    /// - Returns: false if it could not be stored; the publisher has been told then.
+    @inline(never)
+    private func awaitStorage(
+        _ packet: PublishView, _ message: MessageView, _ publication: Publication, _ session: Session,
+        _ connection: Connection
+    ) -> Bool {
+        if persistence?.finishPublish(packet, message, publication, of: session, writer: connection.writer) ?? true {
+            return true
+        }
+        refuseUnstored(packet, session, connection)
+        return false
+    }
+
+    /// While the disk is full, a message that would be stored is refused before anybody gets it, so that it can be sent
+    /// again. The refusal is counted. [MQTT-3.4.2.1]
+    @inline(never)
+    private func wouldBeRefused(
+        _ packet: PublishView, topic: Bytes, hash: UInt64, cached: Unmanaged<Route>?, _ session: Session
+    ) -> Bool {
+        guard persistence?.refusesWrites == true else { return false }
+        let isStored = (cached ?? routes.read(topic, hash: hash))._withUnsafeGuaranteedRef { $0.isStored }
+        // Deleting a retained message makes room.
+        let isRetained = packet.isRetained && packet.payload.count > 0
+        guard isStored || isRetained || packet.qos == .exactlyOnce && session.isPersistent else { return false }
+        context.counters.storageRefused.add(1)
+        return true
+    }
+
+    /// MQTT 5 gets 0x97. An MQTT 3 acknowledgement cannot refuse, so the connection is closed. [MQTT3-4.8.0-2]
+    @inline(never)
+    private func refuseUnstored(_ packet: PublishView, _ session: Session, _ connection: Connection) {
+        if packet.qos == .exactlyOnce {
+            _ = session.awaitingRelease.remove(packet.packetIdentifier)
+            if session.isPersistent { persistence?.endInboundFlow(packet.packetIdentifier, of: session) }
+        }
+        guard connection.isV5 else { return connection.close(reason: "quota_exceeded", code: nil) }
+        connection.writer.answer(packet, .quotaExceeded)
+    }
+}

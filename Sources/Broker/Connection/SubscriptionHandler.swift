@@ -1,0 +1,269 @@
+import Access
+import Buffers
+import Listeners
+import Logging
+import MQTTCodec
+import Topics
+
+/// Adds and removes the subscriptions of connected clients: by SUBSCRIBE and UNSUBSCRIBE, by `auto_subscribe`, and for an
+/// operator. Confined to its shard.
+final class SubscriptionHandler {
+    private let context: ShardContext
+    private let router: Router
+    private let access: AccessControl?
+    private let sessions: SessionTable
+    private let delivery: Delivery
+    private let topics: SpecialTopics
+    private let authorizer: Authorizer
+    private let review: AccessReview
+    private let ruleEvents: ClientRuleEvents
+    private let systemEvents: ClientSystemEvents
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        router: Router, access: AccessControl?, sessions: SessionTable, delivery: Delivery, topics: SpecialTopics,
+        authorizer: Authorizer, review: AccessReview, ruleEvents: ClientRuleEvents, systemEvents: ClientSystemEvents,
+        scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.router = router
+        self.access = access
+        self.sessions = sessions
+        self.delivery = delivery
+        self.topics = topics
+        self.authorizer = authorizer
+        self.review = review
+        self.ruleEvents = ruleEvents
+        self.systemEvents = systemEvents
+        self.scheduler = scheduler
+        self.persistence = persistence
+    }
+
+    // MARK: SUBSCRIBE
+
+    /// Each filter is granted or refused separately, and is routed by the time SUBACK is sent. [MQTT-3.8.4-1]
+    /// [MQTT-3.8.4-2] [MQTT-3.8.4-5] [MQTT-3.8.4-6] [MQTT-3.8.4-7] [MQTT-3.9.3-1] [MQTT-2.2.1-6] [MQTT3-2.3.1-7]
+    /// [MQTT3-3.8.4-1] [MQTT3-3.8.4-2] [MQTT3-3.8.4-4] [MQTT3-3.8.4-5] [MQTT3-3.9.3-1]
+    ///
+    /// SUBACK has no Reason String or User Property. [MQTT-3.9.2-1] [MQTT-3.9.2-2]
+    func handleSubscribe(_ packet: SubscribePacket, from connection: Connection) throws(ProtocolViolation) {
+        guard let session = connection.session else { return }
+        let denied = try authorizer.deniedSubscriptions(packet, session: session, connection: connection) {
+            refusal(of: $0, in: session) == nil
+        }
+        guard let denied else { return }
+        claim(exclusiveFilters(packet, denied, session), connection, session) { [self] in
+            subscribe(packet, denied, connection, session)
+        }
+    }
+
+    private func subscribe(
+        _ packet: SubscribePacket, _ denied: [Int: ReasonCode], _ connection: Connection, _ session: Session
+    ) {
+        let (isV5, isBridge) = (connection.isV5, connection.terms.isBridge)
+        var added: [(Subscription, isNew: Bool)] = []
+        var reasons = packet.subscriptions.enumerated().map { index, entry -> ReasonCode in
+            if let refusal = refusal(of: entry.filter, in: session) ?? denied[index] { return refusal }
+            guard let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher) else {
+                return .topicFilterInvalid
+            }
+            // A bridge retains what this broker retains, and does not get its own messages back.
+            let options = DeliveryOptions(
+                // [MQTT-3.2.2-10]
+                qos: min(entry.options.qos.rawValue, context.settings.maxQoS),
+                noLocal: entry.options.noLocal || isBridge || context.settings.ignoresLoopDelivery && !isV5,
+                retainAsPublished: entry.options.retainAsPublished || isBridge,
+                retainHandling: entry.options.retainHandling.rawValue,
+                subscriptionIdentifier: packet.properties.subscriptionIdentifiers.first ?? 0)
+            let subscription = Subscription(
+                session: session, filter: filter, options: options, claim: Subscription.topicFilter(of: entry.filter))
+            guard router.exclusive.allows(subscription), save(subscription) else { return .quotaExceeded }
+            added.append((subscription, install(subscription, connection, properties: packet.properties)))
+            return ReasonCode.granted(options.qos)
+        }
+        if !isV5 { reasons = reasons.map { $0.isError ? .unspecifiedError : $0 } }
+        if reasons.count(where: \.isError) > denied.count { context.counters.failed(.subscribe) }
+        if session.isPersistent { persistence?.hold(connection.writer) }
+        let suback = SubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons)
+        connection.writer.writeWithinLimit(.suback) { suback.encode(to: $0, version: connection.version) }
+        for (subscription, isNew) in added { delivery.sendRetained(for: subscription, isNew: isNew) }
+    }
+
+    /// Why the node's settings do not allow a subscription; nil if they do.
+    func refusal(of filter: String, in session: Session) -> ReasonCode? {
+        let settings = context.settings
+        if SharedFilter(filter) != nil, !settings.sharedSubscription { return .sharedSubscriptionsNotSupported }
+        if ExclusiveFilter.inner(filter) != nil, !settings.topics.exclusiveSubscription { return .topicFilterInvalid }
+        return withBytes(Subscription.topicFilter(of: filter)) { bytes in
+            // [MQTT3-3.8.3-2]
+            guard TopicSyntax.isFilter(bytes), TopicSyntax.levels(bytes) <= settings.maxTopicLevels else {
+                return .topicFilterInvalid
+            }
+            if !settings.wildcardSubscription, TopicSyntax.hasWildcard(bytes) {
+                return .wildcardSubscriptionsNotSupported
+            }
+            let isFull =
+                session.subscriptions.count >= settings.maxSubscriptions
+                || session.filterBytes + Session.cost(ofFilter: filter) > Session.maximumFilterBytes
+            guard isFull, session.subscriptions[ByteString(filter)] == nil else { return nil }
+            context.counters.subscriptionsOverQuota.add(1)
+            return .quotaExceeded
+        }
+    }
+
+    /// Adds a subscription that the client did not ask for, and sends its retained messages.
+    /// - Returns: false if it cannot be stored.
+    func add(_ subscription: Subscription, for connection: Connection) -> Bool {
+        guard save(subscription) else { return false }
+        delivery.sendRetained(for: subscription, isNew: install(subscription, connection, properties: Properties()))
+        return true
+    }
+
+    private func save(_ subscription: Subscription) -> Bool {
+        persistence?.save(subscription, of: subscription.session) ?? true
+    }
+
+    /// Routes a subscription, in place of one with the same filter. [MQTT-3.8.4-3] [MQTT3-3.8.4-3] [MQTT-3.8.4-4]
+    /// - Returns: whether there was none.
+    private func install(_ subscription: Subscription, _ connection: Connection, properties: Properties) -> Bool {
+        let session = subscription.session
+        let previous = session.add(subscription)
+        // Added first, so that no message falls between the two.
+        router.add(subscription)
+        if let previous { router.remove(previous) }
+        context.counters.subscribes.add(1)
+        ruleEvents.sessionSubscribed(connection, session: session, subscription: subscription, properties: properties)
+        systemEvents.subscribed(subscription, session: session)
+        return previous == nil
+    }
+
+    // MARK: UNSUBSCRIBE
+
+    /// Filters are compared byte by byte. [MQTT-3.10.4-1] [MQTT-3.10.4-2] [MQTT-3.10.4-4] [MQTT-3.10.4-5] [MQTT-3.10.4-6]
+    /// [MQTT-3.11.3-1] [MQTT3-3.10.4-1] [MQTT3-3.10.4-2] [MQTT3-3.10.4-4] [MQTT3-3.10.4-5] [MQTT3-3.10.4-6]
+    ///
+    /// Messages in flight stay until they are acknowledged. [MQTT-3.10.4-3] [MQTT3-3.10.4-3] UNSUBACK has no Reason String
+    /// or User Property. [MQTT-3.11.2-1] [MQTT-3.11.2-2]
+    func handleUnsubscribe(_ packet: UnsubscribePacket, from connection: Connection) {
+        guard let session = connection.session else { return }
+        let reasons: [ReasonCode] = packet.filters.map { filter in
+            let filter = topics.rewrite(filter: filter, publisher: session.publisher) ?? filter
+            return unsubscribe(filter, for: connection, properties: packet.properties)
+                ? .success : .noSubscriptionExisted
+        }
+        if session.isPersistent { persistence?.hold(connection.writer) }
+        let unsuback = UnsubackPacket(packetIdentifier: packet.packetIdentifier, reasons: reasons)
+        connection.writer.writeWithinLimit(.unsuback) { unsuback.encode(to: $0, version: connection.version) }
+    }
+
+    /// - Returns: false if there was no such subscription.
+    func unsubscribe(_ filter: String, for connection: Connection, properties: Properties) -> Bool {
+        guard let session = connection.session, let subscription = session.subscriptions[ByteString(filter)] else {
+            return false
+        }
+        sessions.end(subscription, of: session)
+        context.counters.unsubscribes.add(1)
+        ruleEvents.sessionUnsubscribed(connection, session: session, subscription: subscription, properties: properties)
+        systemEvents.unsubscribed(subscription, session: session)
+        return true
+    }
+
+    // MARK: Exclusive subscriptions
+
+    /// The packet's exclusive filters that would be granted if no other client has them.
+    private func exclusiveFilters(_ packet: SubscribePacket, _ denied: [Int: ReasonCode], _ session: Session)
+        -> [ByteString]
+    {
+        guard context.settings.topics.exclusiveSubscription else { return [] }
+        return packet.subscriptions.enumerated().compactMap { index, entry in
+            guard ExclusiveFilter.inner(entry.filter) != nil, denied[index] == nil,
+                refusal(of: entry.filter, in: session) == nil,
+                let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher)
+            else { return nil }
+            return ExclusiveFilter.inner(filter).map { ByteString($0) }
+        }
+    }
+
+    /// Claims exclusive filters, then calls `subscribe`. The connection is paused while other nodes are asked, which
+    /// takes a few seconds at most.
+    private func claim(
+        _ filters: [ByteString], _ connection: Connection, _ session: Session, then subscribe: @escaping () -> Void
+    ) {
+        guard !filters.isEmpty else { return subscribe() }
+        let (table, generation) = (router.exclusive, access?.generation)
+        let answered = scheduler.callback { [self] (claim: UInt64) in
+            connection.clearPause(.exclusiveClaim)
+            if connection.state == .connected, connection.session === session {
+                subscribe()
+                // The filters were authorized before the wait.
+                if access?.generation != generation { review.reviewSubscriptions(of: session) }
+            }
+            table.withdraw(filters, claim)
+            connection.resumeIfPossible()
+        }
+        guard let claim = table.claim(filters, for: session.clientID, then: answered) else {
+            return connection.pause(for: .exclusiveClaim)
+        }
+        subscribe()
+        table.withdraw(filters, claim)
+    }
+
+    // MARK: Automatic subscriptions
+
+    /// Gives a client the subscriptions of `auto_subscribe.topics`, which are not authorized. [EMQX: auto subscribe]
+    func subscribeAutomatically(_ connection: Connection, _ session: Session) {
+        let wanted = context.settings.topics.autoSubscriptions.map { ($0, filter(of: $0, connection, session)) }
+        let filters = Set(wanted.compactMap(\.1))
+        // Those of an earlier connection may have had another port, user name or configuration.
+        for old in Array(session.subscriptions.values) where old.claim == nil && !filters.contains(old.filter) {
+            sessions.end(old, of: session)
+        }
+        let exclusive = wanted.filter { ExclusiveFilter.inner($0.0.topic) != nil }
+            .compactMap { $0.1.flatMap { ExclusiveFilter.inner($0) } }.map { ByteString($0) }
+        claim(exclusive, connection, session) { [self] in
+            for (entry, filter) in wanted {
+                guard let problem = add(entry, filter: filter, connection, session) else { continue }
+                context.lines.warning(
+                    problem, metadata: ["mqtt.filter": "\(entry.topic)", "client.id": "\(session.clientID.escaped)"])
+            }
+        }
+    }
+
+    /// - Returns: the log line if it was skipped for a reason that the operator should know.
+    private func add(
+        _ entry: AutoSubscription, filter: String?, _ connection: Connection, _ session: Session
+    ) -> Logger.Message? {
+        guard let filter else {
+            return "An automatic subscription was left out: its filter is none with this client's names."
+        }
+        let existing = session.subscriptions[ByteString(filter)]
+        // The client's own subscription keeps its options. [MQTT-3.1.2-5]
+        if let existing, existing.claim != nil { return nil }
+        guard existing != nil || session.subscriptions.count < context.settings.maxSubscriptions else {
+            context.counters.subscriptionsOverQuota.add(1)
+            return "An automatic subscription was left out: the client has as many as it may have."
+        }
+        let options = DeliveryOptions(
+            qos: min(entry.qos, context.settings.maxQoS), noLocal: entry.noLocal,
+            retainAsPublished: entry.retainAsPublished, retainHandling: entry.retainHandling)
+        let subscription = Subscription(session: session, filter: filter, options: options, isAutomatic: true)
+        guard router.exclusive.allows(subscription), !add(subscription, for: connection) else { return nil }
+        return "An automatic subscription was left out: it cannot be stored."
+    }
+
+    /// - Returns: the filter with its placeholders filled in; nil if that is not a valid filter.
+    private func filter(of entry: AutoSubscription, _ connection: Connection, _ session: Session) -> String? {
+        let filter = TopicPlaceholders.fill(
+            entry.topic,
+            [
+                ("${clientid}", session.clientID), ("${username}", session.username),
+                ("${host}", connection.endpoints.peerHost), ("${port}", String(connection.endpoints.peerPort)),
+            ])
+        guard let filter, filter.utf8.count <= 65_535 else { return nil }
+        let isValid = withBytes(Subscription.topicFilter(of: filter)) {
+            TopicSyntax.isFilter($0) && TopicSyntax.levels($0) <= context.settings.maxTopicLevels
+        }
+        return isValid ? filter : nil
+    }
+}

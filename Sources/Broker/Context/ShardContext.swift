@@ -1,0 +1,113 @@
+import Access
+import Buffers
+import Glibc
+import Logging
+import RuleEngine
+import Synchronization
+
+/// The values that every component of a shard reads: its number, the time of the tick, settings, counters and the log.
+/// It refers to no component.
+///
+/// Confined to the thread that runs the shard's tick, which need not be the same for every tick. [ADR-0020]
+final class ShardContext {
+    let index: Int
+    let shardCount: Int
+    let nodeName: String
+    let counters = ShardCounters()
+    let congestion = Congestion()
+    let buffers = BufferPool()
+    let logger: Logger
+    /// For log lines that clients can cause.
+    let lines: LogThrottle
+    private(set) var settings: MQTTZone
+    var random: RandomSource
+
+    /// Monotonic milliseconds at the start of the tick.
+    private(set) var now: Int64 = 0
+    /// Milliseconds since 1970 at the start of the tick.
+    private(set) var wall: Int64 = 0
+    /// The node is shutting down.
+    private(set) var isDraining = false
+
+    private let time: any TimeSource
+    private let nodeIdentity: UInt64
+    private var lastMessageNumber: UInt64
+    private var lastSessionNumber: UInt64 = 0
+    /// The thread of the current or latest tick; 0 before the first and after the last. Maintained in debug builds.
+    private let tickThread = Atomic<UInt>(0)
+
+    init(
+        index: Int, shardCount: Int, nodeName: String, settings: MQTTZone, time: any TimeSource, random: RandomSource,
+        logger: Logger, lines: LogThrottle
+    ) {
+        self.index = index
+        self.shardCount = shardCount
+        self.nodeName = nodeName
+        self.settings = settings
+        self.time = time
+        self.logger = logger
+        self.lines = lines
+        var random = random
+        lastMessageNumber = UInt64.random(in: 0..<(1 << 24), using: &random)
+        self.random = random
+        nodeIdentity = withBytes(nodeName) { topicHash($0) } & 0xFFFF
+        readClock()
+    }
+
+    @inline(__always) @discardableResult
+    func readClock() -> ClockReading {
+        let reading = time.read()
+        now = reading.now
+        wall = reading.wall
+        return reading
+    }
+
+    func adopt(_ zone: MQTTZone) { settings.adopt(zone) }
+
+    func beginDraining() { isDraining = true }
+
+    @inline(__always)
+    func nextMessageID() -> MessageID {
+        lastMessageNumber &+= 1
+        return MessageID(wall: wall, node: nodeIdentity, shard: index, number: lastMessageNumber)
+    }
+
+    func nextSessionID() -> UInt64 {
+        lastSessionNumber += 1
+        return UInt64(index + 1) << 48 | lastSessionNumber
+    }
+
+    /// A QoS 0 message of the broker itself.
+    func makeMessage(
+        topic: String, payload: Bytes, properties: Bytes = Bytes(start: nil, count: 0), isRetained: Bool = false
+    ) -> Message {
+        let traits = MessageTraits(receivedAt: wall, publisherID: 0, qos: 0, isRetained: isRetained)
+        return withBytes(topic) { topic in
+            Message.make(
+                copying: MessageView(
+                    topic: topic, properties: properties, payload: payload, traits: traits, id: nextMessageID(),
+                    publisher: nil))
+        }
+    }
+
+    // MARK: Thread confinement
+
+    /// The calling thread owns the shard until another one begins a tick.
+    @inline(__always)
+    func confineToCurrentThread() {
+        #if DEBUG
+        tickThread.store(pthread_self(), ordering: .relaxed)
+        #endif
+    }
+
+    /// The shard's loop has ended, so any one thread may clean up.
+    func endConfinement() { tickThread.store(0, ordering: .relaxed) }
+
+    @inline(__always)
+    func assertConfined() { assert(isConfined, "Only the thread that runs a shard's tick may use its state.") }
+
+    private var isConfined: Bool {
+        let owner = tickThread.load(ordering: .relaxed)
+        return owner == 0 || owner == pthread_self()
+    }
+}

@@ -1,0 +1,279 @@
+import Buffers
+import MQTTCodec
+
+/// Gives messages to the sessions of one shard: sends them at once, or queues them until the client has room. Confined to
+/// its shard.
+final class Delivery {
+    private let context: ShardContext
+    private let rules: RuleStage
+    private let drops: DropReporter
+    private let moves: MovingSessions
+    private let retained: RetainedLookup
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        rules: RuleStage, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup,
+        persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.rules = rules
+        self.drops = drops
+        self.moves = moves
+        self.retained = retained
+        self.persistence = persistence
+    }
+
+    // MARK: Offering
+
+    /// Delivers to all of a route's sessions on this shard.
+    /// - Parameter epoch: of the route by which the publisher's shard sent the message.
+    @inline(__always)
+    func deliver(_ message: MessageView, _ publication: inout Publication, route: Route, epoch: UInt64) {
+        let targets = route.targets
+        for position in 0..<targets.count {
+            deliver(message, &publication, target: targets.baseAddress.unsafelyUnwrapped + position, epoch: epoch)
+        }
+    }
+
+    @inline(__always)
+    func deliver(
+        _ message: MessageView, _ publication: inout Publication, target: UnsafePointer<LocalTarget>, epoch: UInt64
+    ) {
+        // A message that was routed before the session moved reaches it through its previous shard.
+        guard target.pointee.movedAt <= epoch else { return }
+        target.pointee.uncountedSession._withUnsafeGuaranteedRef { session in
+            // [MQTT-3.8.3-3]
+            if target.pointee.noLocal, message.traits.publisherID == session.id {
+                let delivery = DeliveryTraits(qos: message.traits.qos, isRetained: message.traits.isRetained)
+                drops.dropped(message, as: delivery, session: session, reason: .noLocal)
+                return
+            }
+            if target.pointee.onlyLocal, message.traits.publisherID != session.id { return }
+            offer(
+                message, &publication, qos: context.settings.grantedQoS(message.traits.qos, target.pointee.qos),
+                // [MQTT-3.3.1-12] [MQTT-3.3.1-13] [MQTT3-3.3.1-9]
+                isRetained: target.pointee.retainAsPublished && message.traits.isRetained,
+                identifiers: target.pointee.identifiers, session: session)
+        }
+    }
+
+    /// Sends a message to a session's client, or queues it in the session. [MQTT-4.5.0-1] [MQTT3-3.1.2-5]
+    /// [MQTT3-4.5.0-1]
+    @inline(__always)
+    func offer(
+        _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
+        identifiers: SubscriptionIdentifiers, session: Session
+    ) {
+        context.assertConfined()
+        guard session.attachedShard == context.index else {
+            park(message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session)
+            return
+        }
+        if qos > 0, session.isPersistent {
+            persistence?.offer(
+                message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, to: session)
+            return
+        }
+        let isSent = session.unretainedWriter?._withUnsafeGuaranteedRef { writer in
+            transmitAtOnce(
+                message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session,
+                writer: writer)
+        }
+        if isSent ?? false { return }
+        queue(message, &publication, qos: qos, isRetained: isRetained, identifiers: identifiers, session: session)
+    }
+
+    /// - Returns: false if the client has no room, or queued messages go first.
+    @inline(__always)
+    private func transmitAtOnce(
+        _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
+        identifiers: SubscriptionIdentifiers, session: Session, writer: PacketWriter
+    ) -> Bool {
+        guard !writer.isClosed, writer.hasRoom else { return false }
+        if qos == 0 {
+            // Only queued QoS 0 goes first. Messages that wait for the in-flight window do not delay it.
+            guard session.queue.unacknowledged == 0, !session.retainedBacklog.hasUnacknowledged else { return false }
+            transmit(
+                message, message: nil, qos: 0, isRetained: isRetained, identifiers: identifiers, session: session,
+                writer: writer)
+            return true
+        }
+        guard !session.hasWaiting, session.hasWindow(on: writer), !session.inflight.hasResends else { return false }
+        transmit(
+            message, message: publication.copy(of: message), qos: qos, isRetained: isRetained,
+            identifiers: identifiers, session: session, writer: writer)
+        return true
+    }
+
+    /// Sends a message for the first time, so without DUP, whatever its publisher set. [MQTT-3.3.1-3] [MQTT-4.3.1-1]
+    /// [MQTT-4.3.2-2] [MQTT-4.3.3-2] [MQTT3-3.3.1-3] [MQTT3-4.3.1-1]
+    /// - Parameter message: the heap copy, which QoS 1 and 2 need.
+    @inline(__always)
+    private func transmit(
+        _ view: MessageView, message: Message?, qos: UInt8, isRetained: Bool, identifiers: SubscriptionIdentifiers,
+        session: Session, writer: PacketWriter
+    ) {
+        var packetIdentifier: UInt16 = 0
+        if qos > 0, let message {
+            assert(session.hasWindow(on: writer), "A message is sent only if the in-flight window has room.")
+            packetIdentifier = session.inflight.add(message, qos: qos, isRetained: isRetained, identifiers: identifiers)
+        }
+        let fits = writer.send(
+            view, qos: qos, isRetained: isRetained, isDuplicate: false, packetIdentifier: packetIdentifier,
+            identifiers: identifiers)
+        guard fits else {
+            if packetIdentifier != 0 { session.inflight.discard(packetIdentifier) }
+            let delivery = DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first)
+            drops.dropped(view, as: delivery, session: session, reason: .tooLarge)
+            return
+        }
+        session.statistics.delivered += 1
+        if rules.wantsDelivered {
+            let delivery = DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first)
+            rules.messageDelivered(view, as: delivery, session: session)
+        }
+    }
+
+    // MARK: Queueing
+
+    @inline(never)
+    private func park(
+        _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
+        identifiers: SubscriptionIdentifiers, session: Session
+    ) {
+        let queued = QueuedMessage(
+            message: publication.copy(of: message), qos: qos, isRetained: isRetained, identifiers: identifiers)
+        publication.storage.formUnion(moves.park(queued, for: session))
+    }
+
+    @inline(never)
+    private func queue(
+        _ message: MessageView, _ publication: inout Publication, qos: UInt8, isRetained: Bool,
+        identifiers: SubscriptionIdentifiers, session: Session
+    ) {
+        let delivery = DeliveryTraits(qos: qos, isRetained: isRetained, identifier: identifiers.first)
+        guard !session.isTerminated else {
+            if let reason = session.endReason { drops.dropped(message, as: delivery, session: session, reason: reason) }
+            return
+        }
+        if let tail = session.tail { return tail.append(message, shared: publication.sharedCopy) }
+        if qos == 0, !context.settings.queuesQoS0 {
+            return drops.dropped(message, as: delivery, session: session, reason: .qos0)
+        }
+        let copy = publication.copy(of: message)
+        enqueue(QueuedMessage(message: copy, qos: qos, isRetained: isRetained, identifiers: identifiers), in: session)
+    }
+
+    /// Appends to the session's queue in memory, and drops what exceeds its limits.
+    func enqueue(_ message: QueuedMessage, in session: Session) {
+        var message = message
+        if session.isPersistent, let persistence { message.storedBefore = persistence.nextPosition(of: session) }
+        session.statistics.enqueued += 1
+        session.queue.append(message)
+        while let excess = session.queue.popExcess(context.settings.queueLimits) {
+            drops.dropped(excess, session: session, reason: .queueFull)
+        }
+        if WaitingMemory.bytes > context.settings.totalQueueBytes { makeRoom(message.message.byteCount, in: session) }
+    }
+
+    /// All queues together are at their limit, so a message displaces this session's oldest.
+    private func makeRoom(_ bytes: Int, in session: Session) {
+        var freed = 0
+        while freed < bytes, var oldest = session.queue.popLeast() {
+            // A message that other sessions have queued stays in memory.
+            freed += QueuePlaces.size + (isKnownUniquelyReferenced(&oldest.message) ? oldest.message.byteCount : 0)
+            drops.dropped(oldest, session: session, reason: .queueFull)
+        }
+        context.counters.allQueuesFull.add(1)
+    }
+
+    /// Queues the messages that arrived while the session was moving here.
+    func deliver(parked: [QueuedMessage], to session: Session) {
+        for queued in parked {
+            guard queued.qos > 0, session.isPersistent else {
+                enqueue(queued, in: session)
+                continue
+            }
+            var publication = Publication(queued.message)
+            withExtendedLifetime(queued.message) {
+                persistence?.offer(
+                    queued.message.view, &publication, qos: queued.qos, isRetained: queued.isRetained,
+                    identifiers: queued.identifiers, to: session)
+            }
+        }
+    }
+
+    // MARK: Sending from the queue
+
+    /// Sends a resumed session's unacknowledged messages in order, then its queue. [MQTT-4.4.0-1] [MQTT-4.8.2-4]
+    /// [MQTT3-4.4.0-1]
+    func resume(_ session: Session) {
+        session.inflight.beginResend()
+        sendQueued(of: session)
+    }
+
+    /// Sends queued messages while the client's in-flight window and buffer have room.
+    @inline(__always)
+    func sendQueued(of session: Session) {
+        if session.hasWaiting || session.inflight.hasResends { drainQueue(of: session) }
+    }
+
+    /// Sends the retained messages that a subscription asks for.
+    func sendRetained(for subscription: Subscription, isNew: Bool) {
+        if retained.request(for: subscription, isNew: isNew) { sendQueued(of: subscription.session) }
+    }
+
+    @inline(never)
+    private func drainQueue(of session: Session) {
+        guard let writer = session.writer, !writer.isClosed else { return }
+        while session.inflight.hasResends, writer.hasRoom,
+            let entry = session.inflight.nextResend(limit: writer.limits.receiveMaximum)
+        {
+            resend(entry, session: session, writer: writer)
+        }
+        guard session.hasWaiting else { return }
+        repeat {
+            if session.isPersistent {
+                persistence?.sendQueued(of: session, to: writer)
+            } else {
+                while writer.hasRoom, let next = Self.takeNext(of: session, hasWindow: session.hasWindow(on: writer)) {
+                    transmit(next, session: session, writer: writer)
+                }
+            }
+        } while !session.retainedRequests.isEmpty && session.retainedBacklog.isEmpty && retained.findRequested(session)
+    }
+
+    /// Retained messages come before the queue. A full window delays only QoS 1 and 2. [MQTT-3.3.4-10]
+    private static func takeNext(of session: Session, hasWindow: Bool) -> QueuedMessage? {
+        if let retained = session.retainedBacklog.popUnacknowledged() { return QueuedMessage(retained) }
+        guard hasWindow else { return session.queue.popFirstUnacknowledged() }
+        return session.retainedBacklog.popOther().map(QueuedMessage.init) ?? session.queue.popFirst()
+    }
+
+    /// Sends a queued message unless it has expired. [MQTT-3.3.2-5]
+    func transmit(_ queued: QueuedMessage, session: Session, writer: PacketWriter) {
+        guard queued.message.traits.expiresAt > context.wall else {
+            return drops.dropped(queued, session: session, reason: .expired)
+        }
+        withExtendedLifetime(queued.message) {
+            transmit(
+                queued.message.view, message: queued.message, qos: queued.qos, isRetained: queued.isRetained,
+                identifiers: queued.identifiers, session: session, writer: writer)
+        }
+    }
+
+    /// Sends a message again with DUP and its packet identifier, or its PUBREL. [MQTT-3.3.1-1] [MQTT3-3.3.1-1]
+    func resend(_ entry: InflightEntry, session: Session, writer: PacketWriter) {
+        guard let message = entry.message else { return writer.acknowledge(.pubrel, entry.packetIdentifier, .success) }
+        defer { withExtendedLifetime(message) {} }
+        let fits = writer.send(
+            message.view, qos: entry.qos, isRetained: entry.isRetained, isDuplicate: true,
+            packetIdentifier: entry.packetIdentifier, identifiers: entry.identifiers)
+        if !fits {
+            session.inflight.discard(entry.packetIdentifier)
+            drops.dropped(message.view, as: entry.delivery, session: session, reason: .tooLarge)
+        } else if rules.wantsDelivered {
+            rules.messageDelivered(message.view, as: entry.delivery, session: session)
+        }
+    }
+}

@@ -1,0 +1,144 @@
+import Buffers
+import Topics
+
+/// Gives each message of a shared subscription to one member: on this shard, another shard, or another node. Confined to
+/// its shard.
+///
+/// `isRelayed` means that the message's publisher is not on this shard, so no client here waits for it to be stored.
+final class SharedGroupDispatcher {
+    private let context: ShardContext
+    private let router: Router
+    private let delivery: Delivery
+    private let drops: DropReporter
+    private let moves: MovingSessions
+    private let outboxes: Outboxes
+    private let persistence: (any SessionPersistence)?
+    private let forwarding: (any NodeForwarding)?
+    private var sticky: [ObjectIdentifier: StickyChoice] = [:]
+
+    init(
+        router: Router, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
+        persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?, context: ShardContext
+    ) {
+        self.context = context
+        self.router = router
+        self.delivery = delivery
+        self.drops = drops
+        self.moves = moves
+        self.outboxes = outboxes
+        self.persistence = persistence
+        self.forwarding = forwarding
+    }
+
+    /// Delivers to one member of each of the route's groups.
+    @inline(never)
+    func dispatch(_ message: MessageView, _ publication: inout Publication, route: Route) {
+        for group in route.groups {
+            if message.traits.exchange != 0, persistence?.dispatchRecovered(message, &publication, group: group) == true
+            {
+                continue
+            }
+            deliverToGroup(message, &publication, group: group, client: message.publisherName)
+        }
+    }
+
+    /// - Parameters:
+    ///   - client: the publisher's client identifier.
+    ///   - passes: how many nodes have passed the message on.
+    func deliverToGroup(
+        _ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes,
+        passes: UInt8 = 0, isRelayed: Bool = false
+    ) {
+        switch choose(in: group, topic: message.topic, client: client) {
+        case .member(let member): deliver(message, &publication, to: member, isRelayed: isRelayed)
+        case .node(let slot):
+            forwarding?.forward(message, &publication, group: group, to: slot, passes: passes, isRelayed: isRelayed)
+        case nil:
+            if let keeper = group.keeper, message.traits.qos > 0 {
+                publication.storage.formUnion(forwarding?.queue(message, group: group.group, for: keeper) ?? [])
+            } else {
+                drops.dropped(message, reason: group.keeper == nil ? .noSubscribers : .nodeDown)
+            }
+        }
+    }
+
+    /// Delivers to a member on this node.
+    /// - Returns: false if there is none.
+    func deliverToMember(
+        _ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes,
+        isRelayed: Bool = true
+    ) -> Bool {
+        guard case .member(let member) = choose(in: group, topic: message.topic, client: client, isLocal: true) else {
+            return false
+        }
+        deliver(message, &publication, to: member, isRelayed: isRelayed)
+        return true
+    }
+
+    /// - Parameter isLocal: only members on this node count.
+    func choose(in group: GroupSnapshot, topic: Bytes, client: Bytes, isLocal: Bool = false) -> SharedChoice? {
+        let chooser = SharedChooser(strategy: router.strategy, topic: topic, client: client, isForNode: isLocal)
+        return group.choose(chooser, sticky: &sticky, random: &context.random)
+    }
+
+    /// Delivers a message whose receiver another shard has chosen.
+    func receive(_ message: Message, for member: Subscription) {
+        let session = member.session
+        let shard = session.place.shard
+        guard shard == context.index || moves.isLeaving(session) else {
+            // The message follows the session to its next shard.
+            if message.traits.qos > 0, session.isStored {
+                _ = persistence?.awaitShards(1 << UInt64(shard), isRelayed: true)
+            }
+            return outboxes.outbox(for: shard).append(message, to: member)
+        }
+        if session.attachedShard == context.index,
+            session.isTerminated || session.subscriptions[ByteString(member.filter)] == nil
+        {
+            // The member left the group before the message arrived. [MQTT-3.10.4-2]
+            return redispatch(message, group: member.sharedGroup.load(ordering: .relaxed))
+        }
+        var publication = Publication(message)
+        offer(message.view, &publication, to: member)
+    }
+
+    /// Chooses another member, because the chosen one has left the group. [MQTT5 §4.8.2]
+    @inline(never)
+    func redispatch(_ message: Message, group number: UInt32, isRelayed: Bool = true) {
+        guard let group = router.sharedGroup(number) else { return drops.dropped(message, reason: .noSubscribers) }
+        context.counters.messagesRedispatched.add(1)
+        var publication = Publication(message)
+        deliverToGroup(
+            message.view, &publication, group: group, client: message.view.publisherName, isRelayed: isRelayed)
+    }
+
+    /// Forgets the sticky choices of members that are offline or gone.
+    func sweep() {
+        guard !sticky.isEmpty else { return }
+        let reachable = router.reachableNodes.load(ordering: .relaxed)
+        sticky = sticky.filter { $0.value.isUsable(reachable: reachable) }
+    }
+
+    private func deliver(
+        _ message: MessageView, _ publication: inout Publication, to member: Subscription, isRelayed: Bool
+    ) {
+        let shard = member.session.place.shard
+        guard shard != context.index else { return offer(message, &publication, to: member) }
+        let copy = publication.copy(of: message)
+        if message.traits.qos > 0, member.session.isStored, let persistence {
+            publication.storage.formUnion(persistence.awaitShards(1 << UInt64(shard), isRelayed: isRelayed))
+        }
+        outboxes.outbox(for: shard).append(copy, to: member)
+    }
+
+    /// [MQTT-4.8.2-3]
+    private func offer(_ message: MessageView, _ publication: inout Publication, to member: Subscription) {
+        var identifiers = SubscriptionIdentifiers()
+        identifiers.add(member.options.subscriptionIdentifier)
+        identifiers.sharedGroup = member.sharedGroup.load(ordering: .relaxed)
+        delivery.offer(
+            message, &publication, qos: context.settings.grantedQoS(message.traits.qos, member.options.qos),
+            isRetained: member.options.retainAsPublished && message.traits.isRetained, identifiers: identifiers,
+            session: member.session)
+    }
+}

@@ -1,0 +1,68 @@
+import Access
+import Buffers
+
+/// Applies changed access rules and bans to existing sessions. Confined to its shard. [CVE-2018-12546]
+final class AccessReview {
+    private let context: ShardContext
+    private let access: AccessControl?
+    private let sessions: SessionTable
+
+    init(access: AccessControl?, sessions: SessionTable, context: ShardContext) {
+        self.context = context
+        self.access = access
+        self.sessions = sessions
+    }
+
+    /// Ends the sessions of banned clients, and the subscriptions that would no longer be granted.
+    func reviewAll() {
+        guard let access else { return }
+        for session in sessions.settled where !session.isTerminated {
+            let isBanned = access.bans.isBanned(
+                clientID: session.clientID, username: session.username, peerHost: session.access?.peerHost ?? "",
+                now: context.wall / 1000)
+            if isBanned {
+                sessions.kick(session, reason: .banned, publishesWill: false)
+            } else {
+                reviewSubscriptions(of: session)
+            }
+        }
+    }
+
+    /// - Parameter endsUndecided: whether to end the subscriptions that only an HTTP authorizer could allow.
+    func reviewSubscriptions(of session: Session, endsUndecided: Bool = false) {
+        guard let access, access.authorizes, let client = session.access, !client.isSuperuser,
+            !session.subscriptions.isEmpty
+        else { return }
+        let chain = access.authorizationChain
+        for subscription in Array(session.subscriptions.values) {
+            guard let claim = subscription.claim else { continue }
+            let step = withBytes(claim) {
+                chain.decide(client, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
+            }
+            let ends = if case .decided(let decision) = step { !decision.isAllowed } else { endsUndecided }
+            guard ends else { continue }
+            sessions.end(subscription, of: session)
+            context.lines.log(
+                .notice, "A subscription has ended: the client may not have it any more.",
+                metadata: [
+                    "client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(subscription.filter.escaped)",
+                ])
+        }
+    }
+
+    /// Counts a disconnection, and bans a client that disconnects too often. [EMQX flapping_detect]
+    func detectFlapping(_ clientID: String) {
+        guard let access, let flapping = access.flapping, !context.isDraining,
+            flapping.disconnected(clientID, now: context.now)
+        else { return }
+        let seconds = context.wall / 1000
+        let ban = Ban(
+            kind: .clientID, who: clientID, by: "flapping detector", reason: "too many disconnections", at: seconds,
+            until: seconds + max(1, access.settings.flapping.banTime.milliseconds / 1000))
+        context.lines.warning(
+            "A client comes and goes too often and is banned.", metadata: ["client.id": "\(clientID.escaped)"])
+        do throws(AccessFailure) { try access.bans.addOwn(ban) } catch {
+            context.lines.warning("The ban could not be added.", metadata: ["error": "\(error)"])
+        }
+    }
+}

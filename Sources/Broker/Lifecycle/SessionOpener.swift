@@ -1,0 +1,202 @@
+import Listeners
+import MQTTCodec
+
+/// Finds the session for a CONNECT: creates it, takes it over, or moves it here from another shard. [ADR-0003]
+///
+/// `@unchecked Sendable`: confined to its shard. Other shards only name it in tasks that run on this one.
+final class SessionOpener: @unchecked Sendable {
+    /// A connection's request for a session on another shard.
+    ///
+    /// `@unchecked Sendable`: only the connection's own shard uses `client`.
+    private struct Request: @unchecked Sendable {
+        let client: any SessionClient
+        let packet: ConnectPacket
+        let shard: Int
+        let owner: String?
+        let numberIfAbandoned: UInt64?
+    }
+
+    private enum Takeover { case resume, discarded, otherUser, staleConnect }
+
+    private let context: ShardContext
+    private let registry: ClientRegistry
+    private let router: Router
+    private let sessions: SessionTable
+    private let moves: MovingSessions
+    private let delivery: Delivery
+    private let outboxes: Outboxes
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+    /// The openers of all shards, by index. Set before the shards run, and emptied when they have ended.
+    var peers: [SessionOpener] = []
+    /// For each session that is moving away, the shards that have not passed its fence.
+    private var openFences: [ObjectIdentifier: Int] = [:]
+
+    init(
+        registry: ClientRegistry, router: Router, sessions: SessionTable, moves: MovingSessions, delivery: Delivery,
+        outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.registry = registry
+        self.router = router
+        self.sessions = sessions
+        self.moves = moves
+        self.delivery = delivery
+        self.outboxes = outboxes
+        self.scheduler = scheduler
+        self.persistence = persistence
+    }
+
+    /// Gives the client its session, at once or in a later tick. [MQTT-3.1.2-6] [MQTT-3.1.3-2] [MQTT3-3.1.3-2]
+    func open(for client: any SessionClient, packet: ConnectPacket) {
+        guard client.isAwaitingSession, persistence?.admits(client, packet) ?? true else { return }
+        openLocally(for: client, packet: packet)
+    }
+
+    /// The same without asking other nodes.
+    func openLocally(for client: any SessionClient, packet: ConnectPacket) {
+        context.assertConfined()
+        switch registry.claim(packet.clientID, shard: context.index, make: { makeSession(packet, client) }) {
+        case .new(let session):
+            sessions.insert(session)
+            context.counters.sessionsCreated.add(1)
+            enterNew(session, client, packet)
+        case .here(let session): takeOver(session, for: client, packet: packet)
+        case .elsewhere(let session, let owner):
+            let request = Request(
+                client: client, packet: packet, shard: context.index, owner: client.owner,
+                numberIfAbandoned: client.numberIfAbandoned)
+            send(to: owner) { $0.handOver(session, request) }
+        }
+    }
+
+    private func makeSession(_ packet: ConnectPacket, _ client: any SessionClient) -> Session {
+        let publisher = Publisher(
+            clientID: packet.clientID, username: packet.username, peerHost: client.endpoints.peerHost,
+            peerName: client.endpoints.peerName)
+        let session = Session(
+            id: context.nextSessionID(), clientID: packet.clientID, publisher: publisher, shard: context.index,
+            now: context.wall)
+        let id = context.nextMessageID()
+        session.lineage = id.high &* 0x9E37_79B9_7F4A_7C15 ^ id.low
+        return session
+    }
+
+    /// A persistent session is confirmed only when the other nodes know of it, since its client may reconnect to them.
+    private func enterNew(_ session: Session, _ client: any SessionClient, _ packet: ConnectPacket) {
+        let isPersistent = context.settings.expiryInterval(of: packet) > 0
+        let isAnnounced = persistence?.announce(session, isPersistent: isPersistent) { [sessions] in
+            if !sessions.contains(session) || session.claimedAt != 0 {
+                // Another connection of the client was faster.
+                client.close(reason: "takenover", code: .sessionTakenOver)
+            } else if client.isAwaitingSession {
+                client.enter(session, isPresent: false)
+            } else {
+                sessions.terminate(session, reason: .sessionEnded)
+            }
+        }
+        if isAnnounced ?? true { client.enter(session, isPresent: false) }
+    }
+
+    /// [MQTT-3.1.4-3] [MQTT-3.1.4-4] [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT3-3.1.2-4] [MQTT3-3.1.2-6] [MQTT3-3.1.4-2]
+    /// [MQTT3-3.1.4-3]
+    private func takeOver(_ session: Session, for client: any SessionClient, packet: ConnectPacket) {
+        // The session may have expired since the last timer tick. [MQTT-4.1.0-2]
+        sessions.expireDue()
+        guard sessions.isSettled(session) else {
+            // It is moving, so try again after the mailbox has been read.
+            return scheduler.resume { self.open(for: client, packet: packet) }
+        }
+        switch release(session, to: packet, owner: client.owner, numberIfAbandoned: client.numberIfAbandoned) {
+        case .otherUser: client.refuseSession(packet)
+        case .staleConnect: client.dropAsStale(packet)
+        case .discarded: openLocally(for: client, packet: packet)
+        case .resume: resume(session, for: client)
+        }
+    }
+
+    /// Closes the session's connection if the CONNECT may have the session, and discards the session for a clean start.
+    private func release(
+        _ session: Session, to packet: ConnectPacket, owner: String?, numberIfAbandoned: UInt64?
+    ) -> Takeover {
+        sessions.expireBeforeResuming(session)
+        guard session.isTerminated || session.belongs(to: owner) else { return .otherUser }
+        if session.isKept(from: packet, abandoned: numberIfAbandoned) { return .staleConnect }
+        sessions.closeForTakeover(session, isDiscarded: packet.cleanStart)
+        guard session.isTerminated || packet.cleanStart else { return .resume }
+        sessions.terminate(session, reason: .cleanStart)
+        return .discarded
+    }
+
+    private func resume(_ session: Session, for client: any SessionClient) {
+        // A session that was never confirmed to a client is new to this one too.
+        let isPresent = session.claimedAt != 0
+        if isPresent { context.counters.sessionsResumed.add(1) }
+        client.enter(session, isPresent: isPresent)
+    }
+
+    // MARK: Moving between shards
+
+    /// A connection on another shard wants a session that is here.
+    private func handOver(_ session: Session, _ request: Request) {
+        sessions.expireDue()
+        let reopen: @Sendable (SessionOpener) -> Void = { $0.open(for: request.client, packet: request.packet) }
+        guard sessions.isSettled(session), !session.isTerminated else { return send(to: request.shard, reopen) }
+        switch release(session, to: request.packet, owner: request.owner, numberIfAbandoned: request.numberIfAbandoned)
+        {
+        case .otherUser: send(to: request.shard) { _ in request.client.refuseSession(request.packet) }
+        case .staleConnect: send(to: request.shard) { _ in request.client.dropAsStale(request.packet) }
+        case .discarded: send(to: request.shard, reopen)
+        case .resume:
+            guard persistence?.canMove(session) ?? true else {
+                return scheduler.postpone { self.handOver(session, request) }
+            }
+            beginMove(session, request)
+        }
+    }
+
+    /// The routes move first. Then every other shard passes a fence, which follows its messages by older routes. The
+    /// session moves last, so each message reaches it once and in order.
+    private func beginMove(_ session: Session, _ request: Request) {
+        let epoch = router.move(session, subscriptions: session.subscriptions.values, to: request.shard)
+        persistence?.willLeaveShard(session)
+        moves.beginLeaving(session, epoch: epoch)
+        openFences[ObjectIdentifier(session)] = context.shardCount - 1
+        let home = context.index
+        for shard in 0..<context.shardCount where shard != home {
+            send(to: shard) { $0.send(to: home) { $0.fencePassed(session, request) } }
+        }
+    }
+
+    private func fencePassed(_ session: Session, _ request: Request) {
+        let key = ObjectIdentifier(session)
+        guard let open = openFences.removeValue(forKey: key) else { return assertionFailure("A fence has a move.") }
+        guard open == 1 else { return openFences[key] = open - 1 }
+        moves.endLeaving(session)
+        sessions.remove(session)
+        session.leavingWill = nil
+        // Until it arrives, the target shard parks its messages.
+        session.attach(to: Session.inTransit)
+        registry.move(session, to: request.shard)
+        send(to: request.shard) { $0.finishMove(session, request) }
+    }
+
+    private func finishMove(_ session: Session, _ request: Request) {
+        assert(session.attachedShard == Session.inTransit, "No shard owns a session in transit.")
+        session.attach(to: context.index)
+        // An operator may have ended it meanwhile.
+        guard !session.isTerminated else {
+            for message in moves.takeParked(for: session) { sessions.passOn(message, of: session) }
+            return open(for: request.client, packet: request.packet)
+        }
+        sessions.insert(session)
+        persistence?.didEnterShard(session)
+        delivery.deliver(parked: moves.takeParked(for: session), to: session)
+        guard request.client.isAwaitingSession else { return sessions.beginExpiry(of: session) }
+        resume(session, for: request.client)
+    }
+
+    private func send(to shard: Int, _ task: @escaping @Sendable (SessionOpener) -> Void) {
+        outboxes.send(to: shard) { [unowned peer = peers[shard]] in task(peer) }
+    }
+}

@@ -1,0 +1,102 @@
+import Access
+import Buffers
+import MQTTCodec
+
+/// Builds, authorizes and publishes will messages. Confined to its shard.
+final class WillPublisher {
+    private let context: ShardContext
+    private let access: AccessControl?
+    private let topics: SpecialTopics
+    private let pipeline: PublishPipeline
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, scheduler: TaskScheduler,
+        persistence: (any SessionPersistence)?, context: ShardContext
+    ) {
+        self.context = context
+        self.access = access
+        self.topics = topics
+        self.pipeline = pipeline
+        self.scheduler = scheduler
+        self.persistence = persistence
+    }
+
+    /// [MQTT-3.1.2-14] [MQTT-3.1.2-15] [MQTT-3.1.3-10] [MQTT3-3.1.2-16] [MQTT3-3.1.2-17]
+    func makeWill(_ will: WillMessage, session: Session) -> Will {
+        let properties = OutputBuffer()
+        will.properties.appendForwarded(to: properties)
+        let traits = MessageTraits(
+            receivedAt: context.wall, publisherID: session.id, qos: will.qos.rawValue, isRetained: will.retain)
+        let message = withBytes(will.topic) { topic in
+            will.payload.withUnsafeBytes { payload in
+                Message.make(
+                    copying: MessageView(
+                        topic: topic, properties: properties.bytes, payload: payload, traits: traits,
+                        id: context.nextMessageID(), publisher: session.publisher))
+            }
+        }
+        return Will(
+            message: message, delay: will.properties.willDelayInterval ?? 0,
+            expiry: will.properties.messageExpiryInterval)
+    }
+
+    /// Publishes the session's will, if it has one. A persistent session's record keeps the will until every receiver has
+    /// stored or refused it.
+    func publishWill(of session: Session) {
+        guard let will = session.will else { return }
+        session.will = nil
+        guard let persistence, session.isPersistent else { return authorizeAndPublish(will, of: session) {} }
+        session.leavingWill = will
+        authorizeAndPublish(will, of: session) { [context] in
+            persistence.whenStored { [unowned persistence] _ in
+                guard session.attachedShard == context.index, session.leavingWill?.message === will.message else {
+                    return
+                }
+                session.leavingWill = nil
+                if !session.isTerminated { persistence.saveRecord(of: session) }
+            }
+        }
+    }
+
+    /// A will is authorized when it is published, like any PUBLISH.
+    /// - Parameter done: called after the will has been published or denied.
+    private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping () -> Void) {
+        func finish(isAllowed: Bool) {
+            if isAllowed { publish(will, of: session) } else { context.counters.willsDenied.add(1) }
+            done()
+        }
+        let view = will.message.view
+        let topic = topics.authorizedTopic(view.topic)
+        guard topics.isOpenToClients(topic) else { return finish(isAllowed: false) }
+        guard let access, access.authorizes, let client = session.access, !client.isSuperuser else {
+            return finish(isAllowed: true)
+        }
+        let request = AccessRequest(.publish, topic: topic, qos: view.traits.qos, isRetained: view.traits.isRetained)
+        let chain = access.authorizationChain
+        switch chain.decide(client, request) {
+        case .decided(let decision): finish(isAllowed: decision.isAllowed)
+        case .asks(let source):
+            let answered = scheduler.callback { (decision: AccessDecision) in finish(isAllowed: decision.isAllowed) }
+            chain.ask(source, client, AccessQuestion(request)) { answered($0) }
+        }
+    }
+
+    /// The will's time of receipt and its expiry count from its publication. [MQTT-3.1.3.2.4]
+    private func publish(_ will: Will, of session: Session) {
+        withExtendedLifetime(will.message) {
+            var view = will.message.view
+            view.id = context.nextMessageID()
+            view.traits.receivedAt = context.wall
+            // No Local compares the session's current number. [MQTT-3.8.3-3]
+            view.traits.publisherID = session.id
+            if let expiry = will.expiry {
+                view.traits.expiresAt = context.wall + Int64(expiry) * 1000
+            } else if context.settings.messageExpiryInterval != .max {
+                view.traits.expiresAt = context.wall + context.settings.messageExpiryInterval
+            }
+            pipeline.publish(Message.make(copying: view))
+        }
+    }
+}

@@ -1,0 +1,33 @@
+/// Messages that rules and client events produce. They are published after the current message, or at the end of the
+/// tick. Confined to its shard.
+final class DeferredMessages {
+    /// The limit of messages that rules derive from other rules' messages, beyond one for each first-hop message. A rule's
+    /// hop limit bounds the depth of a chain, and this bounds its width.
+    private static let maxChained = 10_000
+
+    private var messages: [Message] = []
+    private(set) var chainedCount = 0
+
+    @inline(__always)
+    var isEmpty: Bool { messages.isEmpty }
+
+    var hasRoomForChained: Bool { chainedCount < Self.maxChained + messages.count - chainedCount }
+
+    /// - Parameter isChained: a rule derived it from a rule's message.
+    func append(_ message: Message, isChained: Bool = false) {
+        messages.append(message)
+        if isChained { chainedCount += 1 }
+    }
+
+    /// Passes every message to `body` in order, including those that `body` appends.
+    @inline(__always)
+    func drain(_ body: (Message) -> Void) {
+        var position = 0
+        while position < messages.count {
+            body(messages[position])
+            position += 1
+        }
+        messages.removeAll(keepingCapacity: true)
+        chainedCount = 0
+    }
+}

@@ -1,0 +1,72 @@
+import Access
+
+/// A delayed message as administration shows it.
+package struct DelayedStatus: Sendable {
+    /// Upper-case hex.
+    package let id: String
+    package let topic: String
+    package let qos: Int
+    package let isRetained: Bool
+    package let payloadBytes: Int
+    package let clientID: String?
+    package let username: String?
+    /// Milliseconds since 1970.
+    package let publishedAt: Int64
+    package let expectedAt: Int64
+
+    init(_ delayed: DelayedMessage) {
+        let view = delayed.message.view
+        id = delayed.message.header.id.hex
+        topic = String(decoding: view.topic, as: UTF8.self)
+        qos = Int(view.traits.qos)
+        isRetained = view.traits.isRetained
+        payloadBytes = view.payload.count
+        clientID = delayed.message.header.publisher?.clientID
+        username = JSONWebToken.hidden(inName: delayed.message.header.publisher?.username)
+        publishedAt = view.traits.receivedAt
+        expectedAt = delayed.dueAt
+    }
+}
+
+extension BrokerNode {
+    package var delayedLimits: (isEnabled: Bool, messages: Int, bytes: Int) {
+        (settings.topics.delayedEnabled, settings.topics.delayedLimit, settings.topics.delayedByteLimit)
+    }
+
+    package var delayedBytes: Int { delayed.byteCount }
+
+    /// Soonest first.
+    package var delayedMessages: [DelayedStatus] { delayed.all.map { DelayedStatus($0) } }
+
+    /// - Parameter text: a message's identity as ``DelayedStatus/id`` gives it, or a topic.
+    /// Blocks; not for a shard's thread.
+    /// - Returns: how many messages were deleted.
+    package func deleteDelayed(_ text: String) throws(ShardTimeout) -> Int {
+        let deleted = MessageID(hex: text).flatMap(delayed.remove).map { [$0] } ?? delayed.remove(topic: text)
+        try forgetDelayed(deleted.map(\.message.header.id))
+        try reportDeleted(deleted)
+        return deleted.count
+    }
+
+    /// Each is deleted by the shard that wrote its entry, so that the deletion follows the entry in the WAL.
+    private func forgetDelayed(_ ids: [MessageID]) throws(ShardTimeout) {
+        guard !ids.isEmpty else { return }
+        try changeStored { shard in
+            for id in ids where id.shard % shard.context.shardCount == shard.index {
+                shard.persistence?.deleteDelayed(id)
+            }
+        }
+    }
+
+    /// In batches, to keep each tick short.
+    private func reportDeleted(_ deleted: [DelayedMessage]) throws(ShardTimeout) {
+        guard let shard = shards.first else { return }
+        for start in stride(from: 0, to: deleted.count, by: 256) {
+            nonisolated(unsafe) let batch = deleted[start...].prefix(256)  // messages are immutable
+            let report: @Sendable (Shard) -> Void = { shard in
+                for delayed in batch { shard.drops.dropped(delayed.message, reason: .deleted) }
+            }
+            try ShardCall(on: shard, returning: report).wait()
+        }
+    }
+}

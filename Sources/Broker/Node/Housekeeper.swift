@@ -1,0 +1,101 @@
+import Access
+import Buffers
+import Listeners
+import Logging
+import Synchronization
+
+/// The node's periodic work, on a thread of its own: peaks, reports, alarms and the links' timers. What has to publish or
+/// to write to the WAL is posted to the first shard.
+///
+/// `@unchecked Sendable`: the state belongs to its thread, and `thread` to the caller of `start` and `stop`.
+final class Housekeeper: @unchecked Sendable {
+    /// Milliseconds.
+    private static let interval = 500
+
+    /// The owner, which stops the thread before it goes.
+    private unowned let node: BrokerNode
+    private let systemTopics: SystemTopics
+    private let boundsReport = BoundsReport()
+    private let stopSignal = DoneSignal()
+    /// A task has been posted and has not run, so a blocked shard gets no more.
+    private let isTaskPending = Atomic<Bool>(false)
+    private var thread: NamedThread?
+    /// The sources of access control that have an active alarm.
+    private var accessAlarms: Set<String> = []
+    /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
+    private var clockOffset: Int64
+
+    init(node: BrokerNode, options: NodeOptions) {
+        self.node = node
+        systemTopics = SystemTopics(
+            node: node.name, version: node.version, heartbeatInterval: options.heartbeatInterval,
+            messageInterval: options.systemMessageInterval, startedAt: node.startedAt)
+        let time = node.services.time.read()
+        clockOffset = time.wall - time.now
+    }
+
+    func start() throws(TransportError) {
+        thread = try NamedThread("housekeeper", orThrow: TransportError.noThread) { [self] in
+            while !stopSignal.wait(milliseconds: Self.interval) { tick() }
+        }
+    }
+
+    func stop() {
+        stopSignal.signal()
+        thread?.join()
+        thread = nil
+    }
+
+    private func tick() {
+        let time = node.services.time.read()
+        reportClockStep(time)
+        node.peaks.note(node.gauges)
+        boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
+        flushThrottledLines()
+        updateAccessAlarms()
+        node.links?.timerTick(now: time.now)
+        guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
+            return
+        }
+        let values = systemTopics.due(at: time, of: node)
+        shard.execute { [self] shard in
+            isTaskPending.store(false, ordering: .releasing)
+            shard.retained.removeExpired()
+            shard.delayed.publishDue()
+            for value in values {
+                let message = withBytes(value.text) {
+                    shard.context.makeMessage(topic: value.topic, payload: $0, isRetained: value.isRetained)
+                }
+                shard.pipeline.publish(message)
+            }
+            shard.retained.sweepTombstones()
+        }
+    }
+
+    private func reportClockStep(_ time: ClockReading) {
+        let step = time.wall - time.now - clockOffset
+        clockOffset += step
+        guard abs(step) > SessionTable.clockStep else { return }
+        node.logger.notice("The system's clock was set.", metadata: ["clock.seconds": "\(step / 1000)"])
+    }
+
+    /// Logs how many lines were suppressed.
+    private func flushThrottledLines() {
+        node.lines.flush()
+        for listener in node.listenerContexts { listener.context.flushLines() }
+        node.access?.flushLines()
+    }
+
+    /// One alarm for each service or file that access control cannot reach.
+    private func updateAccessAlarms() {
+        guard let problems = node.access?.problems, !problems.isEmpty || !accessAlarms.isEmpty else { return }
+        let sources = Set(problems.map(\.source))
+        for source in accessAlarms.subtracting(sources) { node.alarms.deactivate(source) }
+        for problem in problems {
+            node.alarms.activate(
+                problem.source, details: ["resource_id": .text(problem.source), "reason": .text("resource_down")],
+                message: "resource down: \(problem.reason)")
+        }
+        accessAlarms = sources
+    }
+}

@@ -1,0 +1,380 @@
+import Buffers
+import Cluster
+import Logging
+import Synchronization
+
+/// What this node tells the others and is told by them: routes, messages, retained topics.
+///
+/// `@unchecked Sendable`: `peers` and `inboxes` belong to the mesh's thread, `routes` is under its lock, the rest are
+/// atomics or does not change. Outlives no shard: the mesh ends before the node goes.
+final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
+    struct RouteState {
+        var local = LocalRoutes()
+        /// Nodes that deltas are posted to: those that a dump has begun for.
+        var followers: UInt64 = 0
+        var dumps: [Int: LocalRoutes.Dump] = [:]
+    }
+
+    /// A node that can be reached.
+    struct Peer {
+        var peer: MeshPeer
+        var node: RemoteNode
+        var routes = PeerRoutes()
+        /// The bytes of the last batch were none: a dump is asked for at the next comparison.
+        var isDamaged = false
+        /// All of its routes have come since it is up.
+        var isBack = false
+        /// Flushes that it has asked for, and towards whom: done when its routes are known.
+        var flushes: [FlushMarks.Key: NodeName] = [:]
+    }
+
+    let mesh: any MeshLinks
+    let sessions: SessionLinks
+    unowned(unsafe) let node: PersistentNode
+    let router: Router
+    let logger: Logger
+    /// Bytes towards one node at which publishers are no longer read from.
+    let highWaterMark: Int
+    let routes = Guarded(RouteState())
+    private let routesChanged = Atomic<Bool>(false)
+    /// By slot.
+    var peers: [Peer?] = Array(repeating: nil, count: 64)
+    /// By slot: members that can't be reached, with what their persistent sessions subscribe to. The mesh's thread.
+    var absent: [Int: (node: RemoteNode, routes: PeerRoutes)] = [:]
+    /// By name: what other nodes' persistent sessions subscribed to when this node ended. The mesh's thread, from ``open()`` on.
+    var recalled: [String: [RouteChange]] = [:]
+    /// Names of the nodes whose routes are all known here.
+    let current = Guarded<Set<String>>([])
+    let names = Guarded<[Int: String]>([:])
+    /// Whether the node lets clients in: from then on it has heard of all members that can be reached, and they of it.
+    let acceptsClients = Atomic<Bool>(false)
+    /// Of this node, in the names of exchanges.
+    let origin: UInt64
+    /// By shard; what goes to its mailbox.
+    var inboxes: [Outbox] = []
+    /// Complete before the threads start; empty before.
+    private(set) var shards: [PersistentShard] = []
+    private let hasStarted = Atomic<Bool>(false)
+    /// Nodes that have asked this one to wait.
+    let pressedBy = Atomic<UInt64>(0)
+    /// Nodes that this one has asked to wait.
+    let pressing = Atomic<UInt64>(0)
+    /// They hear of its changes in the order in which these were made.
+    private let pressureOrder = Mutex(())
+    /// Nodes that are up.
+    let up = Atomic<UInt64>(0)
+    /// Whether any node has been up since the start.
+    let hasMetOthers = Atomic<Bool>(false)
+    let turns = LinkTurns()
+    /// Members that have been up and can't be reached, or have not told yet how they are.
+    let away = Atomic<UInt64>(0)
+    /// The last looks at ``away`` for which sessions still remember what they were given.
+    private let looksLeft = Atomic<Int>(reunionLooks)
+    let remembered = DeliveryMemory.Total()
+    private let acknowledgements: UnsafeMutablePointer<Atomic<UInt64>>
+    let rejected = Atomic<Int>(0)
+    /// Milliseconds between comparisons of what others know of this node's routes.
+    let comparisonInterval: Int64
+    /// The housekeeper's thread.
+    private var nextComparison: Int64 = 0
+    private var nextRetainedRequest: Int64 = 0
+    /// Between the wall clock and the monotonic one, in milliseconds, when they were looked at last.
+    private var clockOffset = NodeLinks.wall - MonotonicClock.milliseconds
+    /// A retained message of another node could not be stored here.
+    let missesRetained = Atomic<Bool>(false)
+    /// A node has gone down since retained topics were last compared with all nodes.
+    private let hasLostPeer = Atomic<Bool>(false)
+
+    init(mesh: any MeshLinks, node: PersistentNode, highWaterMark: Int, comparisonInterval: Int64) {
+        self.mesh = mesh
+        sessions = SessionLinks(mesh: mesh, node: node)
+        self.node = node
+        router = node.router
+        origin = withBytes(node.name) { topicHash($0) }
+        logger = node.logger
+        self.highWaterMark = highWaterMark
+        self.comparisonInterval = comparisonInterval
+        acknowledgements = .allocate(capacity: 64)
+        for slot in 0..<64 { (acknowledgements + slot).initialize(to: Atomic(0)) }
+    }
+
+    deinit {
+        acknowledgements.deinitialize(count: 64)
+        acknowledgements.deallocate()
+    }
+
+    /// The shards are complete. Before their threads run.
+    func begin(_ shards: [PersistentShard]) {
+        self.shards = shards
+        inboxes = shards.map { _ in Outbox() }
+        for shard in shards { shard.links = ShardLinks(hub: self, shard: shard) }
+        hasStarted.store(true, ordering: .releasing)
+    }
+
+    var isStarted: Bool { hasStarted.load(ordering: .acquiring) }
+
+    /// The shards run, with all that they have kept: the other nodes may hear of it.
+    func open() {
+        mesh.own(.state, LinkLane(.state, self))
+        mesh.own(.messages, LinkLane(.messages, self))
+        mesh.own(.sessions, sessions)
+    }
+
+    // MARK: What waits for a node
+
+    /// What the node in that slot is called, or was when it was last up.
+    func name(of slot: Int) -> String { names.withLock { $0[slot] ?? "" } }
+
+    /// Whether publishers to this node have to wait.
+    func isCongested(_ slot: Int, above mark: Int) -> Bool {
+        pressedBy.load(ordering: .relaxed) & 1 << UInt64(slot) != 0 || mesh.backlog(of: slot) > mark
+    }
+
+    /// The last batch of messages that has reached that node.
+    func acknowledged(by slot: Int) -> UInt64 { acknowledgements[slot].load(ordering: .acquiring) }
+
+    func setAcknowledged(_ number: UInt64, by slot: Int) {
+        acknowledgements[slot].store(number, ordering: .releasing)
+    }
+
+    /// Nodes that were asked to wait may go on once all mailboxes are half empty. Any shard's thread.
+    func relieve() {
+        guard shards.allSatisfy({ $0.mailbox.backlog.load(ordering: .relaxed) < Mailbox.highWaterMark / 2 }) else {
+            return
+        }
+        pressureOrder.withLock { _ in
+            var slots = pressing.exchange(0, ordering: .acquiringAndReleasing)
+            while slots != 0 {
+                let slot = slots.trailingZeroBitCount
+                slots &= slots &- 1
+                _ = mesh.post(MessageBatch.pressure(false), to: slot, lane: .messages)
+            }
+        }
+    }
+
+    /// Asks a node to wait when a mailbox is full, since what is here can't be sent back. Any mailbox: shards pass on what they get.
+    func pressIfFull(_ slot: Int) {
+        guard shards.contains(where: { $0.mailbox.backlog.load(ordering: .relaxed) > Mailbox.highWaterMark }) else {
+            return
+        }
+        let bit: UInt64 = 1 << UInt64(slot)
+        pressureOrder.withLock { _ in
+            guard pressing.bitwiseOr(bit, ordering: .acquiringAndReleasing).oldValue & bit == 0 else { return }
+            _ = mesh.post(MessageBatch.pressure(true), to: slot, lane: .messages)
+        }
+    }
+
+    @inline(__always)
+    var isPressing: Bool { pressing.load(ordering: .relaxed) != 0 }
+
+    // MARK: Routes of this node
+
+    private enum Advertised {
+        static let present: UInt8 = 1
+        static let online: UInt8 = 2
+        static let stored: UInt8 = 4
+    }
+
+    /// Counts a subscription that has come or gone. On the thread of its session's shard.
+    func advertise(_ subscription: Subscription, isPresent: Bool) {
+        var flags: UInt8 = 0
+        if isPresent {
+            flags = Advertised.present
+            if subscription.session.isStored { flags |= Advertised.stored }
+            if subscription.shared != nil, subscription.session.isOnline { flags |= Advertised.online }
+        }
+        let old = subscription.advertised.exchange(flags, ordering: .relaxed)
+        guard old != flags else { return }
+        func change(_ bit: UInt8) -> Int { Int(flags & bit) / Int(bit) - Int(old & bit) / Int(bit) }
+        let key = RouteKey(filter: subscription.topicFilter, group: subscription.shared?.group)
+        routes.withLock {
+            $0.local.change(
+                key, members: change(Advertised.present), online: change(Advertised.online),
+                stored: change(Advertised.stored))
+        }
+        routesChanged.store(true, ordering: .releasing)
+    }
+
+    /// The same for one whose session has changed; one that is not in force stays so.
+    func advertiseAgain(_ subscription: Subscription) {
+        if subscription.advertised.load(ordering: .relaxed) != 0 { advertise(subscription, isPresent: true) }
+    }
+
+    @inline(__always)
+    var hasRouteChanges: Bool { routesChanged.load(ordering: .relaxed) }
+
+    /// Under the lock, so that all nodes get the deltas in their order.
+    func postRouteChanges() {
+        routesChanged.store(false, ordering: .relaxed)
+        routes.withLock { state in
+            while let delta = state.local.takeDelta() { post(delta, to: state.followers) }
+        }
+    }
+
+    /// To every node that is up, on the lane `state`.
+    /// - Returns: these nodes, by slot.
+    func postToAll(_ batch: OutputBuffer) -> UInt64 {
+        let nodes = up.load(ordering: .acquiring)
+        post(batch, to: nodes)
+        return nodes
+    }
+
+    private func post(_ batch: OutputBuffer, to slots: UInt64) {
+        var left = slots
+        while left != 0 {
+            let slot = left.trailingZeroBitCount
+            left &= left &- 1
+            var copy = batch
+            if left != 0 {
+                copy = OutputBuffer(capacity: batch.count)
+                copy.append(batch.bytes)
+            }
+            _ = mesh.post(copy, to: slot, lane: .state)
+        }
+    }
+
+    /// A node wants to know all.
+    func beginDump(to slot: Int) {
+        routes.withLock { state in
+            // A dump tells what the others know already: all of it.
+            while let delta = state.local.takeDelta() { post(delta, to: state.followers) }
+            let (dump, batch) = state.local.beginDump()
+            state.dumps[slot] = dump
+            state.followers |= 1 << UInt64(slot)
+            _ = mesh.post(batch, to: slot, lane: .state)
+        }
+        shards.first?.execute { $0.links?.add(ShardLinks.Replay(slot: slot, buckets: nil)) }
+    }
+
+    func endFollowing(_ slot: Int) {
+        routes.withLock { state in
+            state.followers &= ~(1 << UInt64(slot))
+            state.dumps[slot] = nil
+        }
+    }
+
+    /// - Returns: whether the dump has come to its end.
+    func postRouteChunk(to slot: Int) -> Bool {
+        routes.withLock { state in
+            guard var dump = state.dumps[slot] else { return true }
+            let batch = state.local.nextChunk(of: &dump)
+            state.dumps[slot] = dump.isFinished ? nil : dump
+            _ = mesh.post(batch, to: slot, lane: .state)
+            return dump.isFinished
+        }
+    }
+
+    /// Twice a second: asks the other nodes what this one's copies of their routes should be.
+    func timerTick(now: Int64) {
+        if isPressing { relieve() }
+        if missesRetained.load(ordering: .relaxed), now >= nextRetainedRequest { requestRetained(now: now) }
+        if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) { compareRetained() }
+        lookAtClock(now: now)
+        sessions.timerTick(now: now)
+        node.received.timerTick(now: now)
+        lookWhoIsAway()
+        guard now >= nextComparison else { return }
+        nextComparison = now + comparisonInterval
+        for peer in mesh.peers { compareRoutes(with: peer) }
+    }
+
+    // MARK: Nodes that are away
+
+    /// Half seconds after a start, or after the last node has come back, until its sessions have long met those of the same clients here.
+    private static let reunionLooks = 240
+
+    /// Whether a client that is new here may have a session on a node that can't be asked.
+    var mayMeetOtherSessions: Bool {
+        away.load(ordering: .relaxed) != 0 || looksLeft.load(ordering: .relaxed) > 0
+    }
+
+    /// Sessions remember what they are given: for a while, and then no more.
+    func expectReunion() {
+        _ = looksLeft.compareExchange(expected: 0, desired: Self.reunionLooks, ordering: .relaxed)
+    }
+
+    private func lookWhoIsAway() {
+        guard away.load(ordering: .relaxed) == 0 else { return looksLeft.store(Self.reunionLooks, ordering: .relaxed) }
+        guard looksLeft.load(ordering: .relaxed) > 0 else { return }
+        guard looksLeft.wrappingSubtract(1, ordering: .relaxed).newValue == 0 else { return }
+        for shard in shards {
+            shard.execute { for session in $0.sessions.all { DurableSession.of(session)?.memory = nil } }
+        }
+    }
+
+    // MARK: Retained topics
+
+    /// Milliseconds between two requests for what could not be taken.
+    private static let retainedRequestInterval: Int64 = 5000
+
+    /// Retained messages of other nodes could not be stored here: once they can be, the others send again where this node differs.
+    private func requestRetained(now: Int64) {
+        guard !(shards.first?.durable?.refuses ?? false) else { return }
+        missesRetained.store(false, ordering: .relaxed)
+        nextRetainedRequest = now + Self.retainedRequestInterval
+        tellRetained()
+    }
+
+    /// The others send what differs here.
+    private func tellRetained() {
+        if let digest = node.retained.digest(wall: Self.wall) { _ = postToAll(digest) }
+    }
+
+    /// A clock that is set by so much was wrong, or is now.
+    private static let clockStep: Int64 = 3_600_000
+
+    /// When the clock has been set, as on a machine that starts without the time: what this node or others have refused by the clock of before
+    /// is compared anew.
+    private func lookAtClock(now: Int64) {
+        let offset = Self.wall - now
+        defer { clockOffset = offset }
+        if abs(offset - clockOffset) > Self.clockStep { compareRetained() }
+    }
+
+    /// A node that went down may have sent its last retained messages and deletions to only some nodes. The survivors
+    /// compare at the next timer tick, which also covers other nodes that went down with it.
+    func compareRetained(afterLossOf slot: Int) {
+        // By way of the shard that stores the node's retained batches, so that the digest includes the last of them.
+        shards[slot % shards.count].execute { $0.links?.hub.hasLostPeer.store(true, ordering: .releasing) }
+    }
+
+    /// Exchanges digests with all nodes; both sides then send the buckets that differ.
+    private func compareRetained() {
+        tellRetained()
+        let request = OutputBuffer(capacity: 16)
+        request.append(StateBatch.retainedDigestRequest.rawValue)
+        _ = postToAll(request)
+    }
+
+    /// - Parameter buckets: what is left to be sent.
+    /// - Returns: whether that was all.
+    func postRetainedChunk(to slot: Int, _ buckets: inout [Int]?, wall: Int64) -> Bool {
+        var sent = 0
+        while sent < RetainedBatch.batchBytes, let bucket = buckets?.popLast() {
+            sent += postRetained(bucket, to: slot, wall: wall)
+        }
+        return buckets?.isEmpty ?? true
+    }
+
+    /// - Returns: how many bytes.
+    private func postRetained(_ bucket: Int, to slot: Int, wall: Int64) -> Int {
+        var sent = 0
+        var batch = OutputBuffer(capacity: 4096)
+        RetainedBatch.begin(batch, wall: wall)
+        for (topic, entry, message) in node.retained.entries(in: bucket, now: wall) {
+            if let message {
+                withExtendedLifetime(message) { RetainedBatch.append(message.view, entry.stamp, to: batch) }
+            } else {
+                topic.withUnsafeBytes { RetainedBatch.append(deleted: $0, entry.stamp, to: batch) }
+            }
+            guard batch.count > RetainedBatch.batchBytes else { continue }
+            sent += batch.count
+            _ = mesh.post(batch, to: slot, lane: .state)
+            batch = OutputBuffer(capacity: 4096)
+            RetainedBatch.begin(batch, wall: wall)
+        }
+        sent += batch.count
+        if batch.count > RetainedBatch.headerBytes { _ = mesh.post(batch, to: slot, lane: .state) }
+        return sent
+    }
+}

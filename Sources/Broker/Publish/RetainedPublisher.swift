@@ -1,0 +1,100 @@
+import Buffers
+
+/// Applies one shard's changes to the node's retained messages, and passes them to the WAL and the other nodes. Confined
+/// to its shard. [MQTT-3.3.1-5] [MQTT3-3.3.1-5] [MQTT3-3.3.1-7]
+final class RetainedPublisher {
+    /// Expired messages that one tick removes.
+    private static let sweepSize = 500
+
+    private let context: ShardContext
+    private let store: RetainedStore
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+    private let forwarding: (any NodeForwarding)?
+
+    init(
+        store: RetainedStore, scheduler: TaskScheduler, persistence: (any SessionPersistence)?,
+        forwarding: (any NodeForwarding)?, context: ShardContext
+    ) {
+        self.context = context
+        self.store = store
+        self.scheduler = scheduler
+        self.persistence = persistence
+        self.forwarding = forwarding
+    }
+
+    @inline(never)
+    func retain(_ message: MessageView) -> StorageEffect {
+        guard context.settings.retainerEnabled else { return [] }
+        // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT3-3.3.1-10] [MQTT3-3.3.1-11]
+        if message.payload.count == 0 { return delete(message.topic) }
+        guard message.payload.count <= context.settings.retainedPayloadLimit else {
+            context.counters.retainedTooLarge.add(1)
+            return deletePrevious(message.topic)
+        }
+        var message = message
+        if context.settings.retainedExpiryInterval > 0, !message.traits.hasExpiry {
+            message.traits.expiresAt = context.wall + context.settings.retainedExpiryInterval
+        }
+        // A separate copy, because a queued message counts against the queues' memory limit for as long as it lives.
+        return insert(Message.make(copying: message))
+    }
+
+    @discardableResult
+    func delete(_ topic: Bytes) -> StorageEffect {
+        var effect: StorageEffect = []
+        let stamp = store.remove(topic, wall: context.wall) { stamp, existed in
+            effect = persistence?.deleteRetained(topic, stamp: stamp, existed: existed) ?? []
+        }
+        if let stamp { forwarding?.forward(deletionOf: topic, stamp) }
+        return effect.union(trimTombstones())
+    }
+
+    /// Called after each deletion, which bounds the number of tombstones.
+    @discardableResult
+    func trimTombstones() -> StorageEffect { sweepTombstones(limit: 2) }
+
+    @discardableResult
+    func sweepTombstones(limit: Int = 1000) -> StorageEffect {
+        var effect: StorageEffect = []
+        store.sweepTombstones(wall: context.wall, most: limit) {
+            effect.formUnion(persistence?.deleteTombstone($0) ?? [])
+        }
+        return effect
+    }
+
+    /// Removes the expired messages, over several ticks if there are many.
+    func removeExpired() {
+        let removed = store.removeExpired(now: context.wall, most: Self.sweepSize) { topic in
+            _ = persistence?.deleteRetained(topic, stamp: nil, existed: true)
+        }
+        context.counters.retainedExpired.add(removed)
+        if removed == Self.sweepSize { scheduler.resume { self.removeExpired() } }
+    }
+
+    private func insert(_ message: Message) -> StorageEffect {
+        defer { withExtendedLifetime(message) {} }
+        var effect: StorageEffect = []
+        let outcome = store.store(message, wall: context.wall) {
+            effect = persistence?.save(retained: message) ?? []
+            return !effect.contains(.refused)
+        }
+        switch outcome {
+        case .stored(let stamp):
+            context.counters.retained.add(1)
+            if let stamp { forwarding?.forward(retained: message.view, stamp) }
+        // A QoS 1 or 2 publisher is told of the refusal, so the previous message stays.
+        case .refused: if message.traits.qos == 0 { effect.formUnion(deletePrevious(message.view.topic)) }
+        case .full:
+            context.counters.retainedFull.add(1)
+            effect.formUnion(deletePrevious(message.view.topic))
+        case .tooDeep: context.counters.retainedTooDeep.add(1)
+        case .older: break
+        }
+        return effect
+    }
+
+    /// A message that cannot be retained still replaces the previous one, which is no longer the latest.
+    /// [MQTT-3.3.1-5] [MQTT3-3.3.1-7]
+    private func deletePrevious(_ topic: Bytes) -> StorageEffect { store.hasMessage(on: topic) ? delete(topic) : [] }
+}

@@ -1,0 +1,41 @@
+import Buffers
+
+/// Finds the route of a topic for one shard, from its cache or from the router. Confined to its shard.
+///
+/// The cache owns the routes, so a result is valid until the next look-up.
+final class RouteResolver {
+    private let shard: Int
+    private let router: Router
+    private let rules: RuleStage
+    private var cache = RouteCache()
+
+    init(shard: Int, router: Router, rules: RuleStage) {
+        self.shard = shard
+        self.router = router
+        self.rules = rules
+    }
+
+    deinit { cache.deallocate() }
+
+    @inline(__always)
+    func cached(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route>? { cache.find(topic, hash: hash, router: router) }
+
+    /// The miss path: asks the router.
+    @inline(never)
+    func read(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route> {
+        .passUnretained(
+            cache.match(topic, hash: hash, router: router, shard: shard) { rules.runner(for: $0, topic: topic) })
+    }
+
+    @inline(__always)
+    func route(for topic: Bytes) -> Unmanaged<Route> {
+        let hash = topicHash(topic)
+        return cached(topic, hash: hash) ?? read(topic, hash: hash)
+    }
+
+    /// Releases outdated routes, and so the sessions that they retain.
+    func sweep() { cache.sweep(router: router) }
+
+    /// Not while a message is being published.
+    func removeAll() { cache.removeAll() }
+}

@@ -1,0 +1,177 @@
+import Access
+import Buffers
+import Topics
+
+/// Topics that need more than routing: `$delayed/…`, `$SYS/…`, and those that `rewrite` rules change. Confined to its shard.
+final class SpecialTopics {
+    enum Resolution {
+        /// - dueAt: for a delayed message, in milliseconds since 1970.
+        case topic(Bytes, dueAt: Int64?)
+        case refused
+    }
+
+    enum Rejection { case invalidTopic, delayedStoreFull }
+
+    /// What becomes of a message of the broker itself.
+    enum Preparation {
+        case publish(Message)
+        case delayed(StorageEffect)
+        case rejected(Rejection)
+    }
+
+    private let context: ShardContext
+    private let rewriter: TopicRewriter?
+    private let rewritesPublishes: Bool
+    private let delayed: DelayedStore
+    private let access: AccessControl?
+    private let rules: RuleStage
+    private let persistence: (any SessionPersistence)?
+
+    init(
+        delayed: DelayedStore, access: AccessControl?, rules: RuleStage, persistence: (any SessionPersistence)?,
+        context: ShardContext
+    ) throws(RewriteError) {
+        let rewrites = context.settings.topics.rewrites
+        let rewriter = rewrites.isEmpty ? nil : try TopicRewriter(rewrites)
+        self.context = context
+        self.rewriter = rewriter
+        rewritesPublishes = rewriter?.rewritesPublishes ?? false
+        self.delayed = delayed
+        self.access = access
+        self.rules = rules
+        self.persistence = persistence
+    }
+
+    /// The one test on the message path.
+    @inline(__always)
+    func applies(to topic: Bytes) -> Bool { topic.first == UInt8(ascii: "$") || rewritesPublishes }
+
+    /// The topic that access rules apply to: without `$delayed/seconds/`, which must not hide it.
+    func authorizedTopic(_ topic: Bytes) -> Bytes {
+        guard context.settings.topics.delayedEnabled,
+            case .delayed(let inner, _) = DelayedTopic(topic, now: context.wall)
+        else { return topic }
+        return inner
+    }
+
+    /// Without authorization, clients may not publish to `$SYS`. With it, the authorizers decide later.
+    func isOpenToClients(_ topic: Bytes) -> Bool {
+        access?.authorizes == true || AuthorizationChain.isOpenWithoutRules(topic)
+    }
+
+    /// Applies the `rewrite` rules to a subscription's filter, and keeps its prefix.
+    /// - Returns: nil if the result is not a valid filter.
+    func rewrite(filter: String, publisher: Publisher) -> String? {
+        guard rewriter != nil else { return filter }
+        let plain = Subscription.topicFilter(of: filter)
+        switch withBytes(plain, { rewrite(.subscribe, $0, publisher: publisher) }) {
+        case .unchanged: return filter
+        case .refused: return nil
+        case .topic(let bytes):
+            let result = String(decoding: Array(filter.utf8.dropLast(plain.utf8.count)) + bytes, as: UTF8.self)
+            return result.utf8.count <= 65_535 ? result : nil
+        }
+    }
+
+    /// Removes the `$delayed` prefix and rewrites the topic once: as it came, or else without the prefix. The bytes are
+    /// valid only during `body`.
+    /// - Parameter publisher: nil for the broker itself.
+    @inline(never)
+    func resolve<E>(
+        _ topic: Bytes, publisher: Publisher?, isRewritable: Bool = true, _ body: (Resolution) throws(E) -> Void
+    ) throws(E) {
+        var topic = topic
+        var dueAt: Int64?
+        var copy: UnsafeMutableRawBufferPointer?
+        defer { copy?.deallocate() }
+
+        func applyRewrite() -> Bool {
+            guard isRewritable, rewritesPublishes, copy == nil else { return true }
+            switch rewrite(.publish, topic, publisher: publisher) {
+            case .unchanged: return true
+            case .refused: return false
+            case .topic(let bytes):
+                let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: max(1, bytes.count), alignment: 8)
+                memory.copyBytes(from: bytes)
+                copy = memory
+                topic = Bytes(rebasing: Bytes(memory)[..<bytes.count])
+                return true
+            }
+        }
+
+        func removePrefix() -> Bool {
+            switch context.settings.topics.delayedEnabled ? DelayedTopic(topic, now: context.wall) : .none {
+            case .none: return true
+            case .malformed: return false
+            case .delayed(let inner, let time):
+                guard dueAt == nil, TopicSyntax.isName(inner) else { return false }
+                (topic, dueAt) = (inner, time)
+                return true
+            }
+        }
+
+        var isValid = applyRewrite() && removePrefix()
+        if isValid, dueAt != nil { isValid = applyRewrite() && removePrefix() }
+        try body(isValid ? .topic(topic, dueAt: dueAt) : .refused)
+    }
+
+    /// Resolves the topic of a will, a rule's message or an injected message.
+    @inline(never)
+    func prepare(_ message: Message, isRewritable: Bool) -> Preparation {
+        let view = message.view
+        var result = Preparation.publish(message)
+        resolve(view.topic, publisher: view.publisher, isRewritable: isRewritable) { resolution in
+            guard case .topic(let topic, let dueAt) = resolution else {
+                reportRefused(view)
+                result = .rejected(.invalidTopic)
+                return
+            }
+            let claim = authorizedTopic(view.topic)
+            let publisher = view.publisher.map { publisher in
+                view.traits.isRetained && publisher.access != nil && topic.baseAddress != claim.baseAddress
+                    ? Publisher(publisher, claim: claim) : publisher
+            }
+            var changed = view
+            changed.topic = topic
+            changed.publisher = publisher
+            withExtendedLifetime(publisher) {
+                if let dueAt {
+                    result = delay(changed, until: dueAt).map { .delayed($0) } ?? .rejected(.delayedStoreFull)
+                } else if topic.baseAddress != view.topic.baseAddress {
+                    result = .publish(Message.make(copying: changed))
+                }
+            }
+        }
+        return result
+    }
+
+    /// Stores a message until it is due.
+    /// - Returns: nil if the store of delayed messages is full, which is counted.
+    @inline(never)
+    func delay(_ message: MessageView, until dueAt: Int64) -> StorageEffect? {
+        var message = message
+        // The client's QoS 2 flow will be over by then, and its name may be in use for another message.
+        message.traits.exchange = persistence?.flow(ofDelayed: message) ?? 0
+        let entry = DelayedMessage(message: Message.make(copying: message), dueAt: dueAt)
+        guard delayed.add(entry) else {
+            context.counters.delayedFull.add(1)
+            if rules.wantsDropped { rules.messageDropped(message, reason: "delayed_full") }
+            return nil
+        }
+        let effect = persistence?.save(delayed: entry) ?? []
+        if effect.contains(.refused) { _ = delayed.remove(message.id) } else { context.counters.delayed.add(1) }
+        return effect
+    }
+
+    @inline(never)
+    func reportRefused(_ message: MessageView) {
+        context.counters.topicsRefused.add(1)
+        if rules.wantsDropped { rules.messageDropped(message, reason: "topic_refused") }
+    }
+
+    private func rewrite(_ action: TopicRewriter.Action, _ topic: Bytes, publisher: Publisher?) -> TopicRewriter.Outcome
+    {
+        rewriter?.rewrite(action, topic, clientID: publisher?.clientID ?? "", username: publisher?.username)
+            ?? .unchanged
+    }
+}

@@ -1,0 +1,49 @@
+import ConfigSchema
+import RuleEngine
+import Sinks
+
+/// Connects the sinks' dead letters to the node: its alarms, and its message path for `dead_letter: {republish: …}`.
+enum DeadLetterOutlets {
+
+    private static let alarm = "dead_letters_dropped"
+
+    static func makeQueue(for node: BrokerNode, _ limits: DeadLetterSettings) -> DeadLetterQueue {
+        DeadLetterQueue(records: node.records, limits: limits) { [alarms = node.alarms] losses in
+            guard let losses else {
+                alarms.deactivate(alarm)
+                return
+            }
+            alarms.activate(
+                alarm,
+                details: [
+                    "expired": .integer(losses.expired), "over_limit": .integer(losses.overLimit),
+                    "unstored": .integer(losses.unstored),
+                ],
+                message: "dead letters were dropped: \(losses.expired) older than rules.dead_letters.max_age, "
+                    + "\(losses.overLimit) beyond max_bytes, \(losses.unstored) that the disk did not take; "
+                    + "replay or purge the rest (sluice ctl dlq list), or raise the limits")
+        }
+    }
+
+    static func makePublisher(for node: BrokerNode) -> DeadLetterPublisher {
+        { [weak node] action, ruleID, row, templates in
+            guard let shard = node?.shards.first,
+                let made = try? action.message(row: row, event: RepublishEvent(), context: templates),
+                made.problem(maxTopicLevels: shard.context.settings.maxTopicLevels) == nil
+            else { return false }
+            // The message is built on the shard, which gives it its id, so the row is copied there.
+            let (stored, time) = (StoredValue(row), templates.eventMilliseconds)
+            shard.execute { shard in
+                let templates = TemplateContext(arena: Arena(), eventMilliseconds: time, ruleID: ruleID)
+                defer { withExtendedLifetime(templates) {} }
+                guard let row = try? stored.value(in: templates.arena),
+                    let made = try? action.message(row: row, event: RepublishEvent(), context: templates)
+                else { return }
+                let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
+                shard.rules.deferred.append(
+                    made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context))
+            }
+            return true
+        }
+    }
+}

@@ -1,0 +1,35 @@
+import Listeners
+import MQTTCodec
+
+/// A connection, as sessions see it when they are opened, taken over or ended. Messages go through its ``PacketWriter``
+/// instead. Confined to the connection's shard.
+protocol SessionClient: AnyObject {
+    var endpoints: Endpoints { get }
+    /// The authenticated user; nil for an anonymous client.
+    var owner: String? { get }
+    /// Milliseconds since 1970.
+    var connectedAt: Int64 { get }
+    var isAwaitingSession: Bool { get }
+    /// ``Endpoints/number`` if the peer has closed the connection; otherwise nil. May make a system call.
+    var numberIfAbandoned: UInt64? { get }
+
+    /// Attaches the session, which is on the connection's shard, and sends CONNACK.
+    func enter(_ session: Session, isPresent: Bool)
+    /// Sends a CONNACK with an error and closes.
+    func refuse(_ reason: ReasonCode, _ packet: ConnectPacket?)
+    /// The session belongs to another user.
+    func refuseSession(_ packet: ConnectPacket)
+    /// The client has abandoned this connection for a later one, which has the session.
+    func dropAsStale(_ packet: ConnectPacket)
+    /// - Parameter code: for the DISCONNECT to an MQTT 5 client.
+    func close(reason: String, code: ReasonCode?)
+}
+
+/// The persisted part of a session, which ``SessionPersistence`` owns.
+protocol PersistedSession: AnyObject {
+    /// Whether messages are still to be sent or resent.
+    var hasWaiting: Bool { get }
+    var queuedCount: Int { get }
+    /// Messages that were in flight on an earlier connection.
+    var resendCount: Int { get }
+}
