@@ -231,7 +231,7 @@ let package = Package(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
             swiftSettings: testSettings),
-        .testTarget(name: "ListenersTests", dependencies: ["Listeners"], swiftSettings: testSettings),
+        .testTarget(name: "ListenersTests", dependencies: ["Listeners", "ConfigSchema"], swiftSettings: testSettings),
         .testTarget(name: "RuleFilesTests", dependencies: ["RuleFiles", "HTTPClient"], swiftSettings: testSettings),
         .testTarget(
             name: "BrokerTests",

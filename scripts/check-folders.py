@@ -16,8 +16,8 @@ BROKER = ROOT / "Sources" / "Broker"
 # From the lowest to the highest. docs/ARCHITECTURE.md says what each is for.
 LAYERS = [
     "Support",
-    "Alarms",
     "Options",
+    "Alarms",
     "Messages",
     "Context",
     "Stores",

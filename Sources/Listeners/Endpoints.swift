@@ -1,5 +1,5 @@
 package import Access
-import ConfigSchema
+package import ConfigSchema
 
 /// The two ends of a connection as text, and who the client has proved to be.
 package struct Endpoints: Sendable {
@@ -41,4 +41,9 @@ extension Endpoints {
         isBehindTLS = header.usesTLS
         if let name = header.commonName { certificate = PeerCertificate(commonName: name) }
     }
+}
+
+extension ListenerOptions {
+    /// - Parameter port: the bound port, which the system chooses when 0 is configured.
+    package func address(port: Int) -> String { path.map { "unix:\($0)" } ?? Endpoints.name(host, port) }
 }

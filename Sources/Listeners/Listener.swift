@@ -1,3 +1,4 @@
+package import ConfigSchema
 package import Logging
 
 /// A configured listener: its shared state, and the layers between its sockets and MQTT.

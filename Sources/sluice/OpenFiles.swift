@@ -33,9 +33,9 @@ enum OpenFiles {
     }
 
     /// Says when the listeners may take more connections than there can be files.
-    static func check(_ limit: Int, _ listeners: [ListenerSettings], _ logger: Logger) {
+    static func check(_ limit: Int, _ listeners: [ListenerOptions], _ logger: Logger) {
         let room = max(0, limit - others)
-        let wanted = listeners.map { $0.maximumConnections.finite }
+        let wanted = listeners.map { $0.maxConnections == .max ? nil : $0.maxConnections }
         let bounded = wanted.reduce(0) { sum, count in sum.addingReportingOverflow(count ?? 0).partialValue }
         if !wanted.contains(nil), bounded > room {
             logger.warning(

@@ -1,3 +1,4 @@
+import ConfigSchema
 import Broker
 import Foundation
 import Glibc

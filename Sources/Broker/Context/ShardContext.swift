@@ -62,7 +62,7 @@ final class ShardContext {
         return reading
     }
 
-    func adopt(_ zone: MQTTZone) { settings.adopt(zone) }
+    func adopt(_ zone: MQTTZone) { settings = zone }
 
     func beginDraining() { isDraining = true }
 

@@ -1,3 +1,4 @@
+import ConfigSchema
 package import Access
 import Buffers
 import Glibc
@@ -68,7 +69,8 @@ package final class BrokerNode: @unchecked Sendable {
     /// Whether ended sessions have left messages to shared groups that no other member has yet.
     package var hasLeftovers: Bool { persistence.leftovers.load(ordering: .relaxed) > 0 }
 
-    /// Applies the settings among ``MQTTZone/liveKeys``. Limits that a client was told stay as they are. Any thread.
+    /// Applies a zone that differs from the active one only in `live` keys. Values announced to a connected client stay
+    /// valid for it. Any thread.
     package func adopt(_ zone: MQTTZone) {
         // For shards that are being built.
         adoptedZone.withLock { $0 = zone }

@@ -1,3 +1,4 @@
+import ConfigSchema
 import Synchronization
 
 /// A listener's current ``TLSContext``. Reloading replaces it without affecting existing connections. Any thread.

@@ -1,3 +1,4 @@
+import ConfigSchema
 import CSSL
 
 /// A listener's certificates, authorities and revocation lists, as they were read at one time.
@@ -16,12 +17,12 @@ final class TLSContext: Sendable {
         var authorities: [Certificate] = []
         if let path = options.authorityFile { authorities = try TLSFile(path).certificates() }
         defaultIdentity = try ServerIdentity(
-            certificateFile: options.certificateFile, keyFile: options.keyFile, password: options.keyPassword,
+            certificateFile: options.certificateFile, keyFile: options.keyFile, password: options.keyPassword?.revealed,
             authorities: authorities, options: options)
         var identities: [String: ServerIdentity] = [:]
         for name in options.serverNames.reversed() {
             identities[name.pattern] = try ServerIdentity(
-                certificateFile: name.certificateFile, keyFile: name.keyFile, password: name.keyPassword,
+                certificateFile: name.certificateFile, keyFile: name.keyFile, password: name.keyPassword?.revealed,
                 authorities: authorities, options: options)
         }
         self.identities = identities
