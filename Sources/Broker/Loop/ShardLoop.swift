@@ -12,28 +12,29 @@ final class ShardLoop: @unchecked Sendable {
     private static let timerInterval: Int64 = 500
     /// Milliseconds for which messages for rules, and rows for sinks, may gather under load.
     private static let linger: Int64 = 4
-    /// A tick in place of the loop's thread that takes so many nanoseconds has kept the other shard's clients waiting: there is none for a
-    /// hundred times as long as it took.
-    private static let longStandIn: Int64 = 1_000_000
+    /// An inline tick of this many nanoseconds has delayed the other shard's clients. None follows for a hundred times as long.
+    private static let longInlineTick: Int64 = 1_000_000
 
     let shard: Shard
     private let sockets: SocketTable
     private let stopping = Atomic<Bool>(false)
     private let wakePending = Atomic<Bool>(false)
-    /// The thread will look at `wakePending` before it sleeps: to wake it takes no system call.
+    /// The thread will check `wakePending` before it sleeps, so waking it needs no system call.
     private let isAwake = Atomic<Bool>(true)
     /// Held for a whole tick. Only the loop's own thread waits for it, and holds no other lock then.
     private let tickLock = Monitor()
     /// Monotonic milliseconds at which the thread wakes by itself; nil before its first tick and after its last.
     private var sleepsUntil: Int64?
-    /// Monotonic nanoseconds before which nobody stands in.
-    private var nextStandIn: Int64 = 0
+    /// Monotonic nanoseconds before which no inline tick runs.
+    private var nextInlineTick: Int64 = 0
     private var nextTimer: Int64 = 0
     private var spareTime = SpareTime(now: MonotonicClock.nanoseconds)
 
-    init(shard: Shard) throws(TransportError) {
+    init(shard: Shard, wakeupWindow: Duration) throws(TransportError) {
         self.shard = shard
-        sockets = try SocketTable(lines: shard.context.lines) { transport, endpoints, listener, acceptedAt in
+        let window = Int64(wakeupWindow / .nanoseconds(1))
+        sockets = try SocketTable(lines: shard.context.lines, wakeupWindow: window) {
+            transport, endpoints, listener, acceptedAt in
             shard.accept(transport, endpoints: endpoints, listener: listener, acceptedAt: acceptedAt)
         }
         shard.mailbox.wake = { [unowned self] in self.wake() }
@@ -77,7 +78,7 @@ final class ShardLoop: @unchecked Sendable {
         shard.beginTick()
         spareTime.endSleep(now: shard.rules.context.uptimeNanoseconds)
         shard.hasSpareTime = spareTime.isLeft
-        // The mail first: what it brings was sent before anything that its sender's clients then said.
+        // Batches first: they were sent before anything that their senders' clients sent afterwards.
         if wakePending.exchange(false, ordering: .sequentiallyConsistent) { shard.drainMailbox() }
         sockets.handleEvents(now: shard.context.now)
         if shard.context.now >= nextTimer {
@@ -98,19 +99,19 @@ final class ShardLoop: @unchecked Sendable {
         return Int32(max(0, due - shard.context.now))
     }
 
-    /// Runs a tick for the shard's mail on the calling thread, which is another shard's: that costs less than to wake this one. [ADR-0020]
+    /// Runs a tick for the mailbox on another shard's thread, which costs less than waking this one. [ADR-0020]
     /// - Returns: false, having done nothing, unless the loop's own thread sleeps.
     private func runTickInline() -> Bool {
         guard !isAwake.load(ordering: .relaxed) else { return false }
         let hasRun = tickLock.withLockIfAvailable { () -> Bool in
             let began = MonotonicClock.nanoseconds
-            guard let sleepsUntil, began >= nextStandIn else { return false }
+            guard let sleepsUntil, began >= nextInlineTick else { return false }
             shard.beginTick()
             shard.drainMailbox()
             shard.endTick()
             if shard.rules.due < sleepsUntil { wake() }
             let took = MonotonicClock.nanoseconds - began
-            if took >= Self.longStandIn { nextStandIn = began + 100 * took }
+            if took >= Self.longInlineTick { nextInlineTick = began + 100 * took }
             return true
         }
         return hasRun ?? false

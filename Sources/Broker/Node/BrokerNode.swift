@@ -96,7 +96,7 @@ package final class BrokerNode: @unchecked Sendable {
 
     private func begin(_ options: NodeOptions) throws {
         let (shards, persistent) = try makeShards(options)
-        loops = try shards.map { try ShardLoop(shard: $0) }
+        loops = try shards.map { try ShardLoop(shard: $0, wakeupWindow: options.wakeupWindow) }
         build(shards)
         try persistence.start(persistent, storage: options.storage)
         if let store = persistence.store { try records.open(store) }

@@ -7,6 +7,7 @@ extension NodeOptions {
     package init(_ configuration: BrokerConfiguration, version: String, environment: [String: String]) {
         self.init(version: version, shards: configuration.node.shards ?? Self.cores)
         name = configuration.node.name
+        wakeupWindow = configuration.node.wakeupWindow
         listeners = configuration.listeners
         mqtt = configuration.mqtt
         ignoresSystemTopics = configuration.rules.ignoresSysMessages

@@ -7,6 +7,7 @@ package struct NodeOptions: Sendable {
     package var version: String
     /// Threads that carry connections; at most 64 are used.
     package var shards: Int
+    package var wakeupWindow = Duration.zero
     package var listeners: [ListenerOptions] = []
     package var mqtt = MQTTZone()
     package var ignoresSystemTopics = BrokerConfiguration.defaults.rules.ignoresSysMessages

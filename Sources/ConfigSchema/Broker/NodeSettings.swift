@@ -9,6 +9,7 @@ package struct NodeSettings: Sendable {
     package var dataDirectory: String
     /// Nil: one per core.
     package var shards: Int?
+    package var wakeupWindow: Duration
 
     /// The part behind the `@`.
     package var host: String {
@@ -49,5 +50,10 @@ package struct NodeSettings: Sendable {
                 }, default: .infinity, emqx: .absent,
                 doc: "Event loops, each with its own connections; `auto` is one per core."
             ).finite
+        wakeupWindow = keys.declare(
+            "wakeup_window", .duration(.zero ... .milliseconds(2)), default: .microseconds(500), emqx: .absent,
+            doc:
+                "While many clients each send rarely, a shard wakes at most once in this time. That saves CPU and adds up to this much latency; 0 turns it off."
+        )
     }
 }

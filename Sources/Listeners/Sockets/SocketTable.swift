@@ -28,6 +28,7 @@ package final class SocketTable {
     private let wakeEvent: Int32
     private let events: UnsafeMutablePointer<epoll_event>
     private var eventCount = 0
+    private var coalescer: WakeupCoalescer
     private var slots: [SocketTransport?] = []
     private var generations: [UInt32] = []
     private var freeSlots: [Int] = []
@@ -35,7 +36,8 @@ package final class SocketTable {
     /// No socket has an earlier deadline. Monotonic milliseconds, as all times here.
     private var earliestDeadline = Int64.max
 
-    package init(lines: LogThrottle, makeDelegate: @escaping MakeDelegate) throws(TransportError) {
+    /// - Parameter wakeupWindow: in nanoseconds; see ``WakeupCoalescer``.
+    package init(lines: LogThrottle, wakeupWindow: Int64, makeDelegate: @escaping MakeDelegate) throws(TransportError) {
         let epoll = epoll_create1(Int32(EPOLL_CLOEXEC))
         guard epoll >= 0 else { throw TransportError("epoll_create1", errno) }
         let wakeEvent = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
@@ -52,6 +54,7 @@ package final class SocketTable {
         self.wakeEvent = wakeEvent
         self.lines = lines
         self.makeDelegate = makeDelegate
+        coalescer = WakeupCoalescer(window: wakeupWindow)
         events = .allocate(capacity: Self.maxEvents)
     }
 
@@ -65,7 +68,15 @@ package final class SocketTable {
 
     /// Blocks until there are events. Called between ticks, by the one thread that calls ``handleEvents(now:)``.
     package func wait(milliseconds: Int32) {
+        if milliseconds != 0, case let delay = coalescer.delay(now: MonotonicClock.nanoseconds), delay > 0 {
+            var time = timespec(tv_sec: 0, tv_nsec: Int(delay))
+            nanosleep(&time, nil)
+        }
         eventCount = Int(max(0, epoll_wait(epoll, events, Int32(Self.maxEvents), milliseconds)))
+        coalescer.noteWakeup(now: MonotonicClock.nanoseconds)
+        for position in 0..<eventCount where events[position].data.u64 != Self.wakeToken {
+            coalescer.noteEvent(slot: Self.slot(of: events[position].data.u64))
+        }
     }
 
     /// Ends the current or the next wait. From any thread.
