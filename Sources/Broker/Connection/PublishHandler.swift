@@ -169,9 +169,9 @@ final class PublishHandler {
         // A cached topic was validated when it was first seen.
         if cached == nil { try validate(topic, of: packet) }
         if congestion.overfullNodes != 0 || congestion.isLogBehind {
-            let route = (cached ?? routes.read(topic, hash: hash)).takeUnretainedValue()
-            guard flow.hasRoom(for: packet, on: dueAt == nil ? route : nil) else { return flow.awaitRoom(connection) }
-            cached = routes.cached(topic, hash: hash)
+            cached = cached ?? routes.read(topic, hash: hash)
+            let route = dueAt == nil ? cached?.takeUnretainedValue() : nil
+            guard flow.hasRoom(for: packet, on: route) else { return flow.awaitRoom(connection) }
         }
         if rules.watchesAccess {
             let isPlain = authorizing.baseAddress == topic.baseAddress && authorizing.count == topic.count

@@ -226,6 +226,9 @@ final class Delivery {
     @inline(never)
     private func drainQueue(of session: Session) {
         guard let writer = session.writer, !writer.isClosed else { return }
+        // The caller's reference is unretained, and sending may close the connection and end the session.
+        let retainedSession = Unmanaged.passRetained(session)
+        defer { retainedSession.release() }
         while session.inflight.hasResends, writer.hasRoom,
             let entry = session.inflight.nextResend(limit: writer.limits.receiveMaximum)
         {
@@ -240,7 +243,8 @@ final class Delivery {
                     transmit(next, session: session, writer: writer)
                 }
             }
-        } while !session.retainedRequests.isEmpty && session.retainedBacklog.isEmpty && retained.findRequested(session)
+        } while !writer.isClosed && !session.retainedRequests.isEmpty && session.retainedBacklog.isEmpty
+            && retained.findRequested(session)
     }
 
     /// Retained messages come before the queue. A full window delays only QoS 1 and 2. [MQTT-3.3.4-10]
