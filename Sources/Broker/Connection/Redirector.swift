@@ -1,4 +1,5 @@
-package import Listeners
+package import ConfigSchema
+import Listeners
 import MQTTCodec
 import Synchronization
 

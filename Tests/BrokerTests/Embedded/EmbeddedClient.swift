@@ -1,5 +1,6 @@
 import Broker
 import Buffers
+import ConfigSchema
 import Listeners
 import Logging
 import MQTTCodec

@@ -1,4 +1,5 @@
 import Broker
+import ConfigSchema
 import Listeners
 import MQTTCodec
 import Testing
@@ -43,7 +44,7 @@ import Testing
         let broker = try EmbeddedBroker.make()
         let subscriber = try broker.client("s", filter: "t")
         let publisher = EmbeddedClient(broker) {
-            $0.clientRates.messages = TokenBucket.Rate(burst: 2, perMillisecond: 0.002)
+            $0.clientRates.messages = TokenRate(burst: 2, perMillisecond: 0.002)
         }
         try publisher.connect("p")
         let sent = (1...8).map(String.init)
