@@ -211,7 +211,7 @@ final class Session: @unchecked Sendable {
     var hasBegunAnew: Bool { certainAt == claimedAt }
 
     /// Whether a CONNECT comes too late: its client has given that connection up for a newer one, which it would end, or whose session.
-    /// - Parameter abandoned: ``Connection/numberIfAbandoned`` of the one that it came by.
+    /// - Parameter abandoned: ``SessionClient/numberIfAbandoned`` of the one that it came by.
     func isKept(from packet: ConnectPacket, abandoned: UInt64?) -> Bool {
         guard let abandoned, !isTerminated, newestConnection > abandoned else { return false }
         return connection != nil || packet.cleanStart
