@@ -27,7 +27,8 @@ struct Start: AsyncParsableCommand {
         LogSettings.Level.current = configuration.log.level
         LoggingSystem.bootstrap { LineLogHandler(label: $0, format: configuration.log.format) }
         LogOutput.isNode.store(true, ordering: .relaxed)
-        defer {
+        // At exit, since a failed start is reported after this function has returned.
+        atexit {
             LogOutput.standardOutput.flush()
             LogOutput.standardError.flush()
         }
