@@ -12,6 +12,10 @@ final class ShardLoop: @unchecked Sendable {
     private static let timerInterval: Int64 = 500
     /// Milliseconds for which messages for rules, and rows for sinks, may gather under load.
     private static let linger: Int64 = 4
+    /// A write costs as much as many messages. A tick that will write to many connections therefore reads on from its
+    /// backlogged publishers, this many bytes for each write and no more than the maximum. [ADR-0030]
+    private static let bytesPerWrite = 8 * 1024
+    private static let maxBacklogRead = 4 * 1024 * 1024
     /// An inline tick of this many nanoseconds has delayed the other shard's clients. None follows for a hundred times as long.
     private static let longInlineTick: Int64 = 1_000_000
 
@@ -81,6 +85,8 @@ final class ShardLoop: @unchecked Sendable {
         // Batches first: they were sent before anything that their senders' clients sent afterwards.
         if wakePending.exchange(false, ordering: .sequentiallyConsistent) { shard.drainMailbox() }
         sockets.handleEvents(now: shard.context.now)
+        sockets.readBacklog(
+            maxBytes: min(shard.pendingWrites * Self.bytesPerWrite, Self.maxBacklogRead), now: shard.context.now)
         if shard.context.now >= nextTimer {
             shard.timerTick()
             sockets.checkDeadlines(now: shard.context.now)

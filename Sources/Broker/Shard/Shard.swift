@@ -141,6 +141,8 @@ final class Shard: @unchecked Sendable {
     }
 
     var index: Int { context.index }
+    /// The connections that have output in this tick.
+    var pendingWrites: Int { output.dirtyCount }
     var counters: ShardCounters { context.counters }
     var connections: Set<Connection> { handlers.connections.all }
 

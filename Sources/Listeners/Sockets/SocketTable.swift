@@ -7,7 +7,7 @@ import Logging
 /// The sockets of one shard, and the epoll instance that watches them.
 ///
 /// Each readable socket gets one `recv` per tick, into a buffer that all of them share. Epoll is level-triggered, so a
-/// socket with more to read is reported again after the others.
+/// socket with more to read is reported again after the others; ``readBacklog(maxBytes:now:)`` reads it earlier.
 ///
 /// Confined to the thread that runs the shard's tick, except where a method says otherwise.
 package final class SocketTable {
@@ -33,6 +33,8 @@ package final class SocketTable {
     private var generations: [UInt32] = []
     private var freeSlots: [Int] = []
     private var handshakeStepsLeft = 0
+    /// The tokens of the sockets whose last read in this tick filled the buffer.
+    private var backlogged: [UInt64] = []
     /// No socket has an earlier deadline. Monotonic milliseconds, as all times here.
     private var earliestDeadline = Int64.max
 
@@ -88,19 +90,37 @@ package final class SocketTable {
     /// Reads and writes the sockets that the last wait reported.
     package func handleEvents(now: Int64) {
         handshakeStepsLeft = Self.maxHandshakeStepsPerTick
+        if !backlogged.isEmpty { backlogged.removeAll(keepingCapacity: true) }
         for position in 0..<eventCount {
             let event = events[position]
-            guard event.data.u64 != Self.wakeToken else { continue }
-            let slot = Self.slot(of: event.data.u64)
-            guard generations[slot] == UInt32(event.data.u64 >> 32), let transport = slots[slot] else { continue }
+            guard event.data.u64 != Self.wakeToken, let transport = transport(event.data.u64) else { continue }
             if event.events & EPOLLOUT.rawValue != 0 { transport.becameWritable() }
             if event.events & EPOLLIN.rawValue != 0 {
-                transport.read(now: now)
+                if transport.read(now: now) { backlogged.append(event.data.u64) }
             } else if event.events & (EPOLLHUP.rawValue | EPOLLERR.rawValue) != 0 {
                 transport.peerGone()
             }
         }
         eventCount = 0
+    }
+
+    /// Reads the sockets that had more than one buffer, in turn, until this tick's full reads add up to `maxBytes`.
+    package func readBacklog(maxBytes: Int, now: Int64) {
+        var position = 0
+        while position < backlogged.count, backlogged.count * SocketBuffers.chunkSize < maxBytes {
+            let token = backlogged[position]
+            position += 1
+            if let transport = transport(token), transport.isReading, transport.read(now: now) {
+                backlogged.append(token)
+            }
+        }
+    }
+
+    /// Nil if the socket has closed.
+    @inline(__always)
+    private func transport(_ token: UInt64) -> SocketTransport? {
+        let slot = Self.slot(of: token)
+        return generations[slot] == UInt32(token >> 32) ? slots[slot] : nil
     }
 
     /// Ends the sockets that have timed out. Visits them only when a deadline may have passed.

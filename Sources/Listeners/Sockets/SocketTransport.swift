@@ -91,14 +91,24 @@ final class SocketTransport: Transport {
 
     // MARK: Reading
 
-    func read(now: Int64) {
-        guard socket.isOpen else { return }
-        guard !isClosing else { return discardInput() }
-        if let setup, setup.needsHandshake, !table.takeHandshakeStep() { return }
+    /// Whether the delegate takes more input.
+    var isReading: Bool { delegate != nil && socket.isReading }
+
+    /// - Returns: whether the read filled the buffer, so that the socket probably has more.
+    func read(now: Int64) -> Bool {
+        guard socket.isOpen else { return false }
+        if let setup, setup.needsHandshake, !table.takeHandshakeStep() { return false }
         let buffer = table.buffers.received
-        guard let count = socket.receive(into: buffer) else { return peerGone() }
-        guard count > 0 else { return }
-        let bytes = MutableBytes(start: buffer.baseAddress, count: count)
+        guard let count = socket.receive(into: buffer) else {
+            if isClosing { inputEndedWhileClosing() } else { peerGone() }
+            return false
+        }
+        if count > 0, !isClosing { handle(MutableBytes(start: buffer.baseAddress, count: count), now: now) }
+        return count == buffer.count
+    }
+
+    @inline(__always)
+    private func handle(_ bytes: MutableBytes, now: Int64) {
         if let uncheckedPeer, !checkFirstBytes(Bytes(bytes), from: uncheckedPeer) { return }
         if let codec {
             deadline = now.advanced(byTimeout: idleTimeout)
@@ -111,8 +121,7 @@ final class SocketTransport: Transport {
         }
     }
 
-    private func discardInput() {
-        guard socket.receive(into: table.buffers.received) == nil else { return }
+    private func inputEndedWhileClosing() {
         // A peer that has half-closed may still be reading.
         if unsent == nil { abort() } else { socket.isReading = false }
     }
