@@ -40,8 +40,8 @@ def release(publisher):
     publisher.reply(PUBCOMP, 1)
 
 
-def archived(broker, topic="t"):
-    return [row["payload"] for row in published(finished_rows(broker)) if row["topic"] == topic]
+def archived(broker, topic="t", name="flow"):
+    return [row["payload"] for row in published(finished_rows(broker, name)) if row["topic"] == topic]
 
 
 def subscribe_offline(broker, client):
@@ -73,12 +73,22 @@ def test_a_resent_message_is_archived_once_after_a_second_crash(broker, client):
     assert archived(broker) == ["first"]
 
 
-def test_a_new_message_with_the_same_identifier_is_archived(broker, client):
+@pytest.mark.parametrize(("payload", "duplicate"), [("first", False), ("second", True)])
+def test_a_new_message_with_the_same_identifier_is_archived(broker, client, payload, duplicate):
     publisher = client(broker, "pub", clean=False)
     with crash_before_session_log(broker):
         send(publisher, "first")
-    send(client(broker, "pub", clean=False), "second")
-    assert archived(broker) == ["first", "second"]
+    send(client(broker, "pub", clean=False), payload, duplicate)
+    assert archived(broker) == ["first", payload]
+
+
+def test_a_sink_without_the_first_row_gets_the_resent_message(broker, client):
+    publisher = client(broker, "pub", clean=False)
+    with crash_before_session_log(broker):
+        send(publisher, "first")
+        broker.write_rules("archive.yaml", archives(flow={}, added={})["archive.yaml"])
+    send(client(broker, "pub", clean=False), "first", duplicate=True)
+    assert archived(broker) == archived(broker, name="added") == ["first"]
 
 
 @pytest.mark.parametrize("is_released_first", [True, False], ids=["released_before_the_kill", "released_after_it"])
@@ -93,8 +103,8 @@ def test_an_identifier_is_free_after_its_release(broker, client, is_released_fir
     if not is_released_first:
         release(publisher)
     # Its first transmission was lost.
-    send(publisher, "second", duplicate=True)
-    assert archived(broker) == ["first", "second"]
+    send(publisher, "first", duplicate=True)
+    assert archived(broker) == ["first", "first"]
 
 
 def test_a_delayed_message_is_delivered_and_archived_once(broker, client):

@@ -204,7 +204,7 @@ final class PublishHandler {
         if packet.qos == .exactlyOnce, session.isPersistent {
             // The flow is written even if nothing else is. [MQTT-4.1.0-1]
             publication.storage = [.written, .logged]
-            persistence?.beginInboundFlow(packet, id: &message.id, of: session)
+            persistence?.beginInboundFlow(packet.packetIdentifier, for: &message, of: session)
         }
         setExpiry(of: &message, packet)
         connection.reader.countMessage(qos: packet.qos.rawValue)

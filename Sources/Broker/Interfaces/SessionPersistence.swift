@@ -78,8 +78,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
 
     /// Ties what is published next to a persistent session's QoS 2 flow, until ``finishPublish(_:_:of:writer:)`` or
     /// ``endInboundFlow(_:of:)``. [MQTT-4.3.3-10]
-    /// - Parameter id: the message's. A resent message whose rows survived a crash gets its earlier id.
-    func beginInboundFlow(_ packet: PublishView, id: inout MessageID, of session: Session)
+    /// - Parameter message: gets its earlier id if it is resent and its rows survived a crash.
+    func beginInboundFlow(_ identifier: UInt16, for message: inout MessageView, of session: Session)
     /// Records the QoS 2 flow, and holds the acknowledgement until the message is committed.
     /// - Returns: false if the message was not stored and must be refused.
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
@@ -98,6 +98,7 @@ protocol SessionPersistence: OutputHolder, RowStore {
     func save(delayed: DelayedMessage) -> StorageEffect
     func deleteDelayed(_ id: MessageID)
     /// Deletes a due message that `publish` publishes, so that both are committed together.
-    func takeDelayed(_ id: MessageID, publish: () -> Void)
+    /// - Parameter publish: returns false if it drops the message.
+    func takeDelayed(_ id: MessageID, publish: () -> Bool)
     var canPublishDelayed: Bool { get }
 }

@@ -27,8 +27,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     private var completions: [(Bool) -> Void] = []
     /// This tick ends by applying its batches itself. [ADR-0020]
     private var hasInlineTurn = false
-    /// The message of the QoS 2 flow that was begun last.
-    private var flowMessage = MessageID(high: 0, low: 0)
+    /// The message of the QoS 2 flow that is being published, which borrows from its packet.
+    private var flow: (message: MessageView, earlier: RowJournal.Entry?)?
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
         self.context = context
@@ -179,12 +179,6 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     /// Nil while no rule has a sink with a disk buffer.
     private var journal: RowJournal? { core.rules.storesRows ? local?.journal : nil }
 
-    /// The message is published again, and an earlier run has stored its rows.
-    private func skipLocalRows(of id: MessageID) {
-        core.rules.journaledMessages.insert(id)
-        journal?.coversRows = true
-    }
-
     // MARK: Sessions
 
     var acceptsClients: Bool { node.acceptsClients }
@@ -266,33 +260,34 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         append(for: session) { .completed(epoch: $0, identifier: identifier) }
     }
 
-    func beginInboundFlow(_ packet: PublishView, id: inout MessageID, of session: Session) {
+    func beginInboundFlow(_ identifier: UInt16, for message: inout MessageView, of session: Session) {
         let held = HeldSession.of(session)
         writer.flowEpoch = held?.epoch ?? 0
-        if let earlier = held?.takeJournaledFlow(packet.packetIdentifier), packet.isDuplicate {
-            id = earlier
-            skipLocalRows(of: id)
-        }
-        flowMessage = id
+        let earlier = held?.takeJournaledFlow(identifier, for: message)
+        if let earlier { (message.id, core.rules.journaledMessages[earlier.id]) = (earlier.id, earlier.sinks) }
+        flow = (message, earlier)
     }
 
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
         -> Bool
     {
         self.writer.flowEpoch = 0
+        let flow = flow.take()
         guard packet.qos != .atMostOnce else { return true }
         guard !storage.contains(.refused) else { return false }
         if packet.qos == .exactlyOnce, session.isPersistent {
             append(for: session) { .beginFlow(epoch: $0, identifier: packet.packetIdentifier) }
             self.writer.followsWAL = true
-            journal?.add(flowMessage, identifier: packet.packetIdentifier, of: session)
+            if let flow {
+                journal?.add(flow.message, earlier: flow.earlier, identifier: packet.packetIdentifier, of: session)
+            }
         }
         writer.hold(forSessionLog: storage.contains(.logged))
         return true
     }
 
     func endInboundFlow(_ identifier: UInt16, of session: Session) {
-        writer.flowEpoch = 0
+        (writer.flowEpoch, flow) = (0, nil)
         append(for: session) { .endFlow(epoch: $0, identifier: identifier) }
     }
 
@@ -339,17 +334,12 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         StoredMessageCodec.key(id).withUnsafeBytes { writer.append(.undelay(key: $0)) }
     }
 
-    func takeDelayed(_ id: MessageID, publish: () -> Void) {
-        // A resent message that was delayed has had no rows so far.
-        if node.journaled.delayed.contains(id) {
-            skipLocalRows(of: id)
-        } else {
-            core.rules.journaledMessages.remove(id)
-        }
+    func takeDelayed(_ id: MessageID, publish: () -> Bool) {
+        let earlier = node.journaled.delayed[id]
+        core.rules.journaledMessages[id] = earlier?.sinks
         deleteDelayed(id)
         writer.followsWAL = true
-        publish()
-        journal?.add(delayed: id)
+        if publish() { journal?.add(delayed: id, earlier: earlier) }
     }
 
     /// Not while another node may have taken them over, and not while a full disk or link would lose them.

@@ -43,7 +43,9 @@ final class DelayedPublisher {
         scheduler.resume { self.publishDue() }
     }
 
-    private func publish(_ message: Message) {
+    /// - Returns: false if the message is dropped.
+    @discardableResult
+    private func publish(_ message: Message) -> Bool {
         // [MQTT-3.3.2-5]
         if message.traits.expiresAt <= context.wall {
             drops.dropped(message, reason: .expired)
@@ -52,7 +54,9 @@ final class DelayedPublisher {
         } else {
             // It was rewritten before the delay. A rule that delays its own result would never release it.
             pipeline.publish(withCurrentSession(message), isRewritable: false)
+            return true
         }
+        return false
     }
 
     /// The publisher may have another session by now, which No Local has to recognize. [MQTT-3.8.3-3]

@@ -54,7 +54,7 @@ extension RuleStage {
                 throw .badArgument(function: "republish", reason: problem)
             }
             let republished = made.message(by: runner.publisher, hops: hops, on: shard)
-            if !journaledMessages.isEmpty, isJournaled(message) { journaledMessages.insert(republished.header.id) }
+            if !journaledMessages.isEmpty { journaledMessages[republished.header.id] = journaledSinks(of: message) }
             deferred.append(republished, isChained: hops > 1)
             return true
         } catch {

@@ -93,7 +93,7 @@ extension RuleStage {
     /// Evaluates what waits and gives what has been gathered to the sinks' workers.
     func handOver() {
         evaluateBacklog()
-        if !journaledMessages.isEmpty { journaledMessages = [] }
+        if !journaledMessages.isEmpty { journaledMessages = [:] }
         due = .max
         guard !dirtyAppenders.isEmpty else { return }
         if storesRows, let rowStore {

@@ -32,8 +32,8 @@ final class RuleStage {
     var awaitsRows = false
     /// Some of those rows must be replicated.
     var awaitsReplication = false
-    /// Messages that are published again after a crash, and whose rows are in the node's own WAL. See ``RowJournal``.
-    var journaledMessages: Set<MessageID> = []
+    /// Messages that are published again after a crash, with the sinks that have their rows. See ``RowJournal``.
+    var journaledMessages: [MessageID: Set<String>] = [:]
     private var sets: [[ObjectIdentifier]: RuleSetRunner] = [:]
     var eventSets: [EventName: RuleSetRunner] = [:]
     let shard: ShardContext
@@ -309,7 +309,7 @@ final class RuleStage {
     ) {
         switch action {
         case .sink(let appender, let use):
-            if !journaledMessages.isEmpty, isJournaled(message), appender.storesLocally { return }
+            if !journaledMessages.isEmpty, journaledSinks(of: message)?.contains(appender.sink) == true { return }
             if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
         case .republish(let action):
             let succeeded = republish(action, runner, row: row, event: event, message: message)
@@ -321,11 +321,11 @@ final class RuleStage {
         }
     }
 
-    /// Whether an earlier run has evaluated this event of the message. Its deliveries are new events.
+    /// The sinks that have this event's rows from an earlier run. A message's deliveries are new events.
     @inline(never)
-    func isJournaled(_ message: MessageView?) -> Bool {
-        guard let message, event.receiver == nil else { return false }
-        return journaledMessages.contains(message.id)
+    func journaledSinks(of message: MessageView?) -> Set<String>? {
+        guard let message, event.receiver == nil else { return nil }
+        return journaledMessages[message.id]
     }
 
     @inline(never)

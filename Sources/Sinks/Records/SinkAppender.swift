@@ -11,7 +11,8 @@ package final class SinkAppender {
     private let rowStorage: RowStorage
     private let order: DeliveryOrder
     private let records: RecordStore
-    private let sink: String
+    /// The sink's id.
+    package let sink: String
     private let idHigh = UInt64.random(in: .min ... .max)
     private var idLow: UInt64 = 0
     private var chunk = RecordChunk()
@@ -54,9 +55,6 @@ package final class SinkAppender {
     package var canCongest: Bool { inbox.canCongest }
     /// Whether the queue is full and the operator chose to slow publishers down; any thread.
     package var isCongested: Bool { inbox.holdsPublishers }
-
-    /// Whether its rows go to the node's own WAL rather than to the cluster's log.
-    package var storesLocally: Bool { isStored && replicator?.rows.log?.isReplicated != true }
 
     /// Whether so much has been rendered that it should be handed over whatever else is to come.
     package var isFull: Bool { chunk.buffer.count >= RecordChunk.size }

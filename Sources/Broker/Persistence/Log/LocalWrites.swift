@@ -60,13 +60,14 @@ final class LocalWrites {
         if batch.byteCount > Self.commitBytes { commit(writesNow: false) }
         if !refuses { overdraft = 0 }
         let maxOverdraft = store.log.options.reserveBytes / (4 * max(1, context.shardCount))
+        let start = batch.byteCount
         do throws(StorageError) {
             try appender.store(into: batch) { body throws(StorageError) in
                 let (isFull, before) = (refuses, batch.byteCount)
                 try batch.beginMessage(isLetIn: overdraft < maxOverdraft, body)
                 if isFull { overdraft += batch.byteCount - before }
             }
-            journal.coversRows = true
+            if batch.byteCount > start { journal.didStoreRows(of: appender.sink) }
             return true
         } catch {
             journal.discardPendingEntries()

@@ -34,7 +34,7 @@ final class HeldSession: PersistedSession {
     /// The leader feeds more than may be in flight.
     var hasReadAhead = false
     /// Inbound QoS 2 messages whose rows survived a crash without their flows. See ``RowJournal``.
-    var journaledFlows: [UInt16: MessageID] = [:]
+    var journaledFlows: [UInt16: RowJournal.Entry] = [:]
 
     init(epoch: UInt64) { self.epoch = epoch }
 
@@ -51,8 +51,10 @@ final class HeldSession: PersistedSession {
     @inline(__always)
     static func packetIdentifier(_ position: UInt64) -> UInt16 { UInt16(position % 65_535 + 1) }
 
-    func takeJournaledFlow(_ identifier: UInt16) -> MessageID? {
-        journaledFlows.isEmpty ? nil : journaledFlows.removeValue(forKey: identifier)
+    /// - Returns: nil unless the client resends that flow's message.
+    func takeJournaledFlow(_ identifier: UInt16, for message: MessageView) -> RowJournal.Entry? {
+        guard !journaledFlows.isEmpty, let entry = journaledFlows.removeValue(forKey: identifier) else { return nil }
+        return message.traits.isDuplicate && entry.checksum == RowJournal.checksum(of: message) ? entry : nil
     }
 
     /// The leader feeds the queue from its start for each connection.
