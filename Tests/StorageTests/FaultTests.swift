@@ -324,6 +324,7 @@ extension StoreTests {
 
     /// The kernel reports pages that it could not write once; the next sync works.
     @Test func `after one failed sync nothing is acknowledged any more`() throws {
+        var failedSyncs = 0
         for call in 4...60 {
             let directory = TemporaryDirectory()
             let files = FaultyFiles()
@@ -331,28 +332,28 @@ extension StoreTests {
             options.log.durability = .fsync
             options.snapshotEveryBytes = .max
             let (store, _) = try DurableStore.open(options, files: files)
-            defer { store.close() }
             let batch = store.makeBatch()
             let queue = try batch.makeQueue(store, name: "q")
-            try store.commit(batch)
+            var last = try store.commit(batch)
             let failsFrom = files.calls + call
             files.setFault(at: failsFrom, .errorOnce(EIO))
-            var last: UInt64 = 0
-            var acknowledged: UInt64 = 0
-            while store.log.admission.isEmpty, last < 500 {
-                do {
+            let outcome = Result {
+                while last < 500 {
                     for _ in 0..<10 { try batch.append(String(repeating: "s", count: 300), to: queue) }
                     last = try store.commit(batch)
-                } catch { break }
-                if files.calls < failsFrom { acknowledged = store.acknowledgeable }
+                }
+                try store.log.sync(through: last)
             }
-            guard files.trace.dropFirst(failsFrom - 1).first == "sync" else { continue }
-            let waiter = LogWaiter {}
-            store.log.register(waiter)
-            waiter.wait(for: last)
-            #expect(!store.log.admission.isEmpty)
-            #expect(store.acknowledgeable < last, "call \(call), \(acknowledged)")
+            let didSyncFail = files.trace.dropFirst(failsFrom - 1).first == "sync"
+            // Closing ends the writer, after its last chance to sync again.
+            store.close()
+            guard didSyncFail else { continue }
+            failedSyncs += 1
+            #expect(throws: StorageError.self, "call \(call)") { try outcome.get() }
+            #expect(store.log.admission.contains(.failed), "call \(call)")
+            #expect(store.acknowledgeable < last, "call \(call)")
         }
+        #expect(failedSyncs > 0)
     }
 
     /// So that a loss of power tears the newest one alone.
@@ -372,11 +373,13 @@ extension StoreTests {
             try batch.append(String(repeating: "s", count: 300), to: queue)
             try store.commit(batch)
         }
-        try store.log.waitForWriter()
+        try store.log.sync(through: store.log.committed)
+        // Closing creates the snapshot's file, which is no segment.
+        let trace = files.trace
         store.close()
         var isUnsynced = false
         var opened = 0
-        for call in files.trace {
+        for call in trace {
             switch call {
             case "write": isUnsynced = true
             case "sync": isUnsynced = false
