@@ -107,7 +107,7 @@ ifneq ($(filter test_%,$(FILTER)),)
 	@$(MAKE) --silent $(VENV)/ready
 	$(BUILD) --product sluice
 	SLUICE_BIN="$(abspath .build/debug/sluice)" $(PYTEST) \
-	    $(if $(findstring .py,$(FILTER)),"Tests/Integration/$$FILTER",Tests/Integration -k "$$FILTER") $(PYTEST_ARGS)
+	    $(if $(findstring .py,$(FILTER)),"$$(dirname Tests/Integration/*/"$${FILTER%%::*}")/$$FILTER",Tests/Integration -k "$$FILTER") $(PYTEST_ARGS)
 else
 	$(BUILD) --build-tests
 	$(DEBUG_UNIT_TESTS) --filter "$${FILTER:-}"
@@ -201,8 +201,8 @@ ROUNDS ?= 20
 chaos: test-build $(VENV)/ready ## kill, freeze, cut off and wipe nodes of a cluster for ROUNDS rounds (CHAOS_SEED=… repeats a run's choices)
 	SLUICE_FAULT_ROUNDS=$$(( $(ROUNDS) * 2 )) $(UNIT_TESTS) --filter ConsensusTests.FaultRoundTests --verbose
 	CHAOS_ROUNDS=$(ROUNDS) SESSION_RACES=$$(( $(ROUNDS) * 10 )) timeout 3000 $(PYTEST) \
-	    Tests/Integration/test_cluster_faults.py Tests/Integration/test_cluster_sessions.py -s $(PYTEST_ARGS)
-	CHAOS_ROUNDS=$(ROUNDS) timeout 3000 $(PYTEST) Tests/Integration/test_replication.py -k rounds -s $(PYTEST_ARGS)
+	    Tests/Integration/cluster/test_cluster_faults.py Tests/Integration/cluster/test_cluster_sessions.py -s $(PYTEST_ARGS)
+	CHAOS_ROUNDS=$(ROUNDS) timeout 3000 $(PYTEST) Tests/Integration/cluster/test_replication.py -k rounds -s $(PYTEST_ARGS)
 
 .PHONY: fuzz
 fuzz: test-build $(VENV)/ready ## throw mutated packets, rules and configurations at the parsers and the binary for FUZZ_SECONDS
@@ -213,12 +213,12 @@ fuzz: test-build $(VENV)/ready ## throw mutated packets, rules and configuration
 .PHONY: bad-company
 bad-company: build $(VENV)/ready ## measure what abusive clients cost, at full size; prints a table
 	@mkdir -p $(LOGS) && rm -f $(LOGS)/bad-company.md
-	BAD_COMPANY="$(abspath $(LOGS))/bad-company.md" timeout 3000 $(PYTEST) Tests/Integration/test_bad_company.py $(PYTEST_ARGS)
+	BAD_COMPANY="$(abspath $(LOGS))/bad-company.md" timeout 3000 $(PYTEST) Tests/Integration/load/test_bad_company.py $(PYTEST_ARGS)
 	@cat $(LOGS)/bad-company.md
 
 .PHONY: durability
 durability: test-build $(VENV)/ready ## 100 kills under load of each kind, and the queues of 10,000 absent sessions; prints the figures
-	DURABILITY_ROUNDS=100 OFFLINE_SESSIONS=10000 timeout 3000 $(PYTEST) Tests/Integration/test_durability.py \
+	DURABILITY_ROUNDS=100 OFFLINE_SESSIONS=10000 timeout 3000 $(PYTEST) Tests/Integration/durability/test_durability.py \
 	    -k 'kills_lose_nothing or do_not_fill_the_memory' -s $(PYTEST_ARGS)
 
 .PHONY: sanitize
@@ -234,7 +234,7 @@ sanitize: $(VENV)/ready ## minutes of churn, changes under load and some kills a
 	"$$(dirname "$$(readlink -f "$$(command -v $(SWIFT))")")/clang" -O1 -shared -fPIC -o .build-$(SANITIZER)/mutex.so scripts/tsan_mutex.c
 	SLUICE_BIN="$(abspath .build-$(SANITIZER)/debug/sluice)" CHURN_SECONDS=60 DURABILITY_ROUNDS=3 \
 	    $(if $(filter thread,$(SANITIZER)),LD_PRELOAD="$(abspath .build-$(SANITIZER)/mutex.so)") timeout 1200 \
-	    $(PYTEST) Tests/Integration/test_bad_company.py Tests/Integration/test_durability.py Tests/Integration/test_changes_under_load.py \
+	    $(PYTEST) Tests/Integration/load/test_bad_company.py Tests/Integration/durability/test_durability.py Tests/Integration/load/test_changes_under_load.py \
 	    -k 'come_and_go or fights or kills' $(PYTEST_ARGS)
 
 .PHONY: rules-test

@@ -3,7 +3,7 @@
 
 curl -s http://127.0.0.1:18083/api-docs/swagger.json | scripts/api-reference.py > docs/reference/api.md
 
-`UPDATE_CASES=1 pytest Tests/Integration/test_api_guide.py` does the same with a node of its own.
+`UPDATE_CASES=1 pytest Tests/Integration/guides/test_api_guide.py` does the same with a node of its own.
 """
 
 import json

@@ -15,7 +15,7 @@ import pytest
 
 from support.waiting import wait_for
 
-SERVICE = Path(__file__).resolve().parents[2] / "packaging" / "sluice.service"
+SERVICE = Path(__file__).resolve().parents[3] / "packaging" / "sluice.service"
 SUFFIXES = {"gzip": ".gz", "zstd": ".zst"}
 MARK = "20200102T030405Z"
 DAY = 86400

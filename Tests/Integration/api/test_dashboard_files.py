@@ -8,7 +8,7 @@ import pytest
 
 from support.api import API, brokers, serve
 
-FOLDER = Path(__file__).parents[2] / "Dashboard"
+FOLDER = Path(__file__).parents[3] / "Dashboard"
 TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 FILES = sorted(path for path in FOLDER.rglob("*") if path.suffix in TYPES and path.name != "types.js")
 POLICY = (

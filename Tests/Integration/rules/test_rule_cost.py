@@ -9,7 +9,7 @@ import pytest
 
 from support.broker import is_debug_build
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 BENCH = ROOT / ".build/release/RuleBench"
 pytestmark = pytest.mark.skipif(is_debug_build(), reason="counts in the optimised build; SLUICE_BIN is a debug build")
 
