@@ -153,36 +153,36 @@ bench: ## measure beside Mosquitto (ROWS="p2p-q0 …" BENCH_ARGS=--quick; ROWS=f
 	@scripts/setup.sh build bench
 	$(BUILD) -c release --product sluice
 ifneq ($(if $(ROWS),$(filter-out fleet%,$(ROWS)),all),)
-	python3 scripts/bench.py $(foreach row,$(filter-out fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
+	python3 Benchmarks/bench.py $(foreach row,$(filter-out fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
 endif
 ifneq ($(filter fleet%,$(ROWS)),)
-	python3 scripts/fleet-bench.py $(foreach row,$(filter fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
+	python3 Benchmarks/fleet-bench.py $(foreach row,$(filter fleet%,$(ROWS)),--only $(row)) $(BENCH_ARGS)
 endif
 
 .PHONY: bench-rules
 bench-rules: ## measure what the evaluation of a rule costs (BENCH_ARGS=--json; `--only 'star small'`)
 	@scripts/setup.sh build
 	$(BUILD) -c release --product RuleBench
-	@$(CC) -O2 -shared -fPIC -o .build/malloc_count.so scripts/malloc_count.c
+	@$(CC) -O2 -shared -fPIC -o .build/malloc_count.so Benchmarks/malloc_count.c
 	@MALLOC_COUNT_FILE=.build/malloc_count LD_PRELOAD=.build/malloc_count.so .build/release/RuleBench $(BENCH_ARGS)
 
 .PHONY: bench-cluster
 bench-cluster: ## measure three nodes on this machine (BENCH_ARGS='--only failover'; --list)
 	@scripts/setup.sh build
 	$(BUILD) -c release --product sluice
-	python3 scripts/cluster-bench.py $(BENCH_ARGS)
+	python3 Benchmarks/cluster-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-replication
 bench-replication: build $(VENV)/ready ## measure replicated sessions on three cores (BASELINE=… compares with another binary)
-	$(PYTHON) scripts/replication-bench.py $(BENCH_ARGS)
+	$(PYTHON) Benchmarks/replication-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-api
 bench-api: build ## measure the REST API with 15,000 clients connected, and bulk publishing
-	python3 scripts/api-bench.py $(BENCH_ARGS)
+	python3 Benchmarks/api-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-archive
 bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows, beside DuckDB
-	$(PYTHON) scripts/archive-bench.py $(BENCH_ARGS)
+	$(PYTHON) Benchmarks/archive-bench.py $(BENCH_ARGS)
 
 .PHONY: bench-waits
 bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting

@@ -1,6 +1,6 @@
 import Glibc
 
-/// How often this process has called malloc and its kin, as `scripts/malloc_count.c` counts it when it is preloaded.
+/// How often this process has called malloc and its kin, as `Benchmarks/malloc_count.c` counts it when it is preloaded.
 struct AllocationCounter {
     private let counter: UnsafePointer<UInt64>
 

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(is_debug_build(), reason="counts in the optimise
 @pytest.mark.skipif(not BENCH.exists(), reason="RuleBench is not built")
 def test_a_where_that_is_false_allocates_nothing(tmp_path):
     library = tmp_path / "malloc_count.so"
-    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, ROOT / "scripts/malloc_count.c"], check=True,
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, ROOT / "Benchmarks/malloc_count.c"], check=True,
                    timeout=60)
     result = subprocess.run(
         [BENCH, "--json", "--only", "allocations"], cwd=ROOT, capture_output=True, text=True, timeout=60,

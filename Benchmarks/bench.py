@@ -5,7 +5,7 @@ For each row both brokers are started anew, in turn, `--runs` times; the table h
 message and its quotient, Sluice ÷ Mosquitto. CPU time per message is the figure to compare: throughput and latency on a small
 machine measure everything else that runs there, too. Nothing leaves the loopback interface; every run is bounded in time.
 
-    scripts/bench.py [--only ROW]… [--runs 3] [--quick] [--json FILE] [--list]
+    Benchmarks/bench.py [--only ROW]… [--runs 3] [--quick] [--json FILE] [--list]
 
 Exit code: 0 also when a target is missed (the table says so); 3 with --gate; 1 when a measurement failed.
 """
@@ -605,7 +605,7 @@ def build(generator: Path) -> Path:
     for path in [folder, *folder.rglob("*")]:
         path.chmod(path.stat().st_mode | 0o200)
     for command in (["make", "-s", "-C", str(folder)],
-                    *(["cc", "-O2", "-Wall", "-shared", "-fPIC", "-o", str(BUILD / f"{name}.so"), str(ROOT / f"scripts/{name}.c")]
+                    *(["cc", "-O2", "-Wall", "-shared", "-fPIC", "-o", str(BUILD / f"{name}.so"), str(ROOT / f"Benchmarks/{name}.c")]
                       for name in ("malloc_count", "split_connect"))):
         subprocess.run(command, check=True, timeout=300)
     return folder

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the managed archive beside DuckDB with one thread on the same files, and prints one table.
 
-    scripts/archive-bench.py [--messages N] [--clients N] [--runs N] [--json FILE]
+    Benchmarks/archive-bench.py [--messages N] [--clients N] [--runs N] [--json FILE]
 
 Sluice's CPU time is that of the whole command; DuckDB's is that of the statement, without its start-up.
 Exit code: 0 also when a target is missed; 1 when a measurement failed or the two found different rows.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the REST API of one node on this machine, and prints one table: what, target, measured.
 
-    scripts/api-bench.py [--clients N] [--messages N] [--json FILE]
+    Benchmarks/api-bench.py [--clients N] [--messages N] [--json FILE]
 
 Everything stays on the loopback interface. Exit code: 0 also when a target is missed; 1 when a measurement failed.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures a cluster of three cores on this machine, and prints one table: what, target, measured.
 
-    scripts/cluster-bench.py [--only ROW]… [--list] [--json FILE]
+    Benchmarks/cluster-bench.py [--only ROW]… [--list] [--json FILE]
 
 Everything stays on the loopback interface. Exit code: 0 also when a target is missed, which the table says; 1 when a measurement failed.
 """
