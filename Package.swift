@@ -44,38 +44,46 @@ let package = Package(
     ],
     targets: [
         // System libraries, each behind a thin C target.
-        .systemLibrary(name: "CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(name: "CCurl", pkgConfig: "libcurl", providers: [.apt(["libcurl4-openssl-dev"])]),
-        .systemLibrary(name: "CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
-        .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(name: "CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(
+            name: "CYAML", path: "Sources/System/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        .systemLibrary(
+            name: "CCurl", path: "Sources/System/CCurl", pkgConfig: "libcurl",
+            providers: [.apt(["libcurl4-openssl-dev"])]),
+        .systemLibrary(
+            name: "CPCRE2", path: "Sources/System/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
+        .systemLibrary(
+            name: "CZlib", path: "Sources/System/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(
+            name: "CZstd", path: "Sources/System/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
+        .systemLibrary(
+            name: "CCrypto", path: "Sources/System/CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(
+            name: "CSSL", path: "Sources/System/CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
-        .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
+        .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
         // Unicode normalization of SCRAM passwords.
-        .systemLibrary(name: "CUnistring", providers: [.apt(["libunistring-dev"])]),
-        .systemLibrary(name: "CLinux"),
-        .systemLibrary(name: "CBytes"),
+        .systemLibrary(name: "CUnistring", path: "Sources/System/CUnistring", providers: [.apt(["libunistring-dev"])]),
+        .systemLibrary(name: "CLinux", path: "Sources/System/CLinux"),
+        .systemLibrary(name: "CBytes", path: "Sources/System/CBytes"),
 
         // jq programs in a process of their own. Nothing is linked: that process looks for libjq itself.
-        .target(name: "CJQ"),
+        .target(name: "CJQ", path: "Sources/System/CJQ"),
 
         // The C library's DNS look-ups.
-        .target(name: "CResolver", linkerSettings: [.linkedLibrary("resolv")]),
+        .target(name: "CResolver", path: "Sources/System/CResolver", linkerSettings: [.linkedLibrary("resolv")]),
 
         // A start that SIGHUP does not end. Nobody imports it.
-        .target(name: "CHangUp"),
+        .target(name: "CHangUp", path: "Sources/System/CHangUp"),
 
         // The files of Dashboard/, embedded.
-        .target(name: "CDashboard"),
+        .target(name: "CDashboard", path: "Sources/System/CDashboard"),
 
         // CRC32C by the processor's instruction where it has one.
-        .target(name: "CCRC32C"),
+        .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
 
         // The consensus engine behind a flat face of our own.
         .target(
-            name: "CRaft", dependencies: ["CCRC32C"], cSettings: raftHeaders,
+            name: "CRaft", dependencies: ["CCRC32C"], path: "Sources/System/CRaft", cSettings: raftHeaders,
             linkerSettings: [
                 .unsafeFlags(["-L\(raftFolder)/lib", "-Xlinker", "--wrap=byteCrc32"]), .linkedLibrary("raft"),
                 .linkedLibrary("uv"), .linkedLibrary("lz4"),

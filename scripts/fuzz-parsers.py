@@ -20,7 +20,7 @@ FOLDER = ROOT / "Tests/Fuzzing"
 OUT = ROOT / ".build/fuzz"
 FLAGS = ["-O", "-assert-config", "Debug", "-wmo", "-parse-as-library", "-swift-version", "6", "-enforce-exclusivity=checked",
          "-sanitize=address,fuzzer", "-module-cache-path", str(OUT / "cache"), "-I", str(OUT),
-         "-Xcc", f"-fmodule-map-file={ROOT}/Sources/CBytes/module.modulemap"]
+         "-Xcc", f"-fmodule-map-file={ROOT}/Sources/System/CBytes/module.modulemap"]
 OURS = ["-package-name", "sluice", "-enable-upcoming-feature", "ExistentialAny", "-enable-upcoming-feature", "InternalImportsByDefault"]
 
 

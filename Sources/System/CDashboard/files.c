@@ -4,217 +4,217 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char app_js[] = {
-#embed "../../Dashboard/app.js"
+#embed "../../../Dashboard/app.js"
 };
 static const unsigned char components_archive_js[] = {
-#embed "../../Dashboard/components/archive.js"
+#embed "../../../Dashboard/components/archive.js"
 };
 static const unsigned char components_chart_js[] = {
-#embed "../../Dashboard/components/chart.js"
+#embed "../../../Dashboard/components/chart.js"
 };
 static const unsigned char components_code_js[] = {
-#embed "../../Dashboard/components/code.js"
+#embed "../../../Dashboard/components/code.js"
 };
 static const unsigned char components_dialog_js[] = {
-#embed "../../Dashboard/components/dialog.js"
+#embed "../../../Dashboard/components/dialog.js"
 };
 static const unsigned char components_diff_js[] = {
-#embed "../../Dashboard/components/diff.js"
+#embed "../../../Dashboard/components/diff.js"
 };
 static const unsigned char components_form_js[] = {
-#embed "../../Dashboard/components/form.js"
+#embed "../../../Dashboard/components/form.js"
 };
 static const unsigned char components_http_js[] = {
-#embed "../../Dashboard/components/http.js"
+#embed "../../../Dashboard/components/http.js"
 };
 static const unsigned char components_icon_js[] = {
-#embed "../../Dashboard/components/icon.js"
+#embed "../../../Dashboard/components/icon.js"
 };
 static const unsigned char components_layout_js[] = {
-#embed "../../Dashboard/components/layout.js"
+#embed "../../../Dashboard/components/layout.js"
 };
 static const unsigned char components_links_js[] = {
-#embed "../../Dashboard/components/links.js"
+#embed "../../../Dashboard/components/links.js"
 };
 static const unsigned char components_preview_js[] = {
-#embed "../../Dashboard/components/preview.js"
+#embed "../../../Dashboard/components/preview.js"
 };
 static const unsigned char components_progress_js[] = {
-#embed "../../Dashboard/components/progress.js"
+#embed "../../../Dashboard/components/progress.js"
 };
 static const unsigned char components_shell_js[] = {
-#embed "../../Dashboard/components/shell.js"
+#embed "../../../Dashboard/components/shell.js"
 };
 static const unsigned char components_sinks_js[] = {
-#embed "../../Dashboard/components/sinks.js"
+#embed "../../../Dashboard/components/sinks.js"
 };
 static const unsigned char components_sql_editor_js[] = {
-#embed "../../Dashboard/components/sql-editor.js"
+#embed "../../../Dashboard/components/sql-editor.js"
 };
 static const unsigned char components_states_js[] = {
-#embed "../../Dashboard/components/states.js"
+#embed "../../../Dashboard/components/states.js"
 };
 static const unsigned char components_table_js[] = {
-#embed "../../Dashboard/components/table.js"
+#embed "../../../Dashboard/components/table.js"
 };
 static const unsigned char core_api_js[] = {
-#embed "../../Dashboard/core/api.js"
+#embed "../../../Dashboard/core/api.js"
 };
 static const unsigned char core_dom_js[] = {
-#embed "../../Dashboard/core/dom.js"
+#embed "../../../Dashboard/core/dom.js"
 };
 static const unsigned char core_format_js[] = {
-#embed "../../Dashboard/core/format.js"
+#embed "../../../Dashboard/core/format.js"
 };
 static const unsigned char core_i18n_js[] = {
-#embed "../../Dashboard/core/i18n.js"
+#embed "../../../Dashboard/core/i18n.js"
 };
 static const unsigned char core_preferences_js[] = {
-#embed "../../Dashboard/core/preferences.js"
+#embed "../../../Dashboard/core/preferences.js"
 };
 static const unsigned char core_router_js[] = {
-#embed "../../Dashboard/core/router.js"
+#embed "../../../Dashboard/core/router.js"
 };
 static const unsigned char core_status_js[] = {
-#embed "../../Dashboard/core/status.js"
+#embed "../../../Dashboard/core/status.js"
 };
 static const unsigned char core_tasks_js[] = {
-#embed "../../Dashboard/core/tasks.js"
+#embed "../../../Dashboard/core/tasks.js"
 };
 static const unsigned char core_vocabulary_js[] = {
-#embed "../../Dashboard/core/vocabulary.js"
+#embed "../../../Dashboard/core/vocabulary.js"
 };
 static const unsigned char icon_svg[] = {
-#embed "../../Dashboard/icon.svg"
+#embed "../../../Dashboard/icon.svg"
 };
 static const unsigned char index_html[] = {
-#embed "../../Dashboard/index.html"
+#embed "../../../Dashboard/index.html"
 };
 static const unsigned char locales_zh_js[] = {
-#embed "../../Dashboard/locales/zh.js"
+#embed "../../../Dashboard/locales/zh.js"
 };
 static const unsigned char screens_client_js[] = {
-#embed "../../Dashboard/screens/client.js"
+#embed "../../../Dashboard/screens/client.js"
 };
 static const unsigned char screens_client_timeline_js[] = {
-#embed "../../Dashboard/screens/client/timeline.js"
+#embed "../../../Dashboard/screens/client/timeline.js"
 };
 static const unsigned char screens_clients_js[] = {
-#embed "../../Dashboard/screens/clients.js"
+#embed "../../../Dashboard/screens/clients.js"
 };
 static const unsigned char screens_deliveries_js[] = {
-#embed "../../Dashboard/screens/deliveries.js"
+#embed "../../../Dashboard/screens/deliveries.js"
 };
 static const unsigned char screens_deliveries_attempts_js[] = {
-#embed "../../Dashboard/screens/deliveries/attempts.js"
+#embed "../../../Dashboard/screens/deliveries/attempts.js"
 };
 static const unsigned char screens_deliveries_dead_letters_js[] = {
-#embed "../../Dashboard/screens/deliveries/dead-letters.js"
+#embed "../../../Dashboard/screens/deliveries/dead-letters.js"
 };
 static const unsigned char screens_deliveries_group_source_js[] = {
-#embed "../../Dashboard/screens/deliveries/group-source.js"
+#embed "../../../Dashboard/screens/deliveries/group-source.js"
 };
 static const unsigned char screens_deliveries_replay_js[] = {
-#embed "../../Dashboard/screens/deliveries/replay.js"
+#embed "../../../Dashboard/screens/deliveries/replay.js"
 };
 static const unsigned char screens_message_js[] = {
-#embed "../../Dashboard/screens/message.js"
+#embed "../../../Dashboard/screens/message.js"
 };
 static const unsigned char screens_messages_js[] = {
-#embed "../../Dashboard/screens/messages.js"
+#embed "../../../Dashboard/screens/messages.js"
 };
 static const unsigned char screens_messages_filters_js[] = {
-#embed "../../Dashboard/screens/messages/filters.js"
+#embed "../../../Dashboard/screens/messages/filters.js"
 };
 static const unsigned char screens_messages_replay_js[] = {
-#embed "../../Dashboard/screens/messages/replay.js"
+#embed "../../../Dashboard/screens/messages/replay.js"
 };
 static const unsigned char screens_messages_rows_js[] = {
-#embed "../../Dashboard/screens/messages/rows.js"
+#embed "../../../Dashboard/screens/messages/rows.js"
 };
 static const unsigned char screens_overview_js[] = {
-#embed "../../Dashboard/screens/overview.js"
+#embed "../../../Dashboard/screens/overview.js"
 };
 static const unsigned char screens_overview_health_js[] = {
-#embed "../../Dashboard/screens/overview/health.js"
+#embed "../../../Dashboard/screens/overview/health.js"
 };
 static const unsigned char screens_overview_nodes_js[] = {
-#embed "../../Dashboard/screens/overview/nodes.js"
+#embed "../../../Dashboard/screens/overview/nodes.js"
 };
 static const unsigned char screens_overview_topology_js[] = {
-#embed "../../Dashboard/screens/overview/topology.js"
+#embed "../../../Dashboard/screens/overview/topology.js"
 };
 static const unsigned char screens_rule_js[] = {
-#embed "../../Dashboard/screens/rule.js"
+#embed "../../../Dashboard/screens/rule.js"
 };
 static const unsigned char screens_rule_actions_js[] = {
-#embed "../../Dashboard/screens/rule/actions.js"
+#embed "../../../Dashboard/screens/rule/actions.js"
 };
 static const unsigned char screens_rule_archive_trial_js[] = {
-#embed "../../Dashboard/screens/rule/archive-trial.js"
+#embed "../../../Dashboard/screens/rule/archive-trial.js"
 };
 static const unsigned char screens_rule_completions_js[] = {
-#embed "../../Dashboard/screens/rule/completions.js"
+#embed "../../../Dashboard/screens/rule/completions.js"
 };
 static const unsigned char screens_rule_history_js[] = {
-#embed "../../Dashboard/screens/rule/history.js"
+#embed "../../../Dashboard/screens/rule/history.js"
 };
 static const unsigned char screens_rule_sample_js[] = {
-#embed "../../Dashboard/screens/rule/sample.js"
+#embed "../../../Dashboard/screens/rule/sample.js"
 };
 static const unsigned char screens_rule_statement_js[] = {
-#embed "../../Dashboard/screens/rule/statement.js"
+#embed "../../../Dashboard/screens/rule/statement.js"
 };
 static const unsigned char screens_rules_js[] = {
-#embed "../../Dashboard/screens/rules.js"
+#embed "../../../Dashboard/screens/rules.js"
 };
 static const unsigned char screens_search_js[] = {
-#embed "../../Dashboard/screens/search.js"
+#embed "../../../Dashboard/screens/search.js"
 };
 static const unsigned char screens_sign_in_js[] = {
-#embed "../../Dashboard/screens/sign-in.js"
+#embed "../../../Dashboard/screens/sign-in.js"
 };
 static const unsigned char screens_sink_js[] = {
-#embed "../../Dashboard/screens/sink.js"
+#embed "../../../Dashboard/screens/sink.js"
 };
 static const unsigned char screens_webhook_js[] = {
-#embed "../../Dashboard/screens/webhook.js"
+#embed "../../../Dashboard/screens/webhook.js"
 };
 static const unsigned char screens_webhook_options_js[] = {
-#embed "../../Dashboard/screens/webhook/options.js"
+#embed "../../../Dashboard/screens/webhook/options.js"
 };
 static const unsigned char screens_webhook_trigger_js[] = {
-#embed "../../Dashboard/screens/webhook/trigger.js"
+#embed "../../../Dashboard/screens/webhook/trigger.js"
 };
 static const unsigned char screens_webhooks_js[] = {
-#embed "../../Dashboard/screens/webhooks.js"
+#embed "../../../Dashboard/screens/webhooks.js"
 };
 static const unsigned char styles_base_css[] = {
-#embed "../../Dashboard/styles/base.css"
+#embed "../../../Dashboard/styles/base.css"
 };
 static const unsigned char styles_charts_css[] = {
-#embed "../../Dashboard/styles/charts.css"
+#embed "../../../Dashboard/styles/charts.css"
 };
 static const unsigned char styles_controls_css[] = {
-#embed "../../Dashboard/styles/controls.css"
+#embed "../../../Dashboard/styles/controls.css"
 };
 static const unsigned char styles_data_css[] = {
-#embed "../../Dashboard/styles/data.css"
+#embed "../../../Dashboard/styles/data.css"
 };
 static const unsigned char styles_dialog_css[] = {
-#embed "../../Dashboard/styles/dialog.css"
+#embed "../../../Dashboard/styles/dialog.css"
 };
 static const unsigned char styles_layout_css[] = {
-#embed "../../Dashboard/styles/layout.css"
+#embed "../../../Dashboard/styles/layout.css"
 };
 static const unsigned char styles_screens_css[] = {
-#embed "../../Dashboard/styles/screens.css"
+#embed "../../../Dashboard/styles/screens.css"
 };
 static const unsigned char styles_sql_editor_css[] = {
-#embed "../../Dashboard/styles/sql-editor.css"
+#embed "../../../Dashboard/styles/sql-editor.css"
 };
 static const unsigned char styles_states_css[] = {
-#embed "../../Dashboard/styles/states.css"
+#embed "../../../Dashboard/styles/states.css"
 };
 
 static const sluice_dashboard_file files[] = {
