@@ -11,8 +11,8 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
 ]
 
-// Test code is never optimised: that would take longer than running it.
-let testSettings = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+// For tests, and for modules that no message passes through: optimising takes four times as long as compiling. [ADR-0034]
+let unoptimised = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 // libraft 0.22.x, unpacked there by scripts/fetch-raft.sh: Debian 12's own is of another line.
 let raftFolder = "\(Context.packageDirectory)/.deps/raft"
@@ -31,16 +31,14 @@ let package = Package(
         .library(name: "RuleEngine", targets: ["RuleEngine"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
-        .package(url: "https://github.com/attaswift/BigInt", from: "6.0.1"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-argument-parser", .upToNextMinor(from: "1.8.2")),
+        .package(url: "https://github.com/apple/swift-asn1", .upToNextMinor(from: "1.7.4")),
+        .package(url: "https://github.com/apple/swift-collections", .upToNextMinor(from: "1.6.0")),
+        .package(url: "https://github.com/apple/swift-http-types", .upToNextMinor(from: "1.8.0")),
+        .package(url: "https://github.com/apple/swift-log", .upToNextMinor(from: "1.16.2")),
+        .package(url: "https://github.com/apple/swift-nio", .upToNextMinor(from: "2.101.2")),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1"), traits: []),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", .upToNextMinor(from: "2.13.0")),
     ],
     targets: [
         // System libraries, each behind a thin C target.
@@ -75,8 +73,8 @@ let package = Package(
         // A start that SIGHUP does not end. Nobody imports it.
         .target(name: "CHangUp", path: "Sources/System/CHangUp"),
 
-        // The files of Dashboard/, embedded.
-        .target(name: "CDashboard", path: "Sources/System/CDashboard"),
+        // The switch that turns assertions on.
+        .target(name: "CAssertions", path: "Sources/System/CAssertions"),
 
         // CRC32C by the processor's instruction where it has one.
         .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
@@ -89,9 +87,17 @@ let package = Package(
                 .linkedLibrary("uv"), .linkedLibrary("lz4"),
             ]),
 
+        .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh"]),
+
+        .target(name: "Assertions", dependencies: ["CAssertions"], swiftSettings: settings),
+        .target(name: "DashboardAssets", swiftSettings: settings, plugins: ["EmbedDashboard"]),
         .target(name: "Buffers", dependencies: ["CBytes"], swiftSettings: settings),
         .target(name: "JSONTree", swiftSettings: settings),
         .target(name: "Cryptography", dependencies: ["CCrypto"], swiftSettings: settings),
+        .target(name: "TLS", dependencies: ["Buffers", "CSSL"], swiftSettings: settings),
+        .target(
+            name: "TLSChannel", dependencies: ["TLS", "Buffers", .product(name: "NIOCore", package: "swift-nio")],
+            swiftSettings: settings),
         .target(name: "HTTPClient", dependencies: ["Buffers", "CCurl", "CLinux"], swiftSettings: settings),
         .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
         .target(name: "Topics", dependencies: ["Buffers"], swiftSettings: settings),
@@ -99,11 +105,10 @@ let package = Package(
         .target(
             name: "Cluster",
             dependencies: [
-                "Consensus", "Cryptography", "Topics", "Buffers", "CCRC32C", "CResolver", deque, log,
+                "Consensus", "TLSChannel", "TLS", "Cryptography", "Topics", "Buffers", "CCRC32C", "CResolver", deque,
+                log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "NIOTLS", package: "swift-nio"),
             ],
             swiftSettings: settings),
         .target(name: "Sessions", dependencies: ["Storage", "Topics", "Buffers", deque], swiftSettings: settings),
@@ -114,21 +119,17 @@ let package = Package(
         .target(
             name: "Bench",
             dependencies: [
-                "MQTTCodec", "Topics", "Buffers",
+                "MQTTCodec", "TLSChannel", "TLS", "Topics", "Buffers",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOWebSocket", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ],
             swiftSettings: settings),
-        .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
+        .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: unoptimised),
         .target(
             name: "RuleEngine",
-            dependencies: [
-                "Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ",
-                .product(name: "BigInt", package: "BigInt"),
-            ],
+            dependencies: ["Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ"],
             swiftSettings: settings),
         .target(
             name: "Archive", dependencies: ["RuleEngine", "Topics", "Buffers", "CZstd", "CZlib"],
@@ -153,15 +154,15 @@ let package = Package(
             dependencies: [
                 "ConfigSchema", "RuleEngine", "Sinks", "Archive", "Topics", "Buffers", "JSONTree", "CZlib",
             ],
-            swiftSettings: settings),
+            swiftSettings: unoptimised),
         .target(
             name: "EMQXImport",
             dependencies: ["ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "Topics", "Buffers", "CZlib"],
-            swiftSettings: settings),
+            swiftSettings: unoptimised),
         .target(
             name: "Listeners",
             dependencies: [
-                "Access", "ConfigSchema", "Cryptography", "Buffers", "CLinux", "CSSL", log,
+                "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -183,20 +184,19 @@ let package = Package(
                 "Topics",
                 "JSONTree", "Listeners", "Buffers", "CLinux", deque, log,
             ],
-            swiftSettings: settings),
+            swiftSettings: unoptimised),
         .target(
             name: "Management",
             dependencies: [
                 "Archive", "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
-                "CDashboard", "Cryptography", "Sinks",
+                "DashboardAssets", "TLSChannel", "TLS", "Cryptography", "Sinks", "Buffers",
                 .product(name: "HummingbirdCore", package: "hummingbird"),
-                .product(name: "HummingbirdTLS", package: "hummingbird"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ],
-            swiftSettings: settings),
+            swiftSettings: unoptimised),
         .executableTarget(
             name: "sluice",
             dependencies: [
@@ -210,57 +210,52 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
-            swiftSettings: settings,
-            // Leaves libFoundation and ICU out; the file says how.
-            linkerSettings: [
-                .unsafeFlags(["-Xclang-linker", "--config=\(Context.packageDirectory)/scripts/link-as-needed.cfg"])
-            ]),
+            swiftSettings: unoptimised),
 
         // What an evaluation costs; `make bench-rules`. No part of the product.
         .executableTarget(
             name: "RuleBench", dependencies: ["RuleEngine", "Topics", "Buffers"], path: "Benchmarks/RuleBench",
             exclude: ["Payloads"], swiftSettings: settings),
 
-        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: testSettings),
-        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: testSettings),
+        .testTarget(name: "BuffersTests", dependencies: ["Buffers"], swiftSettings: unoptimised),
+        .testTarget(name: "CryptographyTests", dependencies: ["Cryptography"], swiftSettings: unoptimised),
         .testTarget(
-            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: testSettings),
+            name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: unoptimised),
         .testTarget(
-            name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: testSettings),
+            name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: unoptimised),
         // Plays to the linked library what older lines of it got wrong; for tests alone.
         .target(
             name: "RaftScripts", dependencies: ["CRaft"], path: "Tests/RaftScripts", cSettings: raftHeaders),
         .testTarget(
             name: "ConsensusTests", dependencies: ["Consensus", "CRaft", "RaftScripts", log],
-            swiftSettings: testSettings),
+            swiftSettings: unoptimised),
         // Links between nodes on a clock and a network of the test's own; for tests alone.
         .target(
             name: "ClusterSimulation", dependencies: ["Cluster", "Buffers"], path: "Tests/ClusterSimulation",
-            swiftSettings: testSettings),
+            swiftSettings: unoptimised),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
-                "Cluster", "ClusterSimulation", "Consensus", "Buffers", log,
+                "Cluster", "ClusterSimulation", "Consensus", "TLSChannel", "TLS", "Buffers", log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ],
-            swiftSettings: testSettings),
-        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: testSettings),
-        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: testSettings),
-        .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: testSettings),
+            swiftSettings: unoptimised),
+        .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: unoptimised),
+        .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: unoptimised),
+        .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
         .testTarget(
-            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "CZlib"], swiftSettings: testSettings),
+            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "CZlib"], swiftSettings: unoptimised),
         .testTarget(
-            name: "ArchiveTests", dependencies: ["Archive", "RuleEngine", "Buffers"], swiftSettings: testSettings),
-        .testTarget(name: "SinksTests", dependencies: ["Sinks", "HTTPClient", "Storage"], swiftSettings: testSettings),
+            name: "ArchiveTests", dependencies: ["Archive", "RuleEngine", "Buffers"], swiftSettings: unoptimised),
+        .testTarget(name: "SinksTests", dependencies: ["Sinks", "HTTPClient", "Storage"], swiftSettings: unoptimised),
         .testTarget(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
-            swiftSettings: testSettings),
-        .testTarget(name: "ListenersTests", dependencies: ["Listeners", "ConfigSchema"], swiftSettings: testSettings),
+            swiftSettings: unoptimised),
+        .testTarget(name: "ListenersTests", dependencies: ["Listeners", "ConfigSchema"], swiftSettings: unoptimised),
         .testTarget(
-            name: "RuleFilesTests", dependencies: ["RuleFiles", "EMQXImport", "HTTPClient"], swiftSettings: testSettings
+            name: "RuleFilesTests", dependencies: ["RuleFiles", "EMQXImport", "HTTPClient"], swiftSettings: unoptimised
         ),
         .testTarget(
             name: "BrokerTests",
@@ -269,6 +264,12 @@ let package = Package(
                 "Storage", "Listeners",
                 "Buffers", log,
             ],
-            swiftSettings: testSettings),
+            swiftSettings: unoptimised),
     ]
 )
+
+// Every Swift file gets the `assert` of the module Assertions, without an import that could be forgotten.
+for target in package.targets where target.swiftSettings != nil && target.name != "Assertions" {
+    target.dependencies.append("Assertions")
+    target.swiftSettings?.append(.unsafeFlags(["-Xfrontend", "-import-module", "-Xfrontend", "Assertions"]))
+}

@@ -2,7 +2,7 @@ import Glibc
 import MQTTCodec
 import NIOCore
 import NIOPosix
-import NIOSSL
+import TLS
 
 /// Turns failures into sentences that name the next step.
 enum Advice {
@@ -18,10 +18,7 @@ enum Advice {
         case let error as ProtocolViolation:
             return "The answer is not valid MQTT: \(error.message) \(checkListener)"
         case ChannelError.connectTimeout: return "Connecting timed out. Check --hostname, --port and firewalls."
-        case NIOSSLError.uncleanShutdown: return "The broker closed the connection. See its log."
-        case is NIOSSLExtraError:
-            return "The broker's certificate is for another host. Use its name as --hostname, or pass --insecure."
-        case is NIOSSLError, is BoringSSLError: return explain(tls: "\(error)")
+        case let error as TLSError: return explain(tls: error)
         default: return "The connection failed: \(error). \(checkListener)"
         }
     }
@@ -51,13 +48,15 @@ enum Advice {
         return "\(String(cString: strerror(code))). \(step)"
     }
 
-    private static func explain(tls detail: String) -> String {
-        if detail.contains("CERTIFICATE_VERIFY_FAILED") {
-            return "The broker's certificate is not trusted. Pass its authority with --ca, or pass --insecure."
+    private static func explain(tls error: TLSError) -> String {
+        switch error.kind {
+        case .certificateRefused:
+            "The broker's certificate is not trusted. Pass its authority with --ca, or pass --insecure."
+        case .hostMismatch:
+            "The broker's certificate is for another host. Use its name as --hostname, or pass --insecure."
+        case .alert:
+            "The broker refused the TLS handshake. If it requires a client certificate, check --cert and --key."
+        case .other: "The TLS handshake failed. \(checkListener)"
         }
-        if detail.contains("ALERT") {
-            return "The broker refused the TLS handshake. If it requires a client certificate, check --cert and --key."
-        }
-        return "The TLS handshake failed. \(checkListener)"
     }
 }

@@ -1,15 +1,15 @@
-import Glibc
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import NIOSSL
 import NIOWebSocket
+import TLS
+import TLSChannel
 
 /// Opens TCP connections and puts TLS and WebSocket under a ``ClientConnection``. Confined to the run's event loop.
 final class Dialer {
     private let endpoint: Endpoint
     private let loop: any EventLoop
-    private let tls: NIOSSLContext?
+    private let tls: TLSContext?
     /// The address that answered first, so that the host name is resolved once.
     private var address: SocketAddress?
 
@@ -36,11 +36,7 @@ final class Dialer {
 
     private func configure(_ channel: any Channel, for connection: ClientConnection) throws {
         let pipeline = channel.pipeline.syncOperations
-        if let tls {
-            // SNI takes no IP address; without a name the certificate is checked against the peer's address.
-            let isAddress = (try? SocketAddress(ipAddress: endpoint.host, port: 0)) != nil
-            try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: isAddress ? nil : endpoint.host))
-        }
+        if let tls { try pipeline.addHandler(TLSHandler(tls, host: endpoint.host)) }
         guard endpoint.scheme.usesWebSocket else { return try pipeline.addHandler(connection) }
         let upgrader = NIOWebSocketClientUpgrader(maxFrameSize: 1 << 28 + 5) { channel, _ in
             channel.pipeline.removeHandler(name: "refusal").flatMapThrowing {
@@ -56,34 +52,23 @@ final class Dialer {
         channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
     }
 
-    private static func context(_ endpoint: Endpoint) throws(BenchError) -> NIOSSLContext {
-        var settings = TLSConfiguration.makeClientConfiguration()
-        settings.shutdownTimeout = .seconds(1)
-        if !endpoint.verifiesServer {
-            (settings.certificateVerification, settings.trustRoots) = (.none, .certificates([]))
+    private static func context(_ endpoint: Endpoint) throws(BenchError) -> TLSContext {
+        var settings = TLSSettings(.client, identity: nil, trust: endpoint.verifiesServer ? .system : .unverified)
+        if let path = endpoint.caFile {
+            let roots = try load("--ca") { try TLSFile(path).certificates() }
+            if endpoint.verifiesServer { settings.trust = .anchors(roots) }
         }
-        if let roots = try load("--ca", endpoint.caFile, NIOSSLCertificate.fromPEMFile) {
-            settings.trustRoots = .certificates(roots)
+        if let certificateFile = endpoint.certificateFile, let keyFile = endpoint.keyFile {
+            settings.identity = try load("--cert and --key") {
+                try TLSIdentity(certificateFile: certificateFile, keyFile: keyFile)
+            }
         }
-        if let chain = try load("--cert", endpoint.certificateFile, NIOSSLCertificate.fromPEMFile) {
-            settings.certificateChain = chain.map { .certificate($0) }
-        }
-        if let key = try load("--key", endpoint.keyFile, { try NIOSSLPrivateKey(file: $0, format: .pem) }) {
-            settings.privateKey = .privateKey(key)
-        }
-        do { return try NIOSSLContext(configuration: settings) } catch {
-            throw BenchError("Cannot set up TLS: \(error). Check that --key belongs to --cert.")
-        }
+        do { return try TLSContext(settings) } catch { throw BenchError("Cannot set up TLS: \(error).") }
     }
 
-    private static func load<T>(_ flag: String, _ file: String?, _ read: (String) throws -> T) throws(BenchError) -> T?
-    {
-        guard let file else { return nil }
-        guard access(file, R_OK) == 0 else {
-            throw BenchError("Cannot read \(flag) \(file): \(String(cString: strerror(errno))).")
-        }
-        do { return try read(file) } catch {
-            throw BenchError("Cannot load \(flag) \(file): it must be an unencrypted PEM file (\(error)).")
+    private static func load<T>(_ flags: String, _ read: () throws -> T) throws(BenchError) -> T {
+        do { return try read() } catch {
+            throw BenchError("Cannot load \(flags): \(error). Name readable, unencrypted PEM files.")
         }
     }
 }

@@ -42,6 +42,8 @@ package final class ListenerContext: Sendable {
     private let sharedLimiter: SharedReceiveLimiter?
     /// Of proxies and addresses: a line of a kind and listener in ten seconds.
     private let lines: LogThrottle
+    /// Of client certificates: five lines in ten seconds, since their reasons differ.
+    private let refusals: LogThrottle
     /// Nil where an address may have any number of connections.
     private let places: AddressPlaces?
     /// An operator has closed it: it takes no clients, also none whose connections have come already.
@@ -72,6 +74,7 @@ package final class ListenerContext: Sendable {
         sharedLimiter = SharedReceiveLimiter(options.totalRates, now: MonotonicClock.milliseconds)
         places = options.maxConnectionsPerAddress == .max ? nil : AddressPlaces(limit: options.maxConnectionsPerAddress)
         lines = LogThrottle(logger, burst: 1)
+        refusals = LogThrottle(logger)
     }
 
     // MARK: Numbers
@@ -141,8 +144,18 @@ package final class ListenerContext: Sendable {
 
     // MARK: Lines
 
+    /// - Parameter subject: nil if the client sent no certificate.
+    func logRefusedCertificate(_ subject: String?, from peer: String, reason: String) {
+        var metadata: Logger.Metadata = ["listener.id": "\(id)", "client.peer": "\(peer)", "error": "\(reason)"]
+        if let subject { metadata["certificate.subject"] = "\(subject)" }
+        refusals.warning("A client certificate was refused.", metadata: metadata)
+    }
+
     /// Says how many lines were left out lately.
-    package func flushLines() { lines.flush() }
+    package func flushLines() {
+        lines.flush()
+        refusals.flush()
+    }
 
     private enum Notice: Hashable {
         case unasked, untrusted, absent, malformed, late, crowded

@@ -2,8 +2,8 @@ package import Buffers
 package import Logging
 import NIOCore
 import NIOPosix
-import NIOSSL
 import Synchronization
+import TLSChannel
 
 /// The links between this node and all others over TCP: TLS 1.3, both ends prove the cluster's cookie, one event-loop thread.
 ///
@@ -59,7 +59,7 @@ package final class Mesh: MeshLinks {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers(
-                        NIOSSLServerHandler(context: core.tls.server), MeshConnection(core: core, request: nil))
+                        TLSHandler(core.tls.server), MeshConnection(core: core, request: nil))
                 }
             }
             .bind(host: address.host, port: address.port).wait()

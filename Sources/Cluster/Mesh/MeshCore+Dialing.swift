@@ -1,7 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
-import NIOSSL
+import TLSChannel
 
 /// Connections that this node opens.
 extension MeshCore {
@@ -24,7 +24,7 @@ extension MeshCore {
                 do {
                     let channel = try result.get()
                     try channel.pipeline.syncOperations.addHandlers(
-                        NIOSSLClientHandler(context: tls, serverHostname: nil), connection)
+                        TLSHandler(tls), connection)
                 } catch {
                     connection.connectFailed(error)
                 }

@@ -3,7 +3,6 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
-import NIOSSL
 import Synchronization
 
 /// All of a mesh that has one thread. Confined to ``loop``, hence the unchecked conformance; what other threads use is `let`

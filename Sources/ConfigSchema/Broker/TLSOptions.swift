@@ -27,6 +27,18 @@ package struct TLSOptions: Sendable {
         }
     }
 
+    /// Which certificates of `cacertfile` may end a client's chain. [EMQX partial_chain]
+    package enum PartialChain: String, Sendable, CaseIterable {
+        /// The roots, or all certificates if the file has no root.
+        case auto
+        /// The roots.
+        case off = "false"
+        /// The same as ``last``.
+        case on = "true"
+        case last = "cacert_from_cacertfile"
+        case lastTwo = "two_cacerts_from_cacertfile"
+    }
+
     private enum Version: String, Sendable, CaseIterable {
         case v12 = "tlsv1.2"
         case v13 = "tlsv1.3"
@@ -39,6 +51,8 @@ package struct TLSOptions: Sendable {
     /// Asks for a client certificate and checks it.
     package var verifiesPeer: Bool
     package var failsWithoutPeerCertificate: Bool
+    package var partialChain: PartialChain
+    package var prefersOwnCipherOrder: Bool
     package var allowsTLS12: Bool
     package var allowsTLS13: Bool
     /// Milliseconds; `.max` for none.
@@ -52,7 +66,9 @@ package struct TLSOptions: Sendable {
             placeholder: "")
         keyFile = keys.file(Field("keyfile", .nonEmptyString, .required, doc: "PEM: the private key."), placeholder: "")
         keyPassword = keys.declare("password", .secret, doc: "Of the private key.")
-        let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: who may sign client certificates.")
+        let ca = Field(
+            "cacertfile", .nonEmptyString,
+            doc: "PEM: who may sign client certificates, and intermediates that complete the server's chain.")
         authorityFile = keys.file(ca)
         let verify = Field(
             "verify", FieldType<PeerVerification>.choice, default: .none,
@@ -61,6 +77,14 @@ package struct TLSOptions: Sendable {
         let failWithoutCertificate = Field(
             "fail_if_no_peer_cert", .bool, default: false, doc: "Whether clients must show one; with verify_peer.")
         failsWithoutPeerCertificate = keys.declare(failWithoutCertificate)
+        partialChain = keys.declare(
+            "partial_chain", FieldType<PartialChain>.choice, default: .auto,
+            doc: "Which certificates of cacertfile are trusted: `false` the roots; `true` or `cacert_from_cacertfile` "
+                + "the last one; `two_cacerts_from_cacertfile` the last two; `auto` the roots, or all if there is no root."
+        )
+        prefersOwnCipherOrder = keys.declare(
+            "honor_cipher_order", .bool, default: true,
+            doc: "Whether the server's order of ciphers wins over the client's.")
         let versions = Field(
             "versions", .list(FieldType<Version>.choice), default: [.v13, .v12], doc: "TLS 1.2 is the oldest there is.")
         let allowed = keys.declare(versions)
@@ -82,8 +106,7 @@ package struct TLSOptions: Sendable {
         keys.accept(
             UnsupportedField("ciphers"), UnsupportedField("depth", accepts: "10"),
             UnsupportedField("ocsp"), UnsupportedField("enable_crl_check", accepts: "false"),
-            UnsupportedField("reuse_sessions", accepts: "true"),
-            UnsupportedField("honor_cipher_order", accepts: "true"))
+            UnsupportedField("reuse_sessions", accepts: "true"))
         for name in ["gc_after_handshake", "hibernate_after", "log_level", "secure_renegotiate"] {
             keys.accept(IgnoredField(name, because: "it is about Erlang's TLS"))
         }

@@ -31,7 +31,6 @@ enum Alternatives {
         "ssl_options.enable_crl_check": "Use ssl_options.crlfile.",
         "ssl_options.ciphers":
             "Sluice uses OpenSSL's default ciphers; to accept them, remove the key and import again.",
-        "ssl_options.partial_chain": "Put only the accepted CAs in cacertfile, remove the key and import again.",
         "ssl.password": "Use a key without a password.",
         "limiter": rates, "max_conn_burst": rates, "messages_burst": rates, "bytes_burst": rates,
         "authentication": "Use the global authentication chain.",

@@ -73,6 +73,11 @@ extension Draft {
         return .text(parts.joined(separator: "\""))
     }
 
+    /// Whether the value is PEM text, or names a file that has some.
+    func hasPEM(_ value: Setting) -> Bool {
+        value.text.contains("-----BEGIN") || context.locator.find(value.text)?.bytes.contains("-----BEGIN".utf8) == true
+    }
+
     /// Exports and the REST API have the PEM text itself where a file has its path.
     private func pem(_ value: Setting, at path: String) -> [UInt8]? {
         if value.text.contains("-----BEGIN") { return Array(value.text.utf8) }

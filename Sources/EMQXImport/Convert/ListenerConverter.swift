@@ -19,7 +19,7 @@ struct ListenerConverter {
             "tcp_options", "acceptors", "limiter", "max_conn_burst", "messages_burst", "bytes_burst",
             "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback", "websocket.validate_utf8",
             "websocket.proxy_address_header", "websocket.proxy_port_header", "ssl_options.ocsp", "ssl_options.dhfile",
-            "ssl_options.reuse_sessions", "ssl_options.honor_cipher_order", "ssl_options.session_tickets",
+            "ssl_options.reuse_sessions", "ssl_options.session_tickets",
         ])
 
     /// A port alone means IPv4 in EMQX, and would add IPv6 in Sluice.
@@ -132,7 +132,6 @@ struct ListenerConverter {
             tls[key] = .text("${EMQX_ETC_DIR}/certs/\(name).pem")
         }
         if tls["ocsp"]?["enable_ocsp_stapling"]?.isTrue != true { tls["ocsp"] = nil }
-        if tls["partial_chain"]?.text == "false" { tls["partial_chain"] = nil }
         if let versions = tls["versions"]?.elements {
             let current = versions.filter { !["tlsv1", "tlsv1.1"].contains($0.text) }
             if current.count < versions.count { draft.changes.append("TLS 1.0 and 1.1 are not offered.") }
@@ -143,9 +142,17 @@ struct ListenerConverter {
             tls["depth"] = nil
         }
         guard tls["verify"]?.text ?? "verify_none" == "verify_none" else { return }
+        // Without verify_peer the file only completes the server's chain, so its absence does not close the listener.
+        if let file = tls["cacertfile"], !draft.hasPEM(file) {
+            tls["cacertfile"] = nil
+            if !file.isBlank {
+                draft.changes.append(
+                    "The file of ssl_options.cacertfile cannot be read, so certfile must hold the server's whole chain."
+                )
+            }
+        }
         let peerKeys = [
-            "cacertfile", "fail_if_no_peer_cert", "depth", "partial_chain", "enable_crl_check",
-            "verify_peer_ext_key_usage",
+            "fail_if_no_peer_cert", "depth", "partial_chain", "enable_crl_check", "verify_peer_ext_key_usage",
         ]
         for key in peerKeys {
             guard let value = tls.take(key), !value.isBlank, !["false", "10"].contains(value.text) else { continue }

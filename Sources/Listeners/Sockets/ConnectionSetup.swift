@@ -2,6 +2,7 @@ import Access
 import Buffers
 import ConfigSchema
 import Logging
+import TLS
 
 /// The stages of a connection before MQTT, each optional: PROXY header, TLS handshake, WebSocket upgrade.
 ///
@@ -17,8 +18,7 @@ final class ConnectionSetup {
 
     private enum Stage {
         case proxyHeader
-        /// Retains the context, whose SNI callback runs during the handshake.
-        case handshake(TLSSession, TLSContext)
+        case handshake(TLSSession, CertificateSet)
         case request(WebSocketRules)
         case finished
     }
@@ -78,8 +78,8 @@ final class ConnectionSetup {
     private func advance(_ bytes: Bytes, now: Int64) -> Progress {
         switch stage {
         case .proxyHeader: readProxyHeader(bytes, now: now)
-        case .handshake(let session, let context):
-            bytes.isEmpty ? .needsMore : continueHandshake(bytes, session, context, now: now)
+        case .handshake(let session, let set):
+            bytes.isEmpty ? .needsMore : continueHandshake(bytes, session, set, now: now)
         case .request(let rules): readRequest(decrypt(bytes), rules)
         case .finished: .ready(Array(decrypt(bytes)))
         }
@@ -120,8 +120,8 @@ final class ConnectionSetup {
     private func startClient(with bytes: [UInt8], now: Int64) -> Progress {
         guard isTrustedHTTPProxy || takePlace() else { return .refused }
         if let certificates = listener.certificates {
-            let context = certificates.current
-            do throws(TLSError) { stage = .handshake(try TLSSession(context), context) } catch {
+            let set = certificates.current
+            do throws(TLSError) { stage = .handshake(try TLSSession(set.context), set) } catch {
                 logHandshakeFailure(error)
                 return .refused
             }
@@ -153,11 +153,11 @@ final class ConnectionSetup {
 
     // MARK: TLS
 
-    private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ context: TLSContext, now: Int64) -> Progress
+    private func continueHandshake(_ bytes: Bytes, _ session: TLSSession, _ set: CertificateSet, now: Int64) -> Progress
     {
         do {
             guard let rest = try session.handshake(bytes, wire: buffers.wire) else { return .needsMore }
-            if let certificate = session.peerCertificate { try accept(certificate, context) }
+            if let certificate = session.peerCertificate { try accept(certificate, set) }
             tls = session
             needsHandshake = false
             startProtocol(now: now)
@@ -168,18 +168,21 @@ final class ConnectionSetup {
         }
     }
 
-    private func accept(_ certificate: Certificate, _ context: TLSContext) throws {
+    private func accept(_ certificate: Certificate, _ set: CertificateSet) throws {
         do {
-            try context.checkClient(certificate)
+            try set.checkClient(certificate)
             endpoints.certificate = try PeerCertificate(der: certificate.der())
         } catch {
             // A rejected client gets neither the end of the handshake nor a session ticket.
             buffers.wire.removeAll()
-            throw error
+            throw TLSError("\(error)", kind: .certificateRefused(subject: certificate.subject))
         }
     }
 
     private func logHandshakeFailure(_ error: any Error) {
+        if let error = error as? TLSError, case .certificateRefused(let subject) = error.kind {
+            return listener.context.logRefusedCertificate(subject, from: endpoints.peerName, reason: error.description)
+        }
         lines.info(
             "A TLS handshake failed.",
             metadata: [

@@ -1,4 +1,5 @@
 import Buffers
+import TLS
 
 /// Translates between a socket's bytes and MQTT's, through TLS, WebSocket or both. It does no I/O: what is to be sent is
 /// appended to ``SocketBuffers/wire``.
@@ -41,7 +42,7 @@ final class StreamCodec {
 
     /// The part of ``decode(_:plaintext:answersPings:)`` that follows TLS.
     func decodeDecrypted(_ bytes: MutableBytes, answersPings: Bool) -> Bytes {
-        if let tls, tls.hasEnded { ending = Ending(reason: "tcp_closed", error: tls.failure) }
+        if let tls, tls.hasEnded { ending = Ending(reason: "tcp_closed", error: tls.failure?.description) }
         let pongs = answersPings && !isFinished ? buffers.frames : nil
         guard let result = frames?.decode(bytes, pongs: pongs) else { return Bytes(bytes) }
         // A TLS failure here shows again in the next read or write.

@@ -1,18 +1,19 @@
 import ConfigSchema
 import Synchronization
+import TLS
 
-/// A listener's current ``TLSContext``. Reloading replaces it without affecting existing connections. Any thread.
+/// A listener's current ``CertificateSet``. Reloading replaces it without affecting existing connections. Any thread.
 final class TLSCertificates: Sendable {
     private let options: TLSOptions
-    private let context: Mutex<TLSContext>
+    private let loaded: Mutex<CertificateSet>
 
     /// Blocks on the files.
     init(_ options: TLSOptions) throws(TLSError) {
         self.options = options
-        context = Mutex(try TLSContext(options))
+        loaded = Mutex(try CertificateSet(options))
     }
 
-    var current: TLSContext { context.withLock { $0 } }
+    var current: CertificateSet { loaded.withLock { $0 } }
     /// Milliseconds.
     var handshakeTimeout: Int64 { options.handshakeTimeout }
 
@@ -23,9 +24,9 @@ final class TLSCertificates: Sendable {
             + options.serverNames.flatMap { [$0.certificateFile, $0.keyFile] }
     }
 
-    /// Blocks on the files. After an error the previous context stays active.
+    /// Blocks on the files. After an error the previous set stays active.
     func reload() throws(TLSError) {
-        let loaded = try TLSContext(options)
-        context.withLock { $0 = loaded }
+        let set = try CertificateSet(options)
+        loaded.withLock { $0 = set }
     }
 }

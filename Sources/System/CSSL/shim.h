@@ -2,14 +2,24 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>
 
 // Swift does not import function-like macros.
 
-/// Sets the protocol versions and the options that all listeners share. Returns 1 on success.
+/// Sets the protocol versions and the options that all contexts share. Returns 1 on success.
 static inline int sluice_ssl_configure(SSL_CTX *context, int min_version, int max_version) {
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     return SSL_CTX_set_min_proto_version(context, min_version) && SSL_CTX_set_max_proto_version(context, max_version);
+}
+
+static inline void sluice_ssl_prefer_server_ciphers(SSL_CTX *context) {
+    SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE);
+}
+
+static inline void sluice_ssl_disable_resumption(SSL_CTX *context) {
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
 }
 
 static inline int sluice_ssl_add_chain_certificate(SSL_CTX *context, X509 *certificate) {
@@ -21,8 +31,23 @@ static inline void sluice_ssl_on_server_name(SSL_CTX *context, int (*callback)(S
     SSL_CTX_set_tlsext_servername_arg(context, argument);
 }
 
+static inline int sluice_ssl_set_server_name(SSL *ssl, const char *name) {
+    return (int)SSL_set_tlsext_host_name(ssl, name);
+}
+
+/// The reason code of the first error in the thread's queue if libssl raised it, and 0 otherwise.
+static inline int sluice_ssl_error_reason(void) {
+    unsigned long error = ERR_peek_error();
+    return ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
+}
+
 /// Whether the last error is that a PEM file has no further block.
 static inline int sluice_pem_is_at_end(void) {
     unsigned long error = ERR_peek_last_error();
     return ERR_GET_LIB(error) == ERR_LIB_PEM && ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
+}
+
+/// Writes a name as RFC 2253 does, in UTF-8 and with control characters escaped.
+static inline int sluice_x509_print_name(BIO *bio, const X509_NAME *name) {
+    return X509_NAME_print_ex(bio, name, 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB);
 }

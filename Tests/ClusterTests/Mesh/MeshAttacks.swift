@@ -1,7 +1,8 @@
 import NIOCore
 import NIOPosix
-import NIOSSL
 import Synchronization
+import TLS
+import TLSChannel
 
 /// Connections of somebody who is no node.
 final class Attacker {
@@ -33,15 +34,13 @@ final class Attacker {
     /// Opens a connection and sends these bytes, in TLS or as they are.
     func connect(_ port: Int, tls: Bool, sending bytes: [UInt8]) async throws -> Watch {
         let watch = Watch()
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateVerification = .none
-        let context = try NIOSSLContext(configuration: configuration)
+        let context = try TLSContext(TLSSettings(.client, identity: nil, trust: .unverified))
         let channel = try await ClientBootstrap(group: group)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if tls {
                         try channel.pipeline.syncOperations.addHandler(
-                            NIOSSLClientHandler(context: context, serverHostname: nil))
+                            TLSHandler(context))
                     }
                     try channel.pipeline.syncOperations.addHandler(watch)
                 }
@@ -53,13 +52,9 @@ final class Attacker {
     }
 
     /// A man in the middle: ends TLS with a certificate of its own, and opens TLS to the real node.
-    func relay(to port: Int, certificate: [NIOSSLCertificate], key: NIOSSLPrivateKey) async throws -> Int {
-        let server = try NIOSSLContext(
-            configuration: .makeServerConfiguration(
-                certificateChain: certificate.map { .certificate($0) }, privateKey: .privateKey(key)))
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateVerification = .none
-        let client = try NIOSSLContext(configuration: configuration)
+    func relay(to port: Int, identity: TLSIdentity) async throws -> Int {
+        let server = try TLSContext(TLSSettings(.server, identity: identity, trust: .unverified))
+        let client = try TLSContext(TLSSettings(.client, identity: nil, trust: .unverified))
         let group = group
         let channel = try await ServerBootstrap(group: group)
             .childChannelInitializer { channel in
@@ -71,12 +66,12 @@ final class Attacker {
                     .channelInitializer { there in
                         there.eventLoop.makeCompletedFuture {
                             try there.pipeline.syncOperations.addHandlers(
-                                NIOSSLClientHandler(context: client, serverHostname: nil), inner)
+                                TLSHandler(client), inner)
                         }
                     }
                     .connect(host: "127.0.0.1", port: port).flatMap { _ in
                         channel.eventLoop.submit {
-                            try channel.pipeline.syncOperations.addHandlers(NIOSSLServerHandler(context: server), outer)
+                            try channel.pipeline.syncOperations.addHandlers(TLSHandler(server), outer)
                         }
                     }
             }

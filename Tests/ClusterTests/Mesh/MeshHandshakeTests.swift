@@ -115,7 +115,7 @@ import Testing
         let (n1, n2) = (try fixture.node("n1@h"), try fixture.node("n2@h"))
         let own = try MeshCertificate.temporary(name: NodeName("relay"))
         let port = try await attacker.relay(
-            to: try #require(n2.mesh.boundPort), certificate: own.chain, key: own.key)
+            to: try #require(n2.mesh.boundPort), identity: own.identity)
         var relayed = n2.member
         relayed.address = MeshAddress(host: "127.0.0.1", port: port)
         n1.mesh.setPeers([relayed])
@@ -126,7 +126,7 @@ import Testing
 
     @Test func `With an authority, a certificate of nobody is refused in TLS`() async throws {
         let authority = try MeshCertificate.temporary(name: NodeName("authority"))
-        let n1 = try fixture.node("n1@h") { $0.certificate.authorities = authority.chain }
+        let n1 = try fixture.node("n1@h") { $0.certificate.authorities = [authority.identity.certificate] }
         let n2 = try fixture.node("n2@h")
         n2.mesh.setPeers([n1.member])
         n1.mesh.setPeers([n2.member])
@@ -136,9 +136,9 @@ import Testing
 
     @Test func `With an authority, nodes that it vouches for link`() async throws {
         let certificates = try ["n1@h", "n2@h"].map { try MeshCertificate.temporary(name: NodeName($0)) }
-        let trusted = certificates.flatMap(\.chain)
+        let trusted = certificates.map(\.identity.certificate)
         let nodes = try certificates.map { own in
-            try fixture.node("n\(own.chain == certificates[0].chain ? 1 : 2)@h") {
+            try fixture.node("n\(own.identity.certificate == trusted[0] ? 1 : 2)@h") {
                 $0.certificate = own
                 $0.certificate.authorities = trusted
             }

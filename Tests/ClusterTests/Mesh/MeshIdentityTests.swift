@@ -55,8 +55,11 @@ import Testing
         let path = "\(folder.path)/cert.pem"
         let first = try MeshCertificate.readOrMake(path, name: NodeName("n1@h"))
         #expect(mode(path) == 0o600)
-        #expect(try MeshCertificate.readOrMake(path, name: NodeName("n1@h")).chain == first.chain)
-        #expect(try MeshCertificate.temporary(name: NodeName("n1@h")).chain != first.chain)
+        #expect(
+            try MeshCertificate.readOrMake(path, name: NodeName("n1@h")).identity.certificate
+                == first.identity.certificate)
+        #expect(
+            try MeshCertificate.temporary(name: NodeName("n1@h")).identity.certificate != first.identity.certificate)
     }
 
     @Test func `A folder that is not there is said so`() {

@@ -1,11 +1,9 @@
-import NIOCore
-import NIOSSL
+import TLS
 
 /// The handshake of the node that has dialed.
 extension MeshConnection {
-    func open(_ context: ChannelHandlerContext) {
-        guard let seen = try? context.channel.pipeline.syncOperations.nioSSL_peerCertificate(),
-            let der = try? seen.toDERBytes()
+    func open(_ peerCertificate: Certificate?) {
+        guard let der = try? peerCertificate?.der()
         else { return fail(nil, "the other end shows no certificate", counts: \.garbage) }
         certificate = MeshCertificate.fingerprint(der)
         let nonce = HandshakeMessages.nonce()

@@ -1,8 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
-import NIOSSL
-import NIOTLS
+import TLSChannel
 
 /// What uses a connection after the handshake. Called on the mesh's thread.
 protocol ConnectionUser: AnyObject {
@@ -94,7 +93,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if isDialer, case .handshakeCompleted? = event as? TLSUserEvent { open(context) }
+        if isDialer, let handshake = event as? TLSHandshakeCompleted { open(handshake.peerCertificate) }
         context.fireUserInboundEventTriggered(event)
     }
 

@@ -1,46 +1,35 @@
 import Cryptography
-package import NIOSSL
+package import TLS
 
-/// What a node shows of itself in TLS. Without an authority it need not be signed by anybody: the proof of the cookie covers it.
+/// A node's identity in TLS. Without an authority it may be self-signed, because the proof of the cookie covers it.
 package struct MeshCertificate: Sendable {
-    package let chain: [NIOSSLCertificate]
-    package let key: NIOSSLPrivateKey
-    /// When there are some, both ends must show certificates that these vouch for, besides the cookie.
-    package var authorities: [NIOSSLCertificate] = []
-    /// SHA-256 of the first certificate.
+    package let identity: TLSIdentity
+    /// If there are any, both ends need a certificate that these have signed, besides the cookie.
+    package var authorities: [Certificate] = []
+    /// SHA-256 of the certificate.
     let fingerprint: [UInt8]
 
-    package init(chain: [NIOSSLCertificate], key: NIOSSLPrivateKey) throws(MeshFileError) {
-        guard let first = chain.first else { throw MeshFileError("there is no certificate") }
-        self.chain = chain
-        self.key = key
-        do { fingerprint = Self.fingerprint(try first.toDERBytes()) } catch {
-            throw MeshFileError("the certificate can't be encoded: \(error)")
-        }
+    private init(_ read: () throws -> TLSIdentity) throws(MeshFileError) {
+        do {
+            identity = try read()
+            fingerprint = Self.fingerprint(try identity.certificate.der())
+        } catch { throw MeshFileError("\(error)") }
     }
 
-    /// Another one when anything of it is, its authorities too.
+    /// Changes with the certificate, its chain or the authorities.
     package func digest() throws -> [UInt8] {
-        Self.fingerprint(try (chain + authorities).flatMap { try $0.toDERBytes() })
+        Self.fingerprint(try ([identity.certificate] + identity.chain + authorities).flatMap { try $0.der() })
     }
 
     static func fingerprint(_ der: [UInt8]) -> [UInt8] { HashFunction.sha256.hash(der) }
 
     /// The operator's own files. Blocks.
     package static func load(certificateFile: String, keyFile: String) throws(MeshFileError) -> Self {
-        do {
-            return try Self(
-                chain: try NIOSSLCertificate.fromPEMFile(certificateFile),
-                key: try NIOSSLPrivateKey(file: keyFile, format: .pem))
-        } catch let error as MeshFileError { throw error } catch {
-            throw MeshFileError("\(certificateFile), \(keyFile): \(error)")
-        }
+        try Self { try TLSIdentity(certificateFile: certificateFile, keyFile: keyFile) }
     }
 
     package mutating func trust(authorityFile: String) throws(MeshFileError) {
-        do { authorities = try NIOSSLCertificate.fromPEMFile(authorityFile) } catch {
-            throw MeshFileError("\(authorityFile): \(error)")
-        }
+        do { authorities = try TLSFile(authorityFile).certificates() } catch { throw MeshFileError(error.description) }
     }
 
     /// The node's own certificate in that file, readable by the owner alone; made when there is none. Blocks.
@@ -56,10 +45,8 @@ package struct MeshCertificate: Sendable {
     }
 
     private static func parse(_ bytes: [UInt8], _ origin: String) throws(MeshFileError) -> Self {
-        do {
-            return try Self(
-                chain: try NIOSSLCertificate.fromPEMBytes(bytes), key: try NIOSSLPrivateKey(bytes: bytes, format: .pem))
-        } catch let error as MeshFileError { throw error } catch { throw MeshFileError("\(origin): \(error)") }
+        let file = TLSFile(bytes: bytes, path: origin)
+        return try Self { try TLSIdentity(certificates: file, key: file) }
     }
 
     /// Certificate and key, PEM: P-256, signed with itself. Valid for long: nobody looks at its dates unless an authority is

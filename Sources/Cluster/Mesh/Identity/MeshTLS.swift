@@ -1,28 +1,23 @@
-import NIOSSL
+import TLS
 
-/// TLS for links with one certificate: for connections that come, and for those that this node opens.
+/// The TLS contexts of links, for accepted and for dialed connections.
 struct MeshTLS {
-    let server: NIOSSLContext
-    let client: NIOSSLContext
+    let server: TLSContext
+    let client: TLSContext
 
-    init(_ certificate: MeshCertificate) throws {
-        var server = TLSConfiguration.makeServerConfiguration(
-            certificateChain: certificate.chain.map { .certificate($0) }, privateKey: .privateKey(certificate.key))
-        server.minimumTLSVersion = .tlsv13
-        var client = TLSConfiguration.makeClientConfiguration()
-        client.minimumTLSVersion = .tlsv13
-        client.certificateChain = server.certificateChain
-        client.privateKey = server.privateKey
-        if certificate.authorities.isEmpty {
-            // The proof of the cookie covers the certificate that was seen.
-            client.certificateVerification = .none
-        } else {
-            server.trustRoots = .certificates(certificate.authorities)
-            client.trustRoots = server.trustRoots
-            server.certificateVerification = .noHostnameVerification
-            client.certificateVerification = .noHostnameVerification
-        }
-        self.server = try NIOSSLContext(configuration: server)
-        self.client = try NIOSSLContext(configuration: client)
+    init(_ certificate: MeshCertificate) throws(TLSError) {
+        server = try Self.context(.server, certificate)
+        client = try Self.context(.client, certificate)
+    }
+
+    private static func context(_ role: TLSSettings.Role, _ certificate: MeshCertificate) throws(TLSError) -> TLSContext
+    {
+        // Without authorities, the proof of the cookie covers the certificate that was seen.
+        var settings = TLSSettings(
+            role, identity: certificate.identity,
+            trust: certificate.authorities.isEmpty ? .unverified : .roots(certificate.authorities))
+        settings.versions = .v13 ... .v13
+        settings.prefersOwnCipherOrder = false
+        return try TLSContext(settings)
     }
 }

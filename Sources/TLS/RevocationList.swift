@@ -3,7 +3,7 @@ import CSSL
 /// The certificates that one authority has revoked. [RFC 5280 §5]
 ///
 /// `@unchecked Sendable`: it owns an `X509_CRL`, whose look-ups OpenSSL synchronizes.
-final class RevocationList: @unchecked Sendable {
+package final class RevocationList: @unchecked Sendable {
     private let pointer: OpaquePointer
 
     init(owning pointer: OpaquePointer) { self.pointer = pointer }
@@ -12,7 +12,7 @@ final class RevocationList: @unchecked Sendable {
 
     /// Checks that one of the authorities signed the list, and that the list is complete: delta, partitioned and indirect
     /// lists carry a critical extension.
-    func validate(authorities: [Certificate]) throws(TLSError) {
+    package func validate(authorities: [Certificate]) throws(TLSError) {
         defer { ERR_clear_error() }
         guard X509_CRL_get_ext_by_critical(pointer, 1, -1) < 0, !hasCriticalEntry else {
             throw TLSError("it has a critical extension: only complete lists of one authority are supported")
@@ -28,18 +28,20 @@ final class RevocationList: @unchecked Sendable {
         }
     }
 
-    func covers(_ certificate: Certificate) -> Bool { isIssued(by: X509_get_issuer_name(certificate.pointer)) }
+    package func covers(_ certificate: Certificate) -> Bool { isIssued(by: X509_get_issuer_name(certificate.pointer)) }
 
-    func isOlder(than other: RevocationList) -> Bool {
+    package func isOlder(than other: RevocationList) -> Bool {
         ASN1_TIME_compare(X509_CRL_get0_lastUpdate(pointer), X509_CRL_get0_lastUpdate(other.pointer)) < 0
     }
 
-    var isCurrent: Bool {
+    package var isCurrent: Bool {
         guard X509_cmp_current_time(X509_CRL_get0_lastUpdate(pointer)) < 0 else { return false }
         return X509_CRL_get0_nextUpdate(pointer).map { X509_cmp_current_time($0) > 0 } ?? true
     }
 
-    func revokes(_ certificate: Certificate) -> Bool { X509_CRL_get0_by_cert(pointer, nil, certificate.pointer) != 0 }
+    package func revokes(_ certificate: Certificate) -> Bool {
+        X509_CRL_get0_by_cert(pointer, nil, certificate.pointer) != 0
+    }
 
     private var hasCriticalEntry: Bool {
         guard let entries = X509_CRL_get_REVOKED(pointer) else { return false }

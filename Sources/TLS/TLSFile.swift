@@ -2,16 +2,23 @@ import CSSL
 import Glibc
 
 /// The contents of a file of certificates, keys or revocation lists.
-struct TLSFile {
+package struct TLSFile {
     /// The largest public revocation lists stay below this.
     private static let maxSize = 64 << 20
 
-    private let path: String
-    private var bytes: [UInt8] = []
+    let path: String
+    private var bytes: [UInt8]
+
+    /// - Parameter path: names the contents in errors.
+    package init(bytes: [UInt8], path: String) {
+        Self.startLibrary()
+        self.bytes = bytes
+        self.path = path
+    }
 
     /// Blocks on the file.
-    init(_ path: String) throws(TLSError) {
-        self.path = path
+    package init(_ path: String) throws(TLSError) {
+        self.init(bytes: [], path: path)
         guard let file = fopen(path, "re") else { throw problem(String(cString: strerror(errno))) }
         defer { fclose(file) }
         var chunk = [UInt8](repeating: 0, count: 65_536)
@@ -22,18 +29,21 @@ struct TLSFile {
         guard ferror(file) == 0 else { throw problem("it cannot be read") }
     }
 
-    func problem(_ text: String) -> TLSError { TLSError("\(path): \(text)") }
-    func libraryProblem(_ text: String) -> TLSError { .fromLibrary("\(path): \(text)") }
+    /// Precedes the first use of OpenSSL. Other threads may still use the library when the process exits.
+    static func startLibrary() { OPENSSL_init_ssl(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) }
+
+    package func problem(_ text: String) -> TLSError { TLSError("\(path): \(text)") }
+    private func libraryProblem(_ text: String) -> TLSError { .fromLibrary("\(path): \(text)") }
 
     /// - Returns: at least one certificate.
-    func certificates() throws(TLSError) -> [Certificate] {
+    package func certificates() throws(TLSError) -> [Certificate] {
         let all = try readPEM { PEM_read_bio_X509($0, nil, { _, _, _, _ in -1 }, nil).map { Certificate(owning: $0) } }
         guard !all.isEmpty else { throw problem("there is no certificate in it") }
         return all
     }
 
     /// Reads PEM or DER.
-    func revocationLists() throws(TLSError) -> [RevocationList] {
+    package func revocationLists() throws(TLSError) -> [RevocationList] {
         // DER begins with the tag of a sequence.
         guard bytes.first == 0x30 else {
             return try readPEM {
@@ -44,14 +54,13 @@ struct TLSFile {
         return [RevocationList(owning: list)]
     }
 
-    /// - Returns: an `EVP_PKEY`, which the caller frees.
-    func privateKey(password: String?) throws(TLSError) -> OpaquePointer {
+    func privateKey(password: String?) throws(TLSError) -> PrivateKey {
         // Without a callback OpenSSL takes the last argument as the password. Given none, it would prompt for one.
         let key = (password ?? "").withCString { password in
             withBIO { PEM_read_bio_PrivateKey($0, nil, nil, UnsafeMutableRawPointer(mutating: password)) }
         }
         guard let key else { throw libraryProblem("there is no private key in it, or its password is wrong") }
-        return key
+        return PrivateKey(owning: key)
     }
 
     private func readPEM<Item>(_ next: (OpaquePointer) -> Item?) throws(TLSError) -> [Item] {

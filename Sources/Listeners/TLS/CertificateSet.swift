@@ -1,0 +1,95 @@
+import ConfigSchema
+import TLS
+
+/// A listener's certificates, authorities and revocation lists, as they were read at one time.
+final class CertificateSet: Sendable {
+    let context: TLSContext
+    private let identities: [TLSIdentity]
+    /// Empty without `crlfile`.
+    private let revocationLists: [RevocationList]
+
+    /// Blocks on the files.
+    init(_ options: TLSOptions) throws(TLSError) {
+        var authorities: [Certificate] = []
+        if let path = options.authorityFile { authorities = try TLSFile(path).certificates() }
+        var identities: [TLSIdentity] = []
+        func settings(_ certificateFile: String, _ keyFile: String, _ password: SecretString?) throws(TLSError)
+            -> TLSSettings
+        {
+            var identity = try TLSIdentity(
+                certificateFile: certificateFile, keyFile: keyFile, password: password?.revealed)
+            identity.completeChain(from: authorities)
+            identities.append(identity)
+            return Self.settings(options, identity: identity, authorities: authorities)
+        }
+        var main = try settings(options.certificateFile, options.keyFile, options.keyPassword)
+        for name in options.serverNames.reversed() {
+            main.serverNames[name.pattern] = try TLSContext(
+                try settings(name.certificateFile, name.keyFile, name.keyPassword))
+        }
+        context = try TLSContext(main)
+        self.identities = identities
+        revocationLists = try Self.readRevocationLists(options.revocationListFile, authorities: authorities)
+    }
+
+    /// The files whose certificate has expired.
+    var expiredFiles: [String] { identities.filter(\.certificate.hasExpired).map(\.origin) }
+
+    /// Checks a client's own certificate after the handshake. OpenSSL's verification, and so its CRL check, is skipped when a
+    /// session is resumed. Fails closed: the issuer must have a current list.
+    func checkClient(_ certificate: Certificate) throws(TLSError) {
+        guard !certificate.hasExpired else { throw TLSError("the client's certificate has expired") }
+        guard !revocationLists.isEmpty else { return }
+        let lists = revocationLists.reversed().filter { $0.covers(certificate) }
+        guard let list = lists.max(by: { $0.isOlder(than: $1) }) else {
+            throw TLSError("crlfile has no list of the authority that issued the client's certificate")
+        }
+        guard list.isCurrent else { throw TLSError("the list in crlfile is out of date") }
+        guard !list.revokes(certificate) else { throw TLSError("the client's certificate has been revoked") }
+    }
+
+    private static func settings(_ options: TLSOptions, identity: TLSIdentity, authorities: [Certificate])
+        -> TLSSettings
+    {
+        var settings = TLSSettings(
+            .server, identity: identity,
+            trust: options.verifiesPeer ? trust(authorities, options.partialChain) : .unverified)
+        settings.versions = (options.allowsTLS12 ? .v12 : .v13)...(options.allowsTLS13 ? .v13 : .v12)
+        settings.requiresClientCertificate = options.failsWithoutPeerCertificate
+        settings.prefersOwnCipherOrder = options.prefersOwnCipherOrder
+        settings.resumesSessions = true
+        return settings
+    }
+
+    private static func trust(_ authorities: [Certificate], _ partialChain: TLSOptions.PartialChain)
+        -> TLSSettings.Trust
+    {
+        switch partialChain {
+        case .off: .roots(authorities)
+        // Beside a root, an intermediate may be there only to complete the server's own chain.
+        case .auto: authorities.contains(where: \.isRoot) ? .roots(authorities) : .anchors(authorities)
+        case .on, .last: .anchors(descendants(of: authorities.suffix(1), among: authorities))
+        case .lastTwo: .anchors(descendants(of: authorities.suffix(2), among: authorities))
+        }
+    }
+
+    /// The anchors and the authorities below them, which a client then need not send.
+    private static func descendants(of anchors: ArraySlice<Certificate>, among all: [Certificate]) -> [Certificate] {
+        all.filter { ([$0] + $0.issuers(among: all)).contains(where: anchors.contains) }
+    }
+
+    private static func readRevocationLists(
+        _ path: String?, authorities: [Certificate]
+    ) throws(TLSError) -> [RevocationList] {
+        guard let path else { return [] }
+        let file = try TLSFile(path)
+        let lists = try file.revocationLists()
+        guard !lists.isEmpty else { throw file.problem("there is no revocation list in it") }
+        for list in lists {
+            do throws(TLSError) { try list.validate(authorities: authorities) } catch {
+                throw file.problem(error.description)
+            }
+        }
+        return lists
+    }
+}
