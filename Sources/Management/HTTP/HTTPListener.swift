@@ -1,12 +1,12 @@
 import Control
 import Dispatch
 import HummingbirdCore
-import HummingbirdTLS
 import Logging
 import NIOCore
 import NIOPosix
-import NIOSSL
 import Synchronization
+import TLS
+import TLSChannel
 
 /// A Hummingbird server on threads of its own, so that neither shards nor the cluster's tasks wait for it.
 final class HTTPListener: Sendable {
@@ -24,17 +24,14 @@ final class HTTPListener: Sendable {
         let channel = HTTP1Channel(
             responder: { try await responder.respond(to: $0, with: $1, on: $2) },
             configuration: .init(idleTimeout: idleTimeout))
-        setup = ConnectionSetup(plain: channel, connections: responder.connections)
+        setup = ConnectionSetup(http: channel, connections: responder.connections)
     }
 
     /// New connections use these PEM files.
     func useCertificate(_ certificateFile: String, keyFile: String) throws {
-        var configuration = TLSConfiguration.makeServerConfiguration(
-            certificateChain: try NIOSSLCertificate.fromPEMFile(certificateFile).map { .certificate($0) },
-            privateKey: .privateKey(try NIOSSLPrivateKey(file: keyFile, format: .pem)))
-        configuration.minimumTLSVersion = .tlsv12
-        let channel = try TLSChannel(setup.plain, tlsConfiguration: configuration)
-        setup.secure.withLock { $0 = channel }
+        let identity = try TLSIdentity(certificateFile: certificateFile, keyFile: keyFile)
+        let context = try TLSContext(TLSSettings(.server, identity: identity, trust: .unverified))
+        setup.tls.withLock { $0 = context }
     }
 
     /// Blocks until the address is bound.
@@ -80,22 +77,30 @@ final class HTTPListener: Sendable {
 }
 
 private final class ConnectionSetup: ServerChildChannel {
-    let plain: HTTP1Channel
-    let secure = Mutex<TLSChannel<HTTP1Channel>?>(nil)
+    /// Nil for plain HTTP.
+    let tls = Mutex<TLSContext?>(nil)
+    private let http: HTTP1Channel
     private let connections: ConnectionTable
 
-    init(plain: HTTP1Channel, connections: ConnectionTable) {
-        self.plain = plain
+    init(http: HTTP1Channel, connections: ConnectionTable) {
+        self.http = http
         self.connections = connections
     }
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
-        secure.withLock { $0 }?.setup(channel: channel, logger: logger) ?? plain.setup(channel: channel, logger: logger)
+        http.setup(channel: channel, logger: logger).flatMapThrowing { value in
+            let pipeline = channel.pipeline.syncOperations
+            try LastRequestHandler.add(to: pipeline)
+            if let context = self.tls.withLock({ $0 }) {
+                try pipeline.addHandler(TLSHandler(context), position: .first)
+            }
+            return value
+        }
     }
 
     func handle(value: HTTP1Channel.Value, logger: Logger) async {
         connections.add(value.channel)
-        await plain.handle(value: value, logger: logger)
+        await http.handle(value: value, logger: logger)
     }
 }
 

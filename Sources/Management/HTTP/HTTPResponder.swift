@@ -51,7 +51,8 @@ final class HTTPResponder: Sendable {
                 reply = try await workers.run { [body] in run(body) }
             } catch let error as ControlError { reply = APIError(error).reply }
         }
-        let closes = hasUnreadBody || !keepsAlive || reply.stream != nil
+        let isLast = request.headers[.connection] == LastRequestHandler.mark
+        let closes = isLast || hasUnreadBody || !keepsAlive || reply.stream != nil
         if closes { reply.headers["connection"] = "close" }
         try await write(reply, hasBody: request.method != .head, with: writer, on: channel)
         guard closes else { return }
