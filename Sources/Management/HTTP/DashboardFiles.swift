@@ -1,5 +1,5 @@
-import CDashboard
 import Cryptography
+import DashboardAssets
 import FoundationEssentials
 import Sinks
 
@@ -25,11 +25,9 @@ enum DashboardFiles {
 
     /// By the segments of their paths.
     private static let indices = Dictionary(
-        uniqueKeysWithValues: (0..<sluice_dashboard_file_count).map {
-            (String(cString: sluice_dashboard_file_at($0).path).components(separatedBy: "/"), $0)
-        })
+        uniqueKeysWithValues: DashboardAsset.all.enumerated().map { ($1.path.components(separatedBy: "/"), $0) })
     /// Compressed at the first request for one of them.
-    private static let files = (0..<sluice_dashboard_file_count).map(load)
+    private static let files = DashboardAsset.all.map(load)
 
     /// - Returns: nil if no file has the request's path.
     static func reply(to head: RequestHead) -> HTTPReply? {
@@ -54,10 +52,9 @@ enum DashboardFiles {
         return reply
     }
 
-    private static func load(_ index: Int) -> File {
-        let file = sluice_dashboard_file_at(index)
-        let bytes = Array(UnsafeBufferPointer(start: file.bytes, count: file.count))
-        let suffix = String(cString: file.path).components(separatedBy: ".").last ?? ""
+    private static func load(_ asset: DashboardAsset) -> File {
+        let bytes = asset.bytes
+        let suffix = asset.path.components(separatedBy: ".").last ?? ""
         return File(
             contentType: contentTypes[suffix] ?? "application/octet-stream", bytes: bytes,
             gzipped: GzipEncoder.compressing(bytes),

@@ -10,7 +10,7 @@ from support.api import API, brokers, serve
 
 FOLDER = Path(__file__).parents[3] / "Dashboard"
 TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
-FILES = sorted(path for path in FOLDER.rglob("*") if path.suffix in TYPES and path.name != "types.js")
+FILES = sorted(path for path in FOLDER.rglob("*") if path.suffix in TYPES)
 POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
@@ -36,7 +36,7 @@ def test_every_file_is_served_byte_for_byte(node):
     for file in FILES:
         path = f"/{file.relative_to(FOLDER)}"
         status, headers, body = fetch(node, path)
-        assert (status, headers.get_content_type()) == (200, TYPES[file.suffix]), f"is {path} in CDashboard/files.c?"
+        assert (status, headers.get_content_type()) == (200, TYPES[file.suffix]), path
         assert body == file.read_bytes(), f"{path} has changed since the build"
         assert gzip.decompress(fetch(node, path, {"Accept-Encoding": "gzip, br"})[2]) == body
     assert fetch(node, "/")[2] == (FOLDER / "index.html").read_bytes()

@@ -1,0 +1,8 @@
+/// A file of the folder `Dashboard`, as it was at build time. The plugin `EmbedDashboard` generates `DashboardAsset.all`.
+package struct DashboardAsset: Sendable {
+    /// Relative to that folder.
+    package let path: String
+    let contents: StaticString
+
+    package var bytes: [UInt8] { contents.withUTF8Buffer(Array.init) }
+}
