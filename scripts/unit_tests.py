@@ -43,7 +43,7 @@ def run_suite(command: list[str], suite: str, pattern: str, expected: int) -> Re
     done = subprocess.run(
         ["timeout", "--foreground", str(SUITE_TIMEOUT_SECONDS), *command, "--no-parallel", "--filter", selection],
         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
-        env={**os.environ, "NO_COLOR": "1"})
+        env={**os.environ, "NO_COLOR": "1", "SLUICE_ASSERTIONS": "1"})
     ran = sum(map(int, TOTAL.findall(done.stdout)))
     problem = None
     if done.returncode == 124:

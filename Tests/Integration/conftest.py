@@ -16,6 +16,7 @@ from support.mqtt import Client, unique
 def pytest_sessionstart(session):
     # The settings that a broker would otherwise restart itself with, at a quarter of its start-up cost. test_secrets.py covers that restart.
     os.environ.setdefault("SWIFT_BACKTRACE", "registers=none,symbolicate=fast")
+    os.environ.setdefault("SLUICE_ASSERTIONS", "1")
     try:
         binary()
     except FileNotFoundError as error:

@@ -33,7 +33,7 @@ final class ShardContext {
     private let nodeIdentity: UInt64
     private var lastMessageNumber: UInt64
     private var lastSessionNumber: UInt64 = 0
-    /// The thread of the current or latest tick; 0 before the first and after the last. Maintained in debug builds.
+    /// The thread of the current or latest tick; 0 before the first and after the last.
     private let tickThread = Atomic<UInt>(0)
 
     init(
@@ -94,11 +94,7 @@ final class ShardContext {
 
     /// The calling thread owns the shard until another one begins a tick.
     @inline(__always)
-    func confineToCurrentThread() {
-        #if DEBUG
-        tickThread.store(pthread_self(), ordering: .relaxed)
-        #endif
-    }
+    func confineToCurrentThread() { tickThread.store(pthread_self(), ordering: .relaxed) }
 
     /// The shard's loop has ended, so any one thread may clean up.
     func endConfinement() { tickThread.store(0, ordering: .relaxed) }

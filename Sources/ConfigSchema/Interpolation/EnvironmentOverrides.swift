@@ -4,6 +4,7 @@ package enum EnvironmentOverrides {
     /// Variables of the command line, which are not configuration keys.
     package static let configurationVariable = "SLUICE_CONFIG"
     package static let apiKeyVariable = "SLUICE_CTL_API_KEY"
+    private static let otherVariables = [configurationVariable, apiKeyVariable, "SLUICE_ASSERTIONS"]
 
     /// The tree with the `EMQX_…` variables applied, and then the `SLUICE_…` ones. A key of the file that differs only in case,
     /// or in `-` for `_`, is the one meant, so that `listeners.tcp.my-name` can be reached.
@@ -16,7 +17,7 @@ package enum EnvironmentOverrides {
         for (name, text) in sorted(EMQXVariables.prefix) { emqx.apply(name, text) }
         problems += emqx.problems
         var root = emqx.root
-        for (name, text) in sorted(prefix) where name != configurationVariable && name != apiKeyVariable {
+        for (name, text) in sorted(prefix) where !otherVariables.contains(name) {
             let source = SourceFile(name: name, text: text, isVariable: true)
             let override = Override(path: path(name.dropFirst(prefix.count)), value: value(source, text))
             if let problem = override.erasesAccessSetting(in: root) { problems.append(problem) }

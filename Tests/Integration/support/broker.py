@@ -46,6 +46,8 @@ def is_debug_build() -> bool:
 def clean_environment(**extra) -> dict:
     """The environment without variables that would change the broker's configuration."""
     environment = {k: v for k, v in os.environ.items() if not k.startswith(("SLUICE_", "EMQX"))}
+    if "SLUICE_ASSERTIONS" in os.environ:
+        environment["SLUICE_ASSERTIONS"] = os.environ["SLUICE_ASSERTIONS"]
     environment.update(extra)
     return environment
 
