@@ -23,6 +23,10 @@ PYTEST := $(PYTHON) -m pytest
 PREFIX ?= /usr/local
 DESTDIR ?=
 
+# Where apt has no libraft 0.22: a prefix with its include/raft.h and lib/libraft.a.
+RAFT_PREFIX ?=
+export RAFT_PREFIX
+
 # Optional folders outside the repository. Their checks are reported as skipped when they are missing.
 # The rule-SQL vectors (*.jsonl):
 RULE_VECTORS ?=
@@ -44,7 +48,7 @@ SCREENSHOT_ARGS ?=
 PYTEST_ARGS ?=
 PYTEST_WORKERS ?= 8
 
-SWIFT_SOURCES := Package.swift Sources Benchmarks Tests
+SWIFT_SOURCES := Package.swift Plugins Sources Benchmarks Tests
 
 .PHONY: setup
 setup: ## install the missing Debian packages (packages.apt)
@@ -307,8 +311,13 @@ ci-source-checks:
 	@$(MAKE) format-check
 	@python3 scripts/conformance-page.py --check
 
+.PHONY: debian-13
+debian-13: ## run `make run` and `make test` on HEAD in a new Debian 13 root (needs root)
+	@scripts/setup.sh debian-13
+	scripts/debian-root.sh trixie
+
 .PHONY: soak
-soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, debug assertions, sanitizers (hours)
+soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, a debug build, sanitizers, Debian 13 (hours)
 	@scripts/setup.sh install image-root image
 	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
 	@scripts/setup.sh browser
@@ -320,6 +329,7 @@ soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, 
 	@$(MAKE) check-consumer
 	@$(MAKE) sanitize SANITIZER=thread
 	@$(MAKE) sanitize SANITIZER=address
+	@$(MAKE) debian-13
 
 .PHONY: clean
 clean: ## remove what was built and what the broker stored in data/
@@ -328,7 +338,7 @@ clean: ## remove what was built and what the broker stored in data/
 .PHONY: help
 help: ## this list
 	@echo "make TARGET, with one of:"
-	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-16s %s\n' "$$t" "$$d"; done
+	@sed -nE 's/^([a-z0-9-]+):[^#]*## (.*)/\1|\2/p' $(firstword $(MAKEFILE_LIST)) | while IFS='|' read -r t d; do printf '  %-16s %s\n' "$$t" "$$d"; done
 
 # The stamp is written last, so that an interrupted installation is done again.
 $(VENV)/ready: Tests/Integration/requirements.txt Tests/Browser/requirements.txt scripts/requirements.txt \

@@ -5,6 +5,7 @@
 # in its backports. So the package is unpacked into the tree rather than installed: from the system when it has the line, else
 # from the release's own suite (a new system may have no package lists yet) or "<codename>-backports" of the mirror that the system's
 # sources name, through package lists of its own. The system's sources, lists and packages stay as they are. Says nothing, and asks no network, when the folder is there already.
+# RAFT_PREFIX names an installation to copy it from instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -23,14 +24,33 @@ has_line() {  # FOLDER: whether its headers are of the wanted line
 fail() {
     echo "fetch-raft: $*" >&2
     echo "fetch-raft: Sluice needs libraft $line.x (libraft-dev of Debian 13, or of bookworm-backports); older lines lose committed entries" >&2
+    echo "fetch-raft: where apt has none, build it as a static library and name its prefix: make run RAFT_PREFIX=/usr/local" >&2
     exit 1
 }
+
+if [[ -n ${RAFT_PREFIX:-} ]]; then
+    library=$(find "$RAFT_PREFIX"/lib*/ -maxdepth 2 -name libraft.a -print -quit 2>/dev/null || true)
+    [[ -n $library && -f $RAFT_PREFIX/include/raft.h ]] || fail "RAFT_PREFIX=$RAFT_PREFIX has no include/raft.h or no lib/libraft.a"
+    has_line $target && cmp -s "$library" $target/lib/libraft.a && exit 0
+    rm -rf $target.new
+    install -D -m 644 "$library" $target.new/lib/libraft.a
+    mkdir $target.new/include
+    cp -RL "$RAFT_PREFIX"/include/raft{.h,} $target.new/include/
+    for notice in "$RAFT_PREFIX"/share/{doc/libraft-dev/copyright,{doc,licenses}/raft/LICENSE}; do
+        [[ ! -f $notice ]] || cp "$notice" $target.new/copyright
+    done
+    has_line $target.new || fail "RAFT_PREFIX=$RAFT_PREFIX has another version of libraft"
+    rm -rf $target
+    mv $target.new $target
+    echo "fetch-raft: libraft from $RAFT_PREFIX, into $target"
+    exit 0
+fi
 
 has_line $target && exit 0
 [[ -e $target ]] && echo "fetch-raft: $target is of another version, or incomplete; it is replaced" >&2
 
 for tool in apt-get apt-cache dpkg-deb; do
-    command -v "$tool" >/dev/null || fail "$tool is missing: put raft.h, raft/ and libraft.a into $target/include and $target/lib by hand"
+    command -v "$tool" >/dev/null || fail "$tool is missing"
 done
 
 mkdir -p .deps

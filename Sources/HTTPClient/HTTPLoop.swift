@@ -15,7 +15,8 @@ package final class HTTPLoop: @unchecked Sendable {
 
     private let epoll: Int32
     private let wakeSignal: Int32
-    private let events = UnsafeMutableBufferPointer<epoll_event>.allocate(capacity: 256)
+    private static let maxEvents = 256
+    private let events = UnsafeMutablePointer<epoll_event>.allocate(capacity: maxEvents)
     /// By id, from 1. An epoll event carries the pool's id and the socket; id 0 is the wake-up signal.
     private var pools: [UInt32: WeakPool] = [:]
     private var currentPools: [HTTPEndpoint: UInt32] = [:]
@@ -49,8 +50,8 @@ package final class HTTPLoop: @unchecked Sendable {
         let next = timers.reduce(hasFinished ? 0 : deadline) { min($0, $1.deadline ?? .max) }
         let nanoseconds = min(max(0, next - MonotonicClock.nanoseconds), 60_000_000_000)
         let count = epoll_wait(
-            epoll, events.baseAddress, Int32(events.count), Int32((nanoseconds + 999_999) / 1_000_000))
-        for event in events.prefix(max(0, Int(count))) { handle(event) }
+            epoll, events, Int32(Self.maxEvents), Int32((nanoseconds + 999_999) / 1_000_000))
+        for index in 0..<max(0, Int(count)) { handle(events[index]) }
     }
 
     /// Releases the pools after the last transfer has ended.
