@@ -7,7 +7,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 git clone --quiet --bare --no-tags . "$work/sluice.git"
-git -C "$work/sluice.git" tag 0.1.1 "$(git rev-parse HEAD)"
+git -C "$work/sluice.git" tag 0.2.0 "$(git rev-parse HEAD)"
 cp -r Tests/Consumer "$work/consumer"
 
 export SLUICE_REPOSITORY=file://$work/sluice.git

@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 version=$("$binary" --version)
 work=$(mktemp -d "$folder/image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-image=$work/layout:sluice:$version
+image=$work/layout:sluice:latest
 
 umask 022
 scripts/image-root.sh "$binary" "$work/root"

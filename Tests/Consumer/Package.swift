@@ -8,6 +8,6 @@ guard let repository = Context.environment["SLUICE_REPOSITORY"] else {
 
 let package = Package(
     name: "Consumer",
-    dependencies: [.package(url: repository, from: "0.1.1")],
+    dependencies: [.package(url: repository, from: "0.2.0")],
     targets: [.executableTarget(name: "Consumer", dependencies: [.product(name: "RuleEngine", package: "sluice")])]
 )

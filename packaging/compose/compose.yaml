@@ -10,7 +10,7 @@ x-locked-down: &locked-down
 
 x-core: &core
   <<: *locked-down
-  image: sluice:0.1.0
+  image: sluice:latest
   pull_policy: never
   stop_grace_period: 1m
   ulimits: {nofile: 65536}

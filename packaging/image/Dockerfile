@@ -1,4 +1,4 @@
-# From the repository's root: docker build -f packaging/image/Dockerfile -t sluice:0.1.0 .
+# From the repository's root: docker build -f packaging/image/Dockerfile -t sluice .
 # `make image` builds the same runtime image without a container engine: docs/guide/containers.md.
 FROM swift:6.3-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends make

@@ -3,7 +3,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [services.yaml, cores.yaml, replicants.yaml]
 images:
-  - {name: sluice, newName: sluice, newTag: 0.1.0}  # newName: where you pushed the image
+  - {name: sluice, newName: sluice, newTag: latest}  # where you pushed the image, and its tag
 configMapGenerator:
   # Its name carries a hash, so a change restarts the pods.
   - name: sluice-config

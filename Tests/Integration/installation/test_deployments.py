@@ -65,10 +65,9 @@ def listens(address) -> bool:
         return probe.connect_ex(address) == 0
 
 
-def test_the_files_name_the_image_of_this_version():
-    version = run_sluice("--version").stdout.strip()
-    assert yaml.safe_load((COMPOSE / "compose.yaml").read_text())["x-core"]["image"] == f"sluice:{version}"
-    assert yaml.safe_load((KUBERNETES / "kustomization.yaml").read_text())["images"][0]["newTag"] == version
+def test_the_files_name_the_image_that_the_build_makes():
+    assert yaml.safe_load((COMPOSE / "compose.yaml").read_text())["x-core"]["image"] == "sluice:latest"
+    assert yaml.safe_load((KUBERNETES / "kustomization.yaml").read_text())["images"][0]["newTag"] == "latest"
 
 
 @pytest.mark.soak
