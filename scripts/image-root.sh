@@ -47,7 +47,7 @@ for package in $owners ca-certificates tzdata; do
     install -D -m 644 "/usr/share/doc/$name/copyright" "$root/usr/share/doc/$name/copyright"
 done
 cp -R /usr/share/common-licenses "$root/usr/share/"
-install -D -m 644 LICENSE "$root/usr/share/doc/sluice/copyright"
+scripts/notices.sh "$binary" "$root/usr/share/doc/sluice"
 install -m 644 /etc/os-release /etc/debian_version "$root/etc/"
 
 install -m 644 packaging/image/sluice.yaml "$root/etc/sluice/"

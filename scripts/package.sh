@@ -23,7 +23,7 @@ sed 's|^  data_dir: data .*|  data_dir: /var/lib/sluice|' sluice.yaml >"$root/et
 install -m 644 rules/*.yaml "$root/etc/sluice/rules/"
 install -m 644 packaging/sluice.service "$root/usr/lib/systemd/system/"
 install -m 644 packaging/prometheus/alerts.yml "$root/usr/share/doc/sluice/"
-install -m 644 LICENSE "$root/usr/share/doc/sluice/copyright"
+scripts/notices.sh "$binary" "$root/usr/share/doc/sluice"
 (cd "$root" && find etc -type f -printf '/%p\n' | sort) >"$root/DEBIAN/conffiles"
 
 # dpkg-shlibdeps finds out which packages hold the other libraries; it wants a source package's control file.
