@@ -1,3 +1,4 @@
+import Buffers
 import Broker
 import Topics
 
@@ -50,7 +51,7 @@ package struct ClientFilter: ControlMessage {
             since == nil && until == nil || time.map { $0 >= since ?? .min && $0 <= until ?? .max } == true
         }
         return usernames.map { client.username.map($0.contains) == true } ?? true
-            && likeUsername.map { client.username?.contains($0) == true } ?? true
+            && likeUsername.map { client.username?.hasSubstring($0) == true } ?? true
             && (ipAddress ?? client.peerHost) == client.peerHost
             && (connected ?? client.isConnected) == client.isConnected
             && (cleanStart ?? client.cleanStart) == client.cleanStart

@@ -1,3 +1,4 @@
+import Buffers
 import Broker
 import RuleFiles
 import Sinks
@@ -100,7 +101,7 @@ extension SinkSummary {
         guard let search = query.search?.lowercased(), !search.isEmpty else { return sinks }
         return sinks.filter { sink in
             ([sink.id, SinkOperations.displayName(of: sink.id), sink.url ?? ""] + sink.rules).contains {
-                $0.lowercased().contains(search)
+                $0.lowercased().hasSubstring(search)
             }
         }
     }

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import JSONTree
 import Sinks
@@ -52,7 +53,7 @@ enum RuleSecrets {
                     items[index], item(previous), item(shown), path: "\(path)[\(index)]", isFree: isFree)
             }
             return .array(items)
-        case .string(let text) where text.contains(mask):
+        case .string(let text) where text.hasSubstring(mask):
             let key = path.split(separator: ".").last.map(String.init) ?? ""
             guard standsForSecret(text, key: key, isFree: isFree) else { return value }
             throw ControlError(

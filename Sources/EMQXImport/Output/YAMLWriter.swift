@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 
 /// Writes YAML as a person would: short collections on one line, quotes only where they are needed.
@@ -77,7 +78,7 @@ enum YAMLWriter {
         let scalars = text.unicodeScalars
         guard let first = scalars.first, first.isASCIIAlphanumeric || first == "/",
             scalars.allSatisfy({ $0.isASCIIAlphanumeric || punctuation.contains($0) }),
-            scalars.last != " ", scalars.last != ":", !text.contains(": "), case .string = YAMLScalar(plain: text)
+            scalars.last != " ", scalars.last != ":", !text.hasSubstring(": "), case .string = YAMLScalar(plain: text)
         else { return false }
         return true
     }

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import Control
 import JSONTree
@@ -94,9 +95,9 @@ enum RuleRoutes {
     private static func list(_ request: APIRequest) throws -> Listing<JSONValue> {
         let isEnabled = try request.boolean("enable")
         let conditions: [String: (RuleRecord, String) -> Bool] = [
-            "from": { $0.from.contains($1) }, "like_id": { $0.id.contains($1) },
-            "like_description": { $0.description.contains($1) },
-            "like_from": { rule, part in rule.from.contains { $0.contains(part) } },
+            "from": { $0.from.contains($1) }, "like_id": { $0.id.hasSubstring($1) },
+            "like_description": { $0.description.hasSubstring($1) },
+            "like_from": { rule, part in rule.from.contains { $0.hasSubstring(part) } },
             "match_from": { rule, topic in rule.from.contains { $0.matches(topic: topic) } },
             "search": { $0.matches(search: $1) },
         ]

@@ -1,4 +1,3 @@
-internal import BigInt
 internal import Buffers
 
 /// The arguments of one call, evaluated.
@@ -40,8 +39,8 @@ extension Arguments {
     }
 
     /// An integer of any size.
-    func bigInteger(_ index: Int, of function: String) throws(EvaluationError) -> BigInt {
-        guard let value = BigInt(self[index]) else { throw mismatch(index, function, "an integer") }
+    func bigInteger(_ index: Int, of function: String) throws(EvaluationError) -> BigInteger {
+        guard let value = BigInteger(self[index]) else { throw mismatch(index, function, "an integer") }
         return value
     }
 

@@ -1,4 +1,3 @@
-internal import BigInt
 package import Buffers
 
 /// Values in Erlang's external term format, version 131. [Erlang ERTS: External Term Format]
@@ -194,7 +193,7 @@ extension ErlangTerm {
             guard count <= BigIntegerLimits.words * 8 else { throw .memoryLimit }
             var words = [UInt](repeating: 0, count: (count + 7) / 8)
             for (index, digit) in digits.enumerated() { words[index / 8] |= UInt(digit) << UInt(index % 8 * 8) }
-            return try arena.integer(BigInt(sign: isNegative ? .minus : .plus, magnitude: BigUInt(words: words)))
+            return try arena.integer(BigInteger(isNegative: isNegative, words: words))
         }
 
         private mutating func float() throws(EvaluationError) -> Value {

@@ -1,4 +1,3 @@
-import BigInt
 internal import Buffers
 
 /// One run of a format `~F.P.PadModC` over arguments: width F, precision P, padding character, modifiers `t` and `l`,
@@ -270,12 +269,12 @@ extension Formatter {
     /// In the base that the precision gives, with a prefix for `~x`, `~X` (an argument) and `~#`, `~+` (the base).
     private mutating func integer(_ directive: Directive) throws(EvaluationError) {
         let value = try next()
-        guard let number = BigInt(value) else { throw failure("the directive takes an integer, not \(value.kind)") }
+        guard let number = BigInteger(value) else { throw failure("the directive takes an integer, not \(value.kind)") }
         let base = directive.precision ?? 10
         guard (2...36).contains(base) else { throw failure("the base is 2 to 36") }
-        guard number.magnitude.bitWidth <= BigIntegerLimits.digits * 3 else { throw .memoryLimit }
+        guard number.bitWidth <= BigIntegerLimits.digits * 3 else { throw .memoryLimit }
         let isUpper = [UInt8(ascii: "B"), UInt8(ascii: "X"), UInt8(ascii: "#")].contains(directive.letter)
-        if number.sign == .minus { field.append(UInt8(ascii: "-")) }
+        if number.isNegative { field.append(UInt8(ascii: "-")) }
         switch directive.letter {
         case UInt8(ascii: "x"), UInt8(ascii: "X"): try appendString(try next(), depth: 0)
         case UInt8(ascii: "#"), UInt8(ascii: "+"):
@@ -283,6 +282,6 @@ extension Formatter {
             field.append(UInt8(ascii: "#"))
         default: break
         }
-        field.append(String(number.magnitude, radix: base, uppercase: isUpper))
+        field.append(number.digits(radix: base, uppercase: isUpper))
     }
 }

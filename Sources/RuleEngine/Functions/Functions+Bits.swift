@@ -1,4 +1,3 @@
-internal import BigInt
 internal import Buffers
 
 // Integers as two's complement of any size, and the sizes of strings. [EMQX rule-sql: bits]
@@ -11,11 +10,11 @@ extension FunctionTable {
             examples: [.init("bitnot(10)", "-11"), .init("bitnot(18446744073709551615)", "-18446744073709551616")],
             body: { arguments, context throws(EvaluationError) in
                 if arguments[0].kind == .integer { return .integer(~arguments[0].integer) }
-                return try context.arena.integer(-(try arguments.bigInteger(0, of: "bitnot")) - 1)
+                return try context.arena.integer(~(try arguments.bigInteger(0, of: "bitnot")))
             }),
-        operation("bitand", "The bits set in both.", ("bitand(12, 10)", "8"), { $0 & $1 }, BigBits.and),
-        operation("bitor", "The bits set in one of both.", ("bitor(12, 10)", "14"), { $0 | $1 }, BigBits.or),
-        operation("bitxor", "The bits that differ.", ("bitxor(12, 10)", "6"), { $0 ^ $1 }, BigBits.xor),
+        operation("bitand", "The bits set in both.", ("bitand(12, 10)", "8"), { $0 & $1 }),
+        operation("bitor", "The bits set in one of both.", ("bitor(12, 10)", "14"), { $0 | $1 }),
+        operation("bitxor", "The bits that differ.", ("bitxor(12, 10)", "6"), { $0 ^ $1 }),
     ]
 
     private static let shifts: [FunctionEntry] = [
@@ -56,18 +55,18 @@ extension FunctionTable {
 
 extension FunctionTable {
     private static func operation(
-        _ name: String, _ doc: String, _ example: (String, String), _ small: @escaping @Sendable (Int, Int) -> Int,
-        _ big: @escaping @Sendable (BigInt, BigInt) -> BigInt
+        _ name: String, _ doc: String, _ example: (String, String), _ combine: @escaping @Sendable (Int, Int) -> Int
     ) -> FunctionEntry {
         FunctionEntry(
             name, .bits, [.init("a", .integer), .init("b", .integer)], returns: .integer, doc: doc,
             examples: [.init(example.0, example.1), .init("\(name)(1.0, 1)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 if arguments[0].kind == .integer, arguments[1].kind == .integer {
-                    return .integer(small(arguments[0].integer, arguments[1].integer))
+                    return .integer(combine(arguments[0].integer, arguments[1].integer))
                 }
                 let left = try arguments.bigInteger(0, of: name)
-                return try context.arena.integer(big(left, try arguments.bigInteger(1, of: name)))
+                return try context.arena.integer(
+                    left.combined(with: try arguments.bigInteger(1, of: name), by: combine))
             })
     }
 
@@ -76,52 +75,17 @@ extension FunctionTable {
         _ name: String, _ arguments: Arguments, left distance: Int, _ arena: Arena
     ) throws(EvaluationError) -> Value {
         let value = arguments[0]
+        if value.kind == .integer {
+            // A negative distance shifts to the right, and rounds down.
+            let shifted = value.integer << distance
+            if distance <= 0 || shifted >> distance == value.integer { return .integer(shifted) }
+        }
         let number = try arguments.bigInteger(0, of: name)
-        if number == 0 { return value }
         if distance >= 0 {
             guard distance <= BigIntegerLimits.words * UInt.bitWidth else { throw .memoryLimit }
             return try arena.integer(number << distance)
         }
-        if value.kind == .integer { return .integer(value.integer >> Swift.min(distance.magnitude, 63)) }
-        // Two's complement rounds down: ~(~a >> n) for a negative a.
         let places = Int(Swift.min(distance.magnitude, UInt(BigIntegerLimits.words * UInt.bitWidth)))
-        guard number < 0 else { return try arena.integer(BigInt(number.magnitude >> places)) }
-        return try arena.integer(-BigInt((number.magnitude - 1) >> places) - 1)
+        return try arena.integer(number >> places)
     }
-}
-
-/// Operations on two's complement of any size, by those on magnitudes: `~a` is `-a - 1`, so a negative number is the
-/// complement of a magnitude. (BigInt's own operators lose bits where both are negative and of different lengths.)
-private enum BigBits {
-    static func and(_ a: BigInt, _ b: BigInt) -> BigInt {
-        switch (a < 0, b < 0) {
-        case (false, false): BigInt(a.magnitude & b.magnitude)
-        case (false, true): BigInt(without(a.magnitude, complement(b)))
-        case (true, false): BigInt(without(b.magnitude, complement(a)))
-        case (true, true): negative(complement(a) | complement(b))
-        }
-    }
-
-    static func or(_ a: BigInt, _ b: BigInt) -> BigInt {
-        switch (a < 0, b < 0) {
-        case (false, false): BigInt(a.magnitude | b.magnitude)
-        case (false, true): negative(without(complement(b), a.magnitude))
-        case (true, false): negative(without(complement(a), b.magnitude))
-        case (true, true): negative(complement(a) & complement(b))
-        }
-    }
-
-    static func xor(_ a: BigInt, _ b: BigInt) -> BigInt {
-        let bits = (a < 0 ? complement(a) : a.magnitude) ^ (b < 0 ? complement(b) : b.magnitude)
-        return (a < 0) == (b < 0) ? BigInt(bits) : negative(bits)
-    }
-
-    /// The bits of `a` that are not in `b`.
-    private static func without(_ a: BigUInt, _ b: BigUInt) -> BigUInt { a - (a & b) }
-
-    /// `~a` of a negative number.
-    private static func complement(_ a: BigInt) -> BigUInt { a.magnitude - 1 }
-
-    /// The negative number whose complement is a magnitude.
-    private static func negative(_ bits: BigUInt) -> BigInt { -BigInt(bits) - 1 }
 }

@@ -1,4 +1,3 @@
-import BigInt
 internal import Buffers
 
 // One type to another. [EMQX rule-sql: conversion]
@@ -121,8 +120,8 @@ private enum Conversions {
     private static func floor(_ value: Double, _ arena: Arena) throws(EvaluationError) -> Value {
         let whole = value.rounded(.down)
         if let small = Int(exactly: whole) { return .integer(small) }
-        guard let big = BigInt(exactly: whole) else { throw .arithmetic("int: the float is not finite") }
-        return try arena.integer(big)
+        guard whole.isFinite else { throw .arithmetic("int: the float is not finite") }
+        return try arena.integer(BigInteger(truncating: whole))
     }
 
     static func float(_ arguments: Arguments, _ context: EvaluationContext) throws(EvaluationError) -> Value {

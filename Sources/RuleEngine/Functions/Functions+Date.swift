@@ -1,4 +1,3 @@
-internal import BigInt
 internal import Buffers
 
 // Moments as numbers and text. The clock is the context's; sub-second digits and calendars are counted here.
@@ -191,7 +190,8 @@ extension Moment {
     /// The count of units since 1970, of any size, rounded down.
     fileprivate func value(in unit: TimeUnit, _ arena: Arena) throws(EvaluationError) -> Value {
         if let count = count(in: unit) { return .integer(count) }
-        return try arena.integer(BigInt(seconds) * BigInt(unit.perSecond) + BigInt(nanosecond / unit.nanoseconds))
+        return try arena.integer(
+            BigInteger(seconds) * BigInteger(unit.perSecond) + BigInteger(nanosecond / unit.nanoseconds))
     }
 }
 

@@ -1,4 +1,3 @@
-internal import BigInt
 internal import Glibc
 
 // Numbers in, numbers out; what lies outside of a function's domain or overflows raises. [EMQX rule-sql: math]
@@ -32,10 +31,11 @@ extension FunctionTable {
             body: { arguments, context throws(EvaluationError) in
                 let value = arguments[0]
                 if value.kind == .float { return .float(value.float.magnitude) }
-                guard let whole = BigInt(value) else {
+                if value.kind == .integer, value.integer != .min { return .integer(Swift.abs(value.integer)) }
+                guard let whole = BigInteger(value) else {
                     throw .badArgument(function: "abs", reason: "takes a number, not \(value.kind)")
                 }
-                return try context.arena.integer(BigInt(whole.magnitude))
+                return try context.arena.integer(whole.magnitude)
             }),
     ]
 
@@ -117,7 +117,7 @@ extension FunctionTable {
                 let whole = try Operators.double(name, value).rounded(rule)
                 if let small = Int(exactly: whole) { return .integer(small) }
                 // Floats are finite, see ``Value/Kind/float``.
-                return try context.arena.integer(BigInt(whole))
+                return try context.arena.integer(BigInteger(truncating: whole))
             })
     }
 }

@@ -1,4 +1,3 @@
-internal import BigInt
 internal import Buffers
 
 extension FunctionTable {
@@ -118,13 +117,12 @@ struct BitRange {
                 return .integer(count == 0 ? 0 : Int(bitPattern: word << unused) >> Int(unused))
             }
             if let small = Int(exactly: word) { return .integer(small) }
-            return try arena.integer(BigInt(word))
+            return try arena.integer(BigInteger(words: [word]))
         }
         guard count <= BigIntegerLimits.words * UInt.bitWidth else { throw .memoryLimit }
-        let magnitude = BigUInt(words: (0..<(count + 63) / 64).map { word($0, isLittle: isLittle) })
-        let value = BigInt(magnitude)
-        guard isSigned, magnitude.bitWidth == count else { return try arena.integer(value) }
-        return try arena.integer(value - BigInt(1) << count)
+        let value = BigInteger(words: (0..<(count + 63) / 64).map { word($0, isLittle: isLittle) })
+        guard isSigned, value.bitWidth == count else { return try arena.integer(value) }
+        return try arena.integer(value - BigInteger(1) << count)
     }
 
     /// - Returns: nil for bits that are no finite float of 16, 32 or 64 bits.

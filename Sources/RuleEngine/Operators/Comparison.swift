@@ -1,4 +1,3 @@
-import BigInt
 internal import Buffers
 import Topics
 
@@ -181,8 +180,8 @@ extension Operators {
     }
 
     private static func bigOrder(_ a: Value, _ b: Value) -> Int {
-        guard let left = BigInt(a), let right = BigInt(b) else { return 0 }
-        return left < right ? -1 : left == right ? 0 : 1
+        guard let left = BigInteger(a), let right = BigInteger(b) else { return 0 }
+        return left.order(right)
     }
 
     /// Exact, also where a double cannot hold the integer.
@@ -191,8 +190,11 @@ extension Operators {
             let value = Double(integer.integer)
             return value < float ? -1 : value == float ? 0 : 1
         }
-        guard let value = BigInt(integer) else { return 0 }
-        let whole = BigInt(float)
+        if integer.kind == .integer, let whole = Int(exactly: float.rounded(.towardZero)), whole != integer.integer {
+            return integer.integer < whole ? -1 : 1
+        }
+        guard let value = BigInteger(integer) else { return 0 }
+        let whole = BigInteger(truncating: float)
         if value != whole { return value < whole ? -1 : 1 }
         let fraction = float - float.rounded(.towardZero)
         return fraction > 0 ? -1 : fraction < 0 ? 1 : 0

@@ -1,4 +1,3 @@
-import BigInt
 internal import Buffers
 
 /// The arithmetic operators. Integers never overflow, they grow; floats that would, raise. [EMQX rule-sql: operators]
@@ -52,7 +51,7 @@ package enum Operators {
             let (quotient, overflow) = a.integer.dividedReportingOverflow(by: b.integer)
             if !overflow { return .integer(quotient) }
         }
-        guard let dividend = BigInt(a), let divisor = BigInt(b) else { throw notANumber("div", a) }
+        guard let dividend = BigInteger(a), let divisor = BigInteger(b) else { throw notANumber("div", a) }
         return try arena.integer(dividend / divisor)
     }
 
@@ -62,7 +61,7 @@ package enum Operators {
         if a.kind == .integer, b.kind == .integer {
             return .integer(b.integer == -1 ? 0 : a.integer % b.integer)
         }
-        guard let dividend = BigInt(a), let divisor = BigInt(b) else { throw notANumber("mod", a) }
+        guard let dividend = BigInteger(a), let divisor = BigInteger(b) else { throw notANumber("mod", a) }
         return try arena.integer(dividend % divisor)
     }
 
@@ -72,7 +71,7 @@ package enum Operators {
         case .float: return .float(-a.float)
         case .integer where a.integer != Int.min: return .integer(-a.integer)
         default:
-            guard let value = BigInt(a) else { throw notANumber("-", a) }
+            guard let value = BigInteger(a) else { throw notANumber("-", a) }
             return try arena.integer(-value)
         }
     }
@@ -83,14 +82,14 @@ extension Operators {
     @inline(never)
     private static func numbers(
         _ name: String, _ a: Value, _ b: Value, _ arena: Arena,
-        _ integers: (BigInt, BigInt) -> BigInt, _ floats: (Double, Double) -> Double
+        _ integers: (BigInteger, BigInteger) -> BigInteger, _ floats: (Double, Double) -> Double
     ) throws(EvaluationError) -> Value {
         if a.kind == .float || b.kind == .float {
             let left = try double(name, a)
             return try finite(name, floats(left, try double(name, b)))
         }
-        guard let left = BigInt(a) else { throw notANumber(name, a) }
-        guard let right = BigInt(b) else { throw notANumber(name, b) }
+        guard let left = BigInteger(a) else { throw notANumber(name, a) }
+        guard let right = BigInteger(b) else { throw notANumber(name, b) }
         return try arena.integer(integers(left, right))
     }
 
@@ -104,21 +103,11 @@ extension Operators {
         case .float: return value.float
         case .integer: return Double(value.integer)
         default:
-            guard let big = BigInt(value) else { throw notANumber(name, value) }
-            let double = nearest(big)
+            guard let big = BigInteger(value) else { throw notANumber(name, value) }
+            let double = big.nearestDouble
             guard double.isFinite else { throw .arithmetic("\(name): the integer is beyond the range of a float") }
             return double
         }
-    }
-
-    /// The float next to an integer: its first 64 bits, the last of which stands for all that follow, are rounded once.
-    private static func nearest(_ integer: BigInt) -> Double {
-        let magnitude = integer.magnitude
-        let rest = max(0, magnitude.bitWidth - 64)
-        var first = UInt64(truncatingIfNeeded: magnitude >> rest)
-        if magnitude.trailingZeroBitCount < rest { first |= 1 }
-        let double = Double(sign: .plus, exponent: rest, significand: Double(first))
-        return integer.sign == .minus ? -double : double
     }
 
     /// - Throws: ``EvaluationError/arithmetic(_:)`` when there is no such float.

@@ -1,4 +1,3 @@
-package import BigInt
 package import Buffers
 
 /// Integers have no size limit in the language; one evaluation has: results of more than 4,096 bits raise
@@ -9,29 +8,20 @@ package enum BigIntegerLimits {
     package static let digits = 1234
 }
 
-extension BigInt {
-    /// The value of an integer or a big integer; nil for other kinds.
-    package init?(_ value: Value) {
-        switch value.kind {
-        case .integer: self.init(value.integer)
-        case .bigInteger:
-            self.init(sign: value.flag == 1 ? .minus : .plus, magnitude: BigUInt(words: value.magnitude))
-        default: return nil
-        }
-    }
-}
-
 extension Arena {
     /// An integer of the narrower kind that holds it.
-    package func integer(_ value: BigInt) throws(EvaluationError) -> Value {
-        if let small = Int(exactly: value) { return .integer(small) }
-        let magnitude = value.magnitude.words
+    func integer(_ value: BigInteger) throws(EvaluationError) -> Value {
+        let magnitude = value.words
+        if magnitude.count <= 1 {
+            let low = Int128(magnitude.first ?? 0)
+            if let small = Int(exactly: value.isNegative ? -low : low) { return .integer(small) }
+        }
         guard magnitude.count <= BigIntegerLimits.words else { throw .memoryLimit }
         let words = try allocate(UInt.self, count: magnitude.count)
         _ = words.initialize(from: magnitude)
         return Value(
             kind: .bigInteger, bits: Value.address(UnsafeRawPointer(words.baseAddress)), count: UInt32(words.count),
-            flag: value.sign == .minus ? 1 : 0)
+            flag: value.isNegative ? 1 : 0)
     }
 
     /// An integer from its decimal digits.
@@ -44,11 +34,11 @@ extension Arena {
         guard let (isNegative, words) = BigIntegerText.words(text) else {
             throw .badArgument(function: "int", reason: "is no decimal number")
         }
-        return try integer(BigInt(sign: isNegative ? .minus : .plus, magnitude: BigUInt(words: words)))
+        return try integer(BigInteger(isNegative: isNegative, words: words))
     }
 }
 
-/// Between decimal digits and words, nineteen digits at a time: BigInt takes fifty times as long for numbers of this size.
+/// Between decimal digits and words, nineteen digits at a time.
 enum BigIntegerText {
     private static let chunkDigits = 19
     private static let chunk: UInt = 10_000_000_000_000_000_000

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import RuleEngine
 import Sinks
@@ -99,7 +100,7 @@ enum RepublishFields {
             }
         ) { text, scalar in
             if let literal = accepts(scalar) { return literal }
-            return text.contains("${") ? .template(text) : nil
+            return text.hasSubstring("${") ? .template(text) : nil
         }
     }
 
@@ -139,7 +140,7 @@ enum RepublishFields {
         ]
     ) { values, context in
         let name = values[topic]
-        if !name.contains("${"), name.contains("#") || name.contains("+") {
+        if !name.hasSubstring("${"), name.hasSubstring("#") || name.hasSubstring("+") {
             context.report(
                 values.problem(
                     .badValue, "a message has one topic: \"\(name)\" is a filter",

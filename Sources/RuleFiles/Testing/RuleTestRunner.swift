@@ -95,8 +95,8 @@ package struct RuleTestRunner {
         for object in documents.objects where object.kind == .rule {
             let tests = (object.node["tests"]?.items ?? []).enumerated().map { index, node in
                 (node: node, number: index + 1, name: node["name"]?.text ?? "\(index + 1)")
-            }.filter { test in filter.map { object.name.contains($0) || test.name.contains($0) } ?? true }
-            guard !tests.isEmpty || filter.map({ object.name.contains($0) }) ?? true else { continue }
+            }.filter { test in filter.map { object.name.hasSubstring($0) || test.name.hasSubstring($0) } ?? true }
+            guard !tests.isEmpty || filter.map({ object.name.hasSubstring($0) }) ?? true else { continue }
             for test in tests {
                 let start = ContinuousClock.now
                 let (failures, expect, seen) =

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 
 /// Hides secrets in a definition before anything is rendered from it, so that no encoding reveals one and rows stay as they are.
@@ -21,7 +22,7 @@ package enum TemplateMask {
         if key == "body" { return masked(body: text) }
         guard isFree || urlKeys.contains(key) else { return text }
         // With a scheme, a password and a query are recognised.
-        let prefix = isFree || text.contains("://") && key != "path" ? "" : "http://"
+        let prefix = isFree || text.hasSubstring("://") && key != "path" ? "" : "http://"
         return URLText.withoutPassword(prefix + text).map { String($0.dropFirst(prefix.count)) } ?? text
     }
 
@@ -111,6 +112,6 @@ package enum TemplateMask {
         let rest =
             text.hasPrefix("Bearer ") || text.hasPrefix("Basic ") ? text.drop { $0 != " " }.dropFirst() : text[...]
         return (inTemplate ? ["${"] : ["${env:", "${file:", "${var:"]).contains(where: rest.hasPrefix)
-            && rest.firstIndex(of: "}") == rest.indices.last && !rest.contains(":-")
+            && rest.firstIndex(of: "}") == rest.indices.last && !rest.hasSubstring(":-")
     }
 }

@@ -117,7 +117,7 @@ package struct DeadLetterFilter: Sendable {
     func matches(_ letter: DeadLetter) -> Bool {
         guard letter.time >= since, letter.time <= until else { return false }
         if let sink, letter.sink != sink, letter.sink.drop(while: { $0 != ":" }).dropFirst() != sink { return false }
-        if let cause, !letter.cause.lowercased().contains(cause.lowercased()) { return false }
+        if let cause, !letter.cause.lowercased().hasSubstring(cause.lowercased()) { return false }
         if let exactCause, letter.cause != exactCause { return false }
         guard let id = id?.lowercased() else { return true }
         return id == "\(letter.number)" || id == letter.deliveryID || id == letter.messageID?.lowercased()

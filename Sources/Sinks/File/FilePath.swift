@@ -39,7 +39,7 @@ struct FilePath: Sendable {
             whole = settings.baseDirectory + "/" + settings.path
         }
         let components = Self.components(whole).filter { !$0.isEmpty && $0 != "." }
-        let fixed = components.prefix { !$0.contains("${") && !$0.contains("%") }.count
+        let fixed = components.prefix { !$0.hasSubstring("${") && !$0.hasSubstring("%") }.count
         let split = min(fixed, components.count - 1)
         guard split >= 0 else { throw SinkFailure("the path must name a file") }
         directory = components[..<split].reduce("") { $0 + "/" + $1 }

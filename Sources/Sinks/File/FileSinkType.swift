@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 import RuleEngine
 
@@ -20,7 +21,7 @@ struct FileSinkType: SinkType {
 
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? {
         let path = action.values[Fields.path]
-        return path.contains("${") || path.contains("%") ? nil : action.values.node(Fields.path)
+        return path.hasSubstring("${") || path.hasSubstring("%") ? nil : action.values.node(Fields.path)
     }
 
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {

@@ -1,3 +1,4 @@
+import Buffers
 import ConfigSchema
 
 /// An absolute `http` or `https` URL, taken apart.
@@ -21,11 +22,12 @@ package struct HTTPURL: Sendable, Hashable, CustomStringConvertible {
         authority = String(rest[..<end])
         path = String(rest[end...])
         if path.hasPrefix("?") { path = "/" + path }
-        guard !path.contains("#"), Self.isAuthority(authority) else { return nil }
+        guard !path.hasSubstring("#"), Self.isAuthority(authority) else { return nil }
     }
 
     private static func isAuthority(_ text: String) -> Bool {
-        guard !text.isEmpty, !text.contains("@"), !text.contains("${"), text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F })
+        guard !text.isEmpty, !text.hasSubstring("@"), !text.hasSubstring("${"),
+            text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F })
         else { return false }
         let host: Substring
         var port: Substring = "0"

@@ -17,12 +17,12 @@ struct WebhookURL: Sendable {
     var placeholders: [Template.Placeholder] { target.placeholders }
 
     init(_ settings: WebhookSettings) throws(SinkFailure) {
-        guard settings.path.isEmpty || !settings.url.contains("?") else {
+        guard settings.path.isEmpty || !settings.url.hasSubstring("?") else {
             throw SinkFailure("the URL has a query and the action has a path; write the query into the path")
         }
-        guard !settings.url.contains("#") else { throw SinkFailure("the URL must not have a fragment") }
+        guard !settings.url.hasSubstring("#") else { throw SinkFailure("the URL must not have a fragment") }
         let (origin, connectorPath) = Self.split(settings.url)
-        guard !origin.contains("${") else { throw SinkFailure("the host of a webhook takes no placeholder") }
+        guard !origin.hasSubstring("${") else { throw SinkFailure("the host of a webhook takes no placeholder") }
         let fixed = Self.fixedPrefix(of: connectorPath)
         do { address = try HTTPAddress(origin + Self.encodingLiterals(fixed, settings.extensions)) } catch {
             throw SinkFailure(error.reason)

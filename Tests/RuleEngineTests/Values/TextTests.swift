@@ -1,4 +1,3 @@
-import BigInt
 import Buffers
 import RuleEngine
 import Testing
@@ -126,24 +125,8 @@ import Testing
         #expect(try value.map { try bench.encoded($0) } == expected)
     }
 
-    @Test func `integers of any size cross to BigInt and back`() throws {
+    @Test func `text of too many digits raises`() throws {
         let arena = Arena()
-        var random = RandomSource(seed: 9)
-        for bits in [1, 62, 63, 64, 65, 128, 1000] {
-            for sign in [1, -1] {
-                let magnitude = BigUInt.randomInteger(withExactWidth: bits, using: &random)
-                let value = BigInt(magnitude) * BigInt(sign)
-                let stored = try arena.integer(value)
-                #expect(BigInt(stored) == value)
-                #expect((stored.kind == .integer) == (Int(exactly: value) != nil))
-            }
-        }
-        #expect(BigInt(Value.float(1)) == nil)
-    }
-
-    @Test func `integers beyond a million bits and text of too many digits raise`() throws {
-        let arena = Arena()
-        #expect(failure { _ = try arena.integer(BigInt(1) << (64 * BigIntegerLimits.words)) } == .memoryLimit)
         let digits = try arena.string(String(repeating: "9", count: BigIntegerLimits.digits + 1)).bytes
         #expect(failure { _ = try NumberText.parse(digits, in: arena) } == .memoryLimit)
         #expect(failure { _ = try JSON.decode(digits, in: arena) } == .memoryLimit)

@@ -1,3 +1,4 @@
+import Buffers
 package import ConfigSchema
 import RuleEngine
 
@@ -26,7 +27,8 @@ package struct RuleTestUpdate {
             return
         }
         var proposals = trials.filter { trial in
-            let isChosen = filter.map { trial.result.rule.contains($0) || trial.result.name.contains($0) } ?? true
+            let isChosen =
+                filter.map { trial.result.rule.hasSubstring($0) || trial.result.name.hasSubstring($0) } ?? true
             return isChosen && !trial.result.passed
         }.map { Proposal($0) }
         for source in sources { add(source, proposals) }

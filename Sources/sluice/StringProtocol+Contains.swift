@@ -1,1 +1,0 @@
-../RuleEngine/Text/StringProtocol+Contains.swift
