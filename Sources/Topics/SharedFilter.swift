@@ -25,6 +25,13 @@ package struct SharedFilter: Hashable, Sendable {
         self.filter = filter
     }
 
+    /// False for a text that begins with `$share/` and lacks a group or has a wildcard in it. [MQTT-4.8.2-2]
+    package static func hasValidGroup(_ text: String) -> Bool {
+        guard text.utf8.starts(with: "$share/".utf8) else { return true }
+        guard let group = SharedFilter(text)?.group else { return false }
+        return !group.isEmpty && !group.utf8.contains { "+#".utf8.contains($0) }
+    }
+
     package static func == (a: SharedFilter, b: SharedFilter) -> Bool {
         ByteString(a.group) == ByteString(b.group) && ByteString(a.filter) == ByteString(b.filter)
     }

@@ -64,8 +64,10 @@ package final class TopicIndex<Element> {
 
     // MARK: Filters
 
-    /// Adds an element under a valid filter.
+    /// Adds an element under a filter. An invalid filter matches nothing, so its element is not added: labels treat
+    /// every `+` and `#` as a wildcard.
     package func insert(_ element: Element, filter: Bytes) {
+        guard TopicSyntax.isFilter(filter) else { return }
         let node = makeNode(filter)
         if node.pointee.elements.isEmpty { filterCount += 1 }
         node.pointee.append(element)

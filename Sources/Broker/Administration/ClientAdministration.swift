@@ -58,8 +58,7 @@ package struct ClientAdministration: Sendable {
         _ connection: Connection, to wanted: SubscriptionStatus, session: Session, on shard: Shard
     ) -> String? {
         guard ExclusiveFilter.inner(wanted.filter) == nil else { return "only the client can subscribe exclusively" }
-        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength,
-            !wanted.filter.hasPrefix("$share/") || SharedFilter(wanted.filter) != nil
+        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength
         else { return ReasonCode.topicFilterInvalid.eventName }
         if let refusal = shard.handlers.subscriptions.refusal(of: wanted.filter, in: session) {
             return refusal.eventName

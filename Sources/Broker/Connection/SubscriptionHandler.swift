@@ -65,9 +65,10 @@ final class SubscriptionHandler {
         var added: [(Subscription, isNew: Bool)] = []
         var reasons = packet.subscriptions.enumerated().map { index, entry -> ReasonCode in
             if let refusal = refusal(of: entry.filter, in: session) ?? denied[index] { return refusal }
-            guard let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher) else {
-                return .topicFilterInvalid
-            }
+            guard let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher),
+                SharedFilter.hasValidGroup(filter),
+                withBytes(Subscription.topicFilter(of: filter), TopicSyntax.isFilter)
+            else { return .topicFilterInvalid }
             // A bridge retains what this broker retains, and does not get its own messages back.
             let options = DeliveryOptions(
                 // [MQTT-3.2.2-10]
@@ -93,6 +94,7 @@ final class SubscriptionHandler {
     /// Why the node's settings do not allow a subscription; nil if they do.
     func refusal(of filter: String, in session: Session) -> ReasonCode? {
         let settings = context.settings
+        guard SharedFilter.hasValidGroup(filter) else { return .topicFilterInvalid }
         if SharedFilter(filter) != nil, !settings.sharedSubscription { return .sharedSubscriptionsNotSupported }
         if ExclusiveFilter.inner(filter) != nil, !settings.topics.exclusiveSubscription { return .topicFilterInvalid }
         return withBytes(Subscription.topicFilter(of: filter)) { bytes in
@@ -260,7 +262,7 @@ final class SubscriptionHandler {
                 ("${clientid}", session.clientID), ("${username}", session.username),
                 ("${host}", connection.endpoints.peerHost), ("${port}", String(connection.endpoints.peerPort)),
             ])
-        guard let filter, filter.utf8.count <= 65_535 else { return nil }
+        guard let filter, filter.utf8.count <= 65_535, SharedFilter.hasValidGroup(filter) else { return nil }
         let isValid = withBytes(Subscription.topicFilter(of: filter)) {
             TopicSyntax.isFilter($0) && TopicSyntax.levels($0) <= context.settings.maxTopicLevels
         }

@@ -64,7 +64,7 @@ extension CompiledRule {
     var topicNames: [String] {
         topics.compactMap { topic in
             switch topic {
-            case .filter(let filter): filter
+            case .filter(let filter), .invalid(let filter): filter
             case .event(let event): event.topics.first
             }
         }

@@ -78,7 +78,7 @@ extension Compiler {
         var plan = RulePlan()
         for topic in topics {
             switch topic {
-            case .filter(let filter): plan.filters.append(filter)
+            case .filter(let filter), .invalid(let filter): plan.filters.append(filter)
             case .event(let event): plan.events.append(event.rawValue)
             }
         }

@@ -5,6 +5,8 @@ import Topics
 package enum RuleTopic: Hashable, Sendable {
     /// Publishes to topics that match.
     case filter(String)
+    /// Text that is not a topic filter. It matches nothing.
+    case invalid(String)
     case event(EventName)
 }
 
@@ -21,19 +23,21 @@ extension RuleTopic {
             )
         }
         if text.hasPrefix("$events/") { return resolveEvent(text, topic.span) }
+        let isValid = bytes(of: text, TopicSyntax.isFilter)
+        let entry: RuleTopic = isValid ? .filter(text) : .invalid(text)
         if let inner = filter(behindPrefixOf: text) {
             let problem = "`\(text)` is how a client subscribes, not a topic of messages"
-            return ([.filter(text)], Diagnostic(.neverMatches, topic.span, problem, hint: "FROM \"\(inner)\""))
+            return ([entry], Diagnostic(.neverMatches, topic.span, problem, hint: "FROM \"\(inner)\""))
         }
         if let lookalike = LookalikeFilter.diagnostic(text, topic.span, quote: "\"") {
-            return ([.filter(text)], lookalike)
+            return ([entry], lookalike)
         }
-        guard bytes(of: text, TopicSyntax.isFilter) else {
+        guard isValid else {
             let hint = "`#` stands alone at the end, `+` stands for a whole level"
             let problem = "`\(text)` is no valid topic filter and matches nothing"
-            return ([.filter(text)], Diagnostic(.neverMatches, topic.span, problem, hint: hint))
+            return ([entry], Diagnostic(.neverMatches, topic.span, problem, hint: hint))
         }
-        return ([.filter(text)], likeEvent(topic))
+        return ([entry], likeEvent(topic))
     }
 
     /// What is subscribed to by way of `$share/group/…` and the like; nil for any other filter.

@@ -51,6 +51,7 @@ package struct RuleSample: Sendable {
         rule.topics.contains { entry in
             switch entry {
             case .event(let event): return event == self.event
+            case .invalid: return false
             case .filter(let filter):
                 guard event == .messagePublish,
                     case .string(let bytes)? = columns.first(where: { $0.name == "topic" })?.value

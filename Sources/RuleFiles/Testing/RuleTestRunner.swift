@@ -241,6 +241,7 @@ extension CompiledRule {
         return topics.contains { entry in
             switch entry {
             case .event(let entry): return entry == event
+            case .invalid: return false
             case .filter(let filter):
                 guard event == .messagePublish else { return false }
                 var filter = filter

@@ -24,6 +24,7 @@ package final class StatementComparison {
         statements = [statement, previous].compactMap { $0 }.map { ($0.rule, $0.makeContext(0)) }
         for topic in Set(statements.flatMap(\.rule.topics)) {
             switch topic {
+            case .invalid: break
             case .filter(let filter): filters.append(filter)
             case .event(let event): events.append(event.rawValue)
             }

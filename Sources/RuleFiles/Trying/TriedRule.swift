@@ -149,6 +149,7 @@ package struct TriedRule {
         let wanted = rule.topics.map { topic in
             switch topic {
             case .filter(let filter): "\"\(filter)\""
+            case .invalid(let text): "nothing for the invalid filter \"\(text)\""
             case .event(let event): "the event \(event.rawValue)"
             }
         }.joined(separator: ", ")

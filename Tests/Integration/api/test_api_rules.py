@@ -320,3 +320,15 @@ def test_rules_of_a_lone_node_run_as_soon_as_it_founds_a_cluster_and_guard_a_joi
     refused = founder.ctl("cluster", "join", cluster("n1").mesh, check=False)
     assert refused.returncode == 5 and "--discard" in refused.stderr
     founder.terminate()
+
+
+def test_an_invalid_filter_matches_nothing(sluice, client):
+    node = serve(sluice)
+    filters = {"inner": "s/#/temp", "suffix": "s/a#", "plus": "s/a+/x", "list": "s/#, t/#", "valid": "s/+/x"}
+    for rule, text in filters.items():
+        node.api.post("rules", {"id": rule, "sql": f'SELECT topic FROM "{text}"', "actions": []}, 201)
+    client(node, "c").publish("s/a/x", "1", qos=1)
+    wait_for(lambda: node.api.get("rules/valid/metrics")["metrics"]["matched"])
+    assert [rule for rule in filters if node.api.get(f"rules/{rule}/metrics")["metrics"]["matched"]] == ["valid"]
+    for text in ("s/#/temp", "$share/+/s", "$share//s"):
+        node.api.post("clients/c/subscribe", {"topic": text}, 400)
