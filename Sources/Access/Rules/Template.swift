@@ -89,6 +89,31 @@ struct Template: Sendable, Equatable {
         return result
     }
 
+    /// Calls `body` with the text for a client, on the stack if it is short. Nil when the client lacks a value.
+    func withRendered<Result>(_ client: ClientAccess, _ body: (Bytes) -> Result) -> Result? {
+        if let constant { return constant.withUnsafeBytes(body) }
+        var count = 0
+        for piece in pieces {
+            switch piece {
+            case .text(let text): count += text.count
+            case .value(let placeholder):
+                guard let value = client.value(of: placeholder) else { return nil }
+                count += value.utf8.count
+            }
+        }
+        return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: max(count, 1)) { buffer in
+            var end = 0
+            for piece in pieces {
+                switch piece {
+                case .text(let text): end = buffer[end...].initialize(fromContentsOf: text)
+                case .value(let placeholder):
+                    end = buffer[end...].initialize(fromContentsOf: (client.value(of: placeholder) ?? "").utf8)
+                }
+            }
+            return body(Bytes(start: buffer.baseAddress, count: end))
+        }
+    }
+
     /// Whether the text with the client's values is this level of a topic; without allocating.
     func equals(_ word: Bytes, _ client: ClientAccess) -> Bool {
         var position = 0

@@ -3,8 +3,9 @@ import Topics
 
 /// The topics that a rule speaks of: a filter whose levels may hold `${clientid}` and the like, or with `eq ` one text.
 ///
-/// The pattern is cut into levels first and the values are put in afterwards, and compared as text. So a value with `+`,
-/// `#` or `/` in it never becomes a wildcard or another level: no topic matches it. [CVE-2017-7650]
+/// For a rule that allows, the pattern is cut into levels first and the values are compared as text, so a value with
+/// `+`, `#` or `/` matches no topic. [CVE-2017-7650] For a rule that denies, the values are put in first, as in EMQX, so
+/// no name escapes the rule.
 package struct TopicPattern: Sendable, Equatable {
     enum Level: Sendable, Equatable {
         case literal([UInt8])
@@ -14,6 +15,8 @@ package struct TopicPattern: Sendable, Equatable {
     }
 
     let levels: [Level]
+    /// All levels as one text.
+    private let whole: Template
     /// `eq a/#`: this very text and nothing that it would match. [EMQX acl: eq]
     let exact: [UInt8]?
 
@@ -22,6 +25,7 @@ package struct TopicPattern: Sendable, Equatable {
         if text.hasPrefix("eq ") {
             exact = String(text.dropFirst(3)).bytes
             levels = []
+            whole = try Template("")
             return
         }
         exact = nil
@@ -42,6 +46,7 @@ package struct TopicPattern: Sendable, Equatable {
             }
         }
         self.levels = levels
+        whole = try Template(text)
     }
 
     /// Whether every topic that the topic or filter stands for is the pattern's: what a rule that allows must say.
@@ -72,46 +77,29 @@ package struct TopicPattern: Sendable, Equatable {
     /// reach the client.
     package func overlaps(_ filter: Bytes, for client: ClientAccess) -> Bool {
         if let exact { return exact.elementsEqual(filter) }
-        var words = Words(filter)
-        for (index, level) in levels.enumerated() {
-            let word = words.next()
-            if case .multi = level { return index > 0 || !(word.map(Self.isSystem) ?? false) }
-            guard let word else { return false }
-            if Self.isMulti(word) { return (index > 0 || !startsWithSystem(client)) && canMatch(client) }
-            switch level {
-            case .single: guard index > 0 || !Self.isSystem(word) else { return false }
-            case .literal(let text):
-                guard text.elementsEqual(word) || Self.isSingle(word) && (index > 0 || text.first != Self.dollar)
-                else { return false }
-            case .template(let template):
-                guard let text = template.render(client), Self.isLevel(text),
-                    text.elementsEqual(word) || Self.isSingle(word) && (index > 0 || text.first != Self.dollar)
-                else { return false }
-            case .multi: return true
+        return whole.withRendered(client) { Self.overlap($0, filter) } ?? false
+    }
+
+    private static func overlap(_ one: Bytes, _ other: Bytes) -> Bool {
+        var left = Words(one)
+        var right = Words(other)
+        var isFirst = true
+        while true {
+            switch (left.next(), right.next()) {
+            case (nil, nil): return true
+            // `a/#` matches `a` too. [MQTT-4.7.1-2]
+            case (let word?, nil), (nil, let word?): return isMulti(word)
+            case (let a?, let b?):
+                // [MQTT-4.7.2-1]
+                if isFirst, isWildcard(a) && isSystem(b) || isWildcard(b) && isSystem(a) { return false }
+                if isMulti(a) || isMulti(b) { return true }
+                guard isSingle(a) || isSingle(b) || a.elementsEqual(b) else { return false }
             }
-        }
-        guard let last = words.next() else { return true }
-        return Self.isMulti(last) && words.next() == nil
-    }
-
-    private func startsWithSystem(_ client: ClientAccess) -> Bool {
-        switch levels.first {
-        case .literal(let text): text.first == Self.dollar
-        case .template(let template): template.render(client)?.first == Self.dollar
-        default: false
-        }
-    }
-
-    /// Whether all values are there and are levels.
-    private func canMatch(_ client: ClientAccess) -> Bool {
-        levels.allSatisfy { level in
-            guard case .template(let template) = level else { return true }
-            return template.render(client).map(Self.isLevel) ?? false
+            isFirst = false
         }
     }
 
     private static let dollar = UInt8(ascii: "$")
-    private static func isLevel(_ text: [UInt8]) -> Bool { !text.contains { "+#/\0".utf8.contains($0) } }
     private static func isSystem(_ word: Bytes) -> Bool { word.first == dollar }
     private static func isMulti(_ word: Bytes) -> Bool { word.count == 1 && word[0] == UInt8(ascii: "#") }
     private static func isSingle(_ word: Bytes) -> Bool { word.count == 1 && word[0] == UInt8(ascii: "+") }
