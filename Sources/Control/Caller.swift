@@ -29,6 +29,8 @@ package struct Caller: Sendable, Codable {
 
     package var seesPayloads: Bool { role == .administrator }
 
+    var seesCredentials: Bool { role == .administrator }
+
     /// For the history of the rules and for bans.
     func signature(local command: String) -> String { kind == .local ? command : "\(kind.rawValue) \(name)" }
 }

@@ -9,7 +9,19 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
     let audit: (@Sendable (Request) -> String)?
     /// How long another node waits for it. A list should not wait long for a frozen node; changes may take a while.
     private(set) var peerTimeout: Duration
+    private var isRedacted = true
     let body: @Sendable (ControlPlane, Caller, Request) throws -> Response
+
+    private init(
+        name: String, permission: Permission, audit: (@Sendable (Request) -> String)?, peerTimeout: Duration,
+        body: @escaping @Sendable (ControlPlane, Caller, Request) throws -> Response
+    ) {
+        self.name = name
+        self.permission = permission
+        self.audit = audit
+        self.peerTimeout = peerTimeout
+        self.body = body
+    }
 
     /// An operation that changes nothing.
     static func query(
@@ -29,6 +41,24 @@ package struct ControlOperation<Request: ControlMessage, Response: ControlMessag
 
     /// For a query that may read from the disk for a long time.
     var slow: Self { with(peerTimeout: Self.longTimeout) }
+
+    /// For a query that returns nothing of the configuration or the rules. Viewers get its response unchanged, since a
+    /// client id or a topic may look like a URL.
+    var unredacted: Self {
+        var operation = self
+        operation.isRedacted = false
+        return operation
+    }
+
+    /// The part of a result that the caller may see.
+    func visible(_ result: Result<Response, ControlError>, to caller: Caller) -> Result<Response, ControlError> {
+        guard isRedacted, permission == .read, !caller.seesCredentials else { return result }
+        switch result {
+        case .success(let response):
+            return Result { () throws(ControlError) in try ViewerRedaction.redacted(response: response) }
+        case .failure(let error): return .failure(ViewerRedaction.redacted(error: error))
+        }
+    }
 
     func with(peerTimeout: Duration) -> Self {
         var operation = self

@@ -85,20 +85,15 @@ package final class ControlPlane: Sendable {
     package func run<Request, Response>(
         _ operation: ControlOperation<Request, Response>, _ request: Request, as caller: Caller
     ) throws(ControlError) -> Response {
-        var failure: ControlError?
-        defer {
-            if let target = operation.audit?(request) {
-                audit.record(operation.name, target, by: caller, failure: failure)
-            }
-        }
-        do {
+        let result = Result<Response, any Error> {
             try operation.permission.check(caller)
             return try operation.body(self, caller, request)
-        } catch {
-            let error = ControlError(error)
-            failure = error
-            throw error
+        }.mapError { ControlError($0) }
+        if let target = operation.audit?(request) {
+            let failure: ControlError? = if case .failure(let error) = result { error } else { nil }
+            audit.record(operation.name, target, by: caller, failure: failure)
         }
+        return try operation.visible(result, to: caller).get()
     }
 
     /// Reads the rule files again, for the file watcher and SIGHUP.
@@ -144,9 +139,11 @@ package final class ControlPlane: Sendable {
         }
         meanwhile()
         for (name, result) in remote?() ?? [:] {
-            results[name] = Result { () throws(ControlError) in
+            let response = Result { () throws(ControlError) in
                 try ControlJSON.decode(Response.self, from: result.get())
             }
+            // A node of an earlier version does not redact.
+            results[name] = operation.visible(response, to: caller)
         }
         return Gathered(results)
     }

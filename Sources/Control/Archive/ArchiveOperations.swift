@@ -193,7 +193,7 @@ package enum ArchiveOperations {
     package static let query = ControlOperation<ArchiveQuery, ArchiveResult>.query("archive.query") {
         plane, caller, query in
         try query.run { try search($0, plane, caller) }
-    }
+    }.unredacted
 
     static func search(_ request: Search, _ plane: ControlPlane, _ caller: Caller) throws -> (
         pages: [ArchivePage], missing: [String]
@@ -212,7 +212,7 @@ package enum ArchiveOperations {
         }
         if request.after == nil, request.ends == nil { plane.archive.awaitQueuedRows() }
         return try plane.archive.search(request, hidesPayloads: !caller.seesPayloads)
-    }.slow
+    }.unredacted.slow
 
     package static let files = ControlOperation<Name, [File]>.query("archive.files") { plane, _, name in
         try files(in: plane.archive.directory, name)

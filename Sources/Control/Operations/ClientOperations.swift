@@ -157,27 +157,27 @@ package enum ClientOperations {
     package static let list = ControlOperation<Query, Page<ClientRecord>>.query("clients.list") {
         plane, caller, query in
         try plane.page(listHere, query, as: caller)
-    }
+    }.unredacted
 
     static let listHere = ControlOperation<Query, Page<ClientRecord>>.query("clients.list-here") { plane, _, query in
         try ClientSearch(plane.node, query.window).clients(query.filter)
-    }
+    }.unredacted
 
     package static let subscriptions = ControlOperation<SubscriptionQuery, Page<SubscriptionRecord>>.query(
         "subscriptions.list"
     ) {
         plane, caller, query in try plane.page(subscriptionsHere, query, as: caller)
-    }
+    }.unredacted
 
     static let subscriptionsHere = ControlOperation<SubscriptionQuery, Page<SubscriptionRecord>>.query(
         "subscriptions.list-here"
     ) {
         plane, _, query in try ClientSearch(plane.node, query.window).subscriptions(query.filter)
-    }
+    }.unredacted
 
     package static let show = ControlOperation<Target, ClientRecord>.query("clients.show") { plane, _, client in
         ClientRecord(try status(of: client.id, plane), node: plane.node.name)
-    }
+    }.unredacted
 
     package static let subscriptionsOfClient = ControlOperation<Target, [SubscriptionRecord]>.query(
         "subscriptions.show"
@@ -185,7 +185,7 @@ package enum ClientOperations {
         try status(of: client.id, plane).subscriptions.map {
             SubscriptionRecord($0, of: client.id, node: plane.node.name)
         }
-    }
+    }.unredacted
 
     /// Ends the client's connection and session, on whichever node they are.
     package static let kick = ControlOperation<Target, Done>.change("clients.kick", audit: \.id) {

@@ -186,7 +186,7 @@ package enum MessageOperations {
         let routes = plane.node.routes.filter { route in request.filter?.utf8.elementsEqual(route.filter.utf8) ?? true }
         guard request.filter == nil || !routes.isEmpty else { throw notFound }
         return routes.map { Route(topic: $0.filter, nodes: $0.nodes) }
-    }
+    }.unredacted
 
     // MARK: Retained messages
 
@@ -197,7 +197,7 @@ package enum MessageOperations {
     package static let retainedTopics = ControlOperation<Filter, [String]>.query("retainer.topics") {
         plane, _, request in
         try request.filter.map { try plane.node.retainedTopics(matching: checked($0)) } ?? plane.node.retainedTopics
-    }
+    }.unredacted
 
     package static let retained = ControlOperation<RetainedQuery, Page<RetainedRecord>>.query("retainer.list") {
         plane, _, query in
@@ -207,7 +207,7 @@ package enum MessageOperations {
         }
         let page = messages.sorted { $0.topic.precedesInBytes($1.topic) }.dropFirst(query.offset).prefix(query.limit)
         return Page(data: page.map { record($0.message) }, count: messages.count)
-    }
+    }.unredacted
 
     package static let showRetained = ControlOperation<Target, RetainedRecord>.query("retainer.show", .administer) {
         plane, _, topic in
@@ -258,7 +258,7 @@ package enum MessageOperations {
                 expectedAt: Timestamp.rfc3339(milliseconds: $0.expectedAt),
                 delayedInterval: Int(($0.expectedAt - $0.publishedAt) / 1000))
         }
-    }
+    }.unredacted
 
     /// By message id or topic.
     package static let deleteDelayed = ControlOperation<Target, Deleted>.change("delayed.delete", audit: \.id) {
@@ -272,7 +272,7 @@ package enum MessageOperations {
         try complete(plane.node.exclusiveSubscriptions()).map {
             Exclusive(topic: $0.filter, clientid: $0.clientID, node: $0.node)
         }
-    }
+    }.unredacted
 
     package static let deleteExclusive = ControlOperation<Target, Done>.change("exclusive.delete", audit: \.id) {
         plane, _, filter in

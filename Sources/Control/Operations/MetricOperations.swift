@@ -84,7 +84,7 @@ package enum MetricOperations {
             throw ControlError(.invalid, "the period is out of range")
         }
         return plane.monitor.samples(since: Int(WallClock.microseconds / 1000) - request.seconds * 1000)
-    }
+    }.unredacted
 
     package static let current = ControlOperation<Empty, Current>.query("monitor.current") { plane, _, _ in
         Current(

@@ -50,7 +50,7 @@ package enum SQLOperations {
                     severity: $0.isError ? "error" : "warning", code: $0.code, message: $0.message, hint: $0.hint,
                     line: $0.line, column: $0.column)
             })
-    }
+    }.unredacted
 
     /// `getenv` sees no variables here.
     package static let test = ControlOperation<Statement, TestResult>.query("rules.test", .administer) {

@@ -46,7 +46,7 @@ package enum SinkOperations {
 
     /// This node's share of ``SinkSummary``.
     package static let summaries = ControlOperation<SinkSummary.Query, [SinkSummary.Part]>.query("sinks.summaries") {
-        plane, _, query in try SinkSummary.parts(query, plane)
+        plane, caller, query in try SinkSummary.parts(query, plane, caller)
     }
 
     /// The newest first.

@@ -66,8 +66,8 @@ package struct SinkSummary: ControlMessage {
 extension SinkSummary {
     private static let maxQueryBytes = 1024
 
-    static func parts(_ query: Query, _ plane: ControlPlane) throws -> [Part] {
-        let sinks = try select(query, from: plane.rules.active.sinkDescriptions)
+    static func parts(_ query: Query, _ plane: ControlPlane, _ caller: Caller) throws -> [Part] {
+        let sinks = try select(query, from: plane.rules.active.sinkDescriptions, caller)
         let statuses = Dictionary(grouping: plane.rules.active.sinkStatuses, by: \.id)
         let deadLetters = try plane.rules.active.runtime.deadLetters.countsBySink()
         let catalog = plane.rules.editor.catalog
@@ -82,7 +82,9 @@ extension SinkSummary {
         }
     }
 
-    private static func select(_ query: Query, from all: [SinkDescription]) throws(ControlError) -> [SinkDescription] {
+    private static func select(_ query: Query, from all: [SinkDescription], _ caller: Caller) throws(ControlError)
+        -> [SinkDescription]
+    {
         guard [query.id, query.type, query.search].allSatisfy({ $0?.utf8.count ?? 0 <= maxQueryBytes }) else {
             throw ControlError(.invalid, "an id, a type and a search have at most \(maxQueryBytes) bytes")
         }
@@ -100,7 +102,9 @@ extension SinkSummary {
         }
         guard let search = query.search?.lowercased(), !search.isEmpty else { return sinks }
         return sinks.filter { sink in
-            ([sink.id, SinkOperations.displayName(of: sink.id), sink.url ?? ""] + sink.rules).contains {
+            // Repeated searches would reveal a hidden path.
+            let url = caller.seesCredentials ? sink.url : sink.url.map(ViewerRedaction.origin(of:))
+            return ([sink.id, SinkOperations.displayName(of: sink.id), url ?? ""] + sink.rules).contains {
                 $0.lowercased().hasSubstring(search)
             }
         }

@@ -93,3 +93,45 @@ def test_a_preview_masks_the_template_and_not_the_sample(api):
     whole, *parts = preview(api, 'SELECT * FROM "t"', actions, payload=sample)["requests"]
     assert (whole["url"], whole["body"]) == ("http://127.0.0.1:9/?key=k1", sample)
     assert [json.loads(part["body"]) for part in parts] == [{"token": MASK, "key": "k1"}] * 2
+
+
+def test_a_viewer_gets_origins_and_header_names_only(sluice):
+    origin = "http://127.0.0.1:9"
+    request = {"url": f"{origin}/hidden-path?code=hidden-query", "headers": {"x-site": "hidden-header"}}
+    source = {"type": "http", **request, "body": {"site": "hidden-body"}}
+    node = serve(sluice, config={"authorization": {"sources": [source]}}, rules={"a.yaml": "version: 1\n"})
+    api, viewer = node.api, node.api.role("viewer")
+    api.post("webhooks", {"name": "w", "trigger": "t", "body": "hidden-body", **request}, 201)
+    api.post("connectors", {"type": "http", "name": "c", **request, "url": f"{origin}/hidden-base"}, 201)
+    parameters = {"path": "/hidden-path", "headers": {"x-pin": "hidden-header"}}
+    api.post("actions", {"type": "http", "name": "a", "connector": "c", "parameters": parameters}, 201)
+    actions = ["http:a", {"webhook": request["url"]}, {"webhook": request}]
+    api.post("rules", {"id": "r", "sql": SQL, "actions": actions}, 201)
+    (broken,) = node.folder.rglob("a.yaml")
+    broken.write_text("version: 1\nwebhooks: {x: {url: example.org/hidden-path}}\n")
+    node.ctl("rules", "reload", check=False)
+    wait_for(lambda: "hidden-path" in json.dumps(api.get("alarms")))
+
+    replies = {
+        path: viewer.request(method.upper(), path, {} if method == "post" else None).text
+        for path, methods in api.get("/api-docs/swagger.json")["paths"].items()
+        for method, operation in methods.items()
+        if operation["x-permission"] in ("read", "anyone") and "{" not in path and "swagger" not in path
+        if "rule_functions" not in path
+    }
+    for path in ("rules/r", "webhooks/w", "actions/http:a", "connectors/http:c", "sinks/w"):
+        replies[path] = json.dumps(viewer.get(path))
+    replies["objects"] = json.dumps(viewer.post("operations/objects.list?nodes=all", {"kinds": ["webhook", "rule"]}))
+    assert {path: text for path, text in replies.items() if "hidden-" in text} == {}
+    assert "x-site" in viewer.post("operations/conf.show", {})["yaml"]
+    shown = viewer.get("webhooks/w")
+    assert (shown["url"], shown["headers"], shown["trigger"]) == (origin, {"x-site": MASK}, "t")
+    assert viewer.get("rules/r")["actions"][:2] == ["http:a", {"webhook": origin}]
+    assert viewer.get("sinks", search="hidden-p")["data"] == []
+    assert api.get("webhooks/w")["url"] == request["url"]
+
+
+def test_a_viewer_finds_a_client_whose_id_is_a_url(sluice, client):
+    node, name = serve(sluice), "spiffe://plant/pump/7"
+    client(node, name)
+    assert [found["clientid"] for found in node.api.role("viewer").get("clients")["data"]] == [name]

@@ -60,7 +60,8 @@ def test_sinks_have_the_names_that_the_user_gave(listed):
     assert [sink["webhook"] for sink in sinks.values()] == ["alerts"] + [None] * 5
     shared = sinks["Shared"]
     assert (shared["id"], shared["rules"], shared["topics"]) == ("http:Shared", ["first", "second"], ["a/#", "b/#"])
-    assert shared["url"] == f"http://127.0.0.1:9/{MASK}/{MASK}/rows/${{clientid}}?token={MASK}"
+    assert shared["url"] == "http://127.0.0.1:9"
+    assert listed.get("sinks/Shared")["url"] == f"http://127.0.0.1:9/{MASK}/{MASK}/rows/${{clientid}}?token={MASK}"
     assert shared["origin"].endswith("a.yaml:8")
     assert [shared[key] for key in ("oldest_age_ms", "next_attempt_ms", "p50_ms", "p99_ms")] == [None] * 4
     assert (sinks["unused"]["status"], sinks["unused"]["status_reason"]) == ("stopped", "the action is disabled")
