@@ -3,9 +3,6 @@ package import JSONTree
 extension AccessRules {
     /// The `acl` of a token or of an HTTP authenticator's answer: a list of rules, or `{pub: […], sub: […], all: […]}`,
     /// which denies what it does not name. [EMQX jwt: acl]
-    ///
-    /// Programs generate these rules from data, so the shorthands of an access list do not apply: a rule must name its
-    /// action and its topics, and allowing `all` allows the topic of that name.
     package init(claim json: JSONValue) throws(AccessRuleError) {
         if let members = json.members {
             self.init(try Self.rules(byAction: members))
@@ -36,12 +33,6 @@ extension AccessRules {
 
 extension AccessRule {
     fileprivate init(claimed json: JSONValue) throws(AccessRuleError) {
-        guard var members = json.members else { throw AccessRuleError("a rule must be an object") }
-        guard members["action"] != nil else { throw AccessRuleError("\"action\" is missing") }
-        let key = members["topics"] == nil ? "topic" : "topics"
-        guard let topics = members[key], topics != .array([]) else { throw AccessRuleError("\"topic\" is missing") }
-        // Every element of a list is a topic filter, `all` included. A denial keeps the wider meaning.
-        if members["permission"]?.string != "deny" { members[key] = .array(topics.items ?? [topics]) }
-        try self.init(.object(members))
+        try self.init(SubmittedRule(json).stored)
     }
 }

@@ -92,16 +92,19 @@ package final class BuiltInRules: AccessTable {
 
     var looksAtFlags: Bool { entries.withLock { $0.values.contains { $0.rules.looksAtFlags } } }
 
+    /// With the rules as ``SubmittedRule`` reads them.
     package var list: [(subject: Subject, rules: [JSONValue])] {
-        entries.withLock { $0.map { ($0.key, $0.value.source) } }.sorted { $0.subject.name < $1.subject.name }
+        entries.withLock { $0 }.sorted { $0.key.name < $1.key.name }.map {
+            ($0.key, $0.value.source.map(SubmittedRule.json(ofStored:)))
+        }
     }
 
     package enum Change: Sendable {
         /// Behind those that the subject has.
-        case add(JSONValue, Subject)
+        case add(SubmittedRule, Subject)
         /// Fails if the subject has rules.
-        case create([JSONValue], Subject)
-        case replace([JSONValue], Subject)
+        case create([SubmittedRule], Subject)
+        case replace([SubmittedRule], Subject)
         case remove(Subject)
     }
 
@@ -122,12 +125,12 @@ package final class BuiltInRules: AccessTable {
     private static func apply(_ change: Change, to entries: inout [Subject: Entry]) throws(AccessFailure) -> Subject {
         switch change {
         case .add(let rule, let subject):
-            entries[subject] = try entry((entries[subject]?.source ?? []) + [rule])
+            entries[subject] = try entry((entries[subject]?.source ?? []) + [rule.stored])
             return subject
         case .create(_, let subject) where entries[subject] != nil:
             throw AccessFailure("there are rules for \(subject.name) already", .alreadyExists)
         case .create(let rules, let subject), .replace(let rules, let subject):
-            entries[subject] = try entry(rules)
+            entries[subject] = try entry(rules.map(\.stored))
             return subject
         case .remove(let subject):
             guard entries.removeValue(forKey: subject) != nil else {

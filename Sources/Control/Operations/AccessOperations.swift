@@ -131,14 +131,14 @@ package enum AccessOperations {
 
     package static let users = ControlOperation<Empty, [User]>.query("users.list") { plane, _, _ in
         plane.access.access.users.list.map { User(userId: $0.id, isSuperuser: $0.isSuperuser) }
-    }
+    }.unredacted
 
     package static let user = ControlOperation<Target, User>.query("users.show") { plane, _, target in
         guard let record = plane.access.access.users.find(target.id) else {
             throw ControlError(.notFound, "there is no user \"\(target.id)\"")
         }
         return User(userId: target.id, isSuperuser: record.isSuperuser)
-    }
+    }.unredacted
 
     package static let addUser = ControlOperation<UserRequest, Done>.change("users.add", audit: \.userId) {
         plane, _, request in
@@ -199,7 +199,7 @@ package enum AccessOperations {
 
     package static let rules = ControlOperation<Empty, [RuleList]>.query("acl.list") { plane, _, _ in
         plane.access.access.rules.list.map { RuleList(kind: $0.subject.kind, name: $0.subject.value, rules: $0.rules) }
-    }
+    }.unredacted
 
     package static let changeRules = ControlOperation<RuleChange, Done>.change(
         "acl.change", audit: { "\($0.mode) " + $0.lists.map { "\($0.kind) \($0.name)" }.joined(separator: ", ") }
@@ -208,10 +208,15 @@ package enum AccessOperations {
             guard let subject = BuiltInRules.subject(list.kind, list.name) else {
                 throw ControlError(.invalid, "rules are for a clientid or a username, each with a name, or for all")
             }
+            let rules = try list.rules.enumerated().map { index, rule throws -> SubmittedRule in
+                do { return try SubmittedRule(rule) } catch {
+                    throw ControlError(.rejected, "rule \(index + 1): \(error)")
+                }
+            }
             return switch request.mode {
-            case .append: list.rules.map { .add($0, subject) }
-            case .create: [.create(list.rules, subject)]
-            case .replace: [.replace(list.rules, subject)]
+            case .append: rules.map { .add($0, subject) }
+            case .create: [.create(rules, subject)]
+            case .replace: [.replace(rules, subject)]
             case .remove: [.remove(subject)]
             }
         }
@@ -226,7 +231,7 @@ package enum AccessOperations {
 
     package static let bans = ControlOperation<Empty, [BanRecord]>.query("banned.list") { plane, _, _ in
         plane.access.access.bans.list(now: Int64(time(nil))).map(record)
-    }
+    }.unredacted
 
     /// Also ends the matching sessions.
     package static let addBan = ControlOperation<BanRequest, BanRecord>.change(

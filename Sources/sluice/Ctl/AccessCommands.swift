@@ -137,7 +137,7 @@ struct ACLCommands: ParsableCommand {
             guard nameAndRule.count <= 2, let text = nameAndRule.last else { throw ControlError(.invalid, usage) }
             let parsed = YAMLParser.parse(SourceFile(name: "rule", text: text))
             guard let document = parsed.documents.first, !parsed.problems.hasErrors,
-                let rule = AccessFile.json(ofRule: document)
+                let rule = AccessFile.json(ofRule: document).map(SubmittedRule.expandingOmissions)
             else {
                 throw ControlError(.invalid, "the rule is not YAML; \(usage)")
             }

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from support.access import Body, acl, connack, suback, token
+from support.api import serve
 from support.waiting import wait_for
 
 ACCEPTED, NO_SUBSCRIBERS, BAD_CREDENTIALS, NOT_AUTHORIZED, UNAVAILABLE = 0, 0x10, 0x86, 0x87, 0x88
@@ -134,3 +135,57 @@ def test_a_login_with_a_known_key_does_not_wait_for_a_hanging_key_set(sluice, se
 def test_an_ignored_emqx_variable_is_reported_at_the_start(sluice):
     broker = sluice(env={"EMQX_DASHBOARD__DEFAULT_PASSWORD": "canary"})
     assert "EMQX_DASHBOARD__DEFAULT_PASSWORD is ignored" in broker.output and "canary" not in broker.output
+
+
+RULES = "authorization/sources/built_in_database/rules"
+BUILT_IN_RULES = {"authorization": {"sources": [{"type": "built_in_database"}]}}
+
+
+def granted(subscriber):
+    filters = ("all", "#", "$SYS/#")
+    return [name for name, code in zip(filters, suback(subscriber, *filters)) if code == 0]
+
+
+def test_a_rule_of_the_api_grants_only_the_topic_that_it_names(sluice, client):
+    node, allow = serve(sluice, config=BUILT_IN_RULES), {"permission": "allow", "action": "subscribe"}
+    for rule in (allow, {"permission": "allow", "topic": "t"}, {**allow, "all_topics": False}):
+        node.api.post(f"{RULES}/all", {"rules": [rule]}, 400)
+        node.api.put(f"{RULES}/clients/c", {"rules": [rule]}, 400)
+        change = {"mode": "append", "lists": [{"kind": "all", "name": "", "rules": [rule]}]}
+        node.api.post("operations/acl.change", change, 400)
+    named = {"username": "named", "rules": [{**allow, "topic": "all"}]}
+    node.api.post(f"{RULES}/users", [named], 204)
+    assert node.api.get(f"{RULES}/users/named") == named
+    node.ctl("acl", "add", "username", "typed", "{permission: allow, topic: all}")
+    node.ctl("acl", "add", "username", "wide", "{permission: allow}")
+    found = [granted(client(node, name, version=5, username=name)) for name in ("named", "typed", "wide")]
+    assert found == [["all"], ["all"], ["all", "#", "$SYS/#"]]
+
+
+def test_a_stored_shorthand_keeps_its_meaning_when_it_is_read_and_written_back(sluice, client):
+    node = serve(sluice, config=BUILT_IN_RULES)
+    node.terminate()
+    stored = {"bare": {}, "one": {"topic": "all"}, "many": {"topics": "all"}}
+    lists = [{"for": "username", "name": name, "rules": [{"permission": "allow", **stored[name]}]} for name in stored]
+    (node.data / "acl.json").touch(0o600)
+    (node.data / "acl.json").write_text(json.dumps({"acl": lists}))
+    node.start()
+    for name in stored:
+        assert granted(client(node, name, version=5, username=name)) == ["all", "#", "$SYS/#"]
+        shown = node.api.get(f"{RULES}/users/{name}")
+        assert shown["rules"] == [{"permission": "allow", "action": "all", "all_topics": True}]
+        node.api.put(f"{RULES}/clients/copy-{name}", {"rules": shown["rules"]}, 204)
+        assert granted(client(node, f"copy-{name}", version=5)) == ["all", "#", "$SYS/#"]
+
+
+def test_no_name_escapes_a_denial_or_widens_a_grant(sluice, client):
+    rules = [
+        {"permission": "deny", "topics": ["vault/${username}/#", "box/${clientid}"]},
+        {"permission": "allow", "topics": ["vault/#", "box/#", "own/${username}/#"]},
+    ]
+    broker = sluice(acl(None, *rules))
+    for name, level in {"north/7": "north/7", "+": "x", "#": "x", "/": "/"}.items():
+        device = client(broker, name, version=5, username=name)
+        filters = (f"vault/{level}/pin", "vault/#", f"box/{level}", f"own/{level}/a")
+        assert suback(device, *filters) == [NOT_AUTHORIZED] * 4, name
+    assert suback(client(broker, "c", version=5, username="north/7"), "vault/north/8/pin") == [0]
