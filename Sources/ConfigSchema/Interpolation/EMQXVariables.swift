@@ -32,6 +32,9 @@ struct EMQXVariables {
         if let problem = Self.unreadable(variable, text) ?? variable.erasesAccessSetting(in: root) {
             return problems.append(problem)
         }
+        if let problem = variable.leaves.compactMap({ ImportPin.problem(of: $0, in: root) }).first {
+            return problems.append(problem)
+        }
         // A mapping replaces the key that it names, except a root: that would drop `authorization.sources`, say.
         if path.count > 1, variable.value.kind == .mapping, variable.current(in: root) != nil {
             var empty = variable.value

@@ -1,25 +1,44 @@
+import ConfigSchema
+
 /// The converted entries of `authentication` or `authorization.sources`. The first entry with an opinion decides, so an
 /// entry after a missing one could allow what the missing one denied. Such entries are written disabled.
+///
+/// `EMQX_…` variables address entries by number, so every entry keeps its position.
 struct AccessChain {
+    private let placeholder: Setting
     private(set) var entries: [Setting] = []
     /// The first enabled entry whose decisions the output lacks.
-    private(set) var gap: String?
+    private(set) var gap: (object: String, index: Int)?
+
+    /// - Parameter placeholder: an entry that allows nothing. It is written disabled where one is left out.
+    init(placeholder: Setting) { self.placeholder = placeholder }
 
     /// - Parameter isComplete: false if the entry works, but denies less than in EMQX.
     mutating func add(_ converted: Setting, from source: Setting, _ draft: Draft, isComplete: Bool = true) {
         if !draft.missingSecrets.isEmpty {
             draft.blockers.append("The REST API masks its secret. Import cluster.hocon or a data export too.")
         }
+        let position = (object: draft.object, index: entries.count)
         guard draft.blockers.isEmpty else {
             draft.reject(source.isEnabled ? "What only it allowed is denied." : "It is disabled in EMQX.")
-            if source.isEnabled { gap = gap ?? draft.object }
-            return
+            if source.isEnabled { gap = gap ?? position }
+            return skip()
         }
         var entry = converted
         if !source.isEnabled || gap != nil { entry["enable"] = .flag(false) }
+        if gap != nil { entry[ImportPin.key] = .text(ImportPin.wholeMapping) }
         entries.append(entry)
         guard source.isEnabled else { return draft.accept() }
-        draft.accept(disabling: gap.map { "It is written with enable: false, since it could allow what \($0) denied." })
-        if !isComplete { gap = gap ?? draft.object }
+        draft.accept(
+            disabling: gap.map { "It is written with enable: false, since it could allow what \($0.object) denied." })
+        if !isComplete { gap = gap ?? position }
+    }
+
+    /// Fills the position of an entry that is not written.
+    mutating func skip() {
+        var entry = placeholder
+        entry["enable"] = .flag(false)
+        entry[ImportPin.key] = .text(ImportPin.wholeMapping)
+        entries.append(entry)
     }
 }

@@ -12,7 +12,8 @@ struct AuthenticationConverter {
     init(_ context: ImportContext) { self.context = context }
 
     func convert() -> [Setting] {
-        var chain = AccessChain()
+        let builtIn = Setting.map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])
+        var chain = AccessChain(placeholder: builtIn)
         for (index, source) in (context.source.take("authentication")?.elements ?? []).enumerated() {
             let draft = Draft("authentication.\(index + 1)", source, context)
             var own = source
@@ -20,12 +21,14 @@ struct AuthenticationConverter {
             let deniesOthers = own.take("on_missing_jwt")?.text == "deny"
             chain.add(convert(own, draft), from: source, draft, isComplete: !deniesOthers)
         }
-        guard chain.gap != nil, !chain.entries.contains(where: \.isEnabled) else { return chain.entries }
+        guard let gap = chain.gap, !chain.entries.contains(where: \.isEnabled) else { return chain.entries }
         context.usesInput = true
         context.report.add(
             "authentication", .changed,
             "An empty built-in database rejects every client. Add users with `sluice ctl users add`.", at: nil)
-        return [.map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])] + chain.entries
+        var entries = chain.entries
+        entries[gap.index]["enable"] = nil
+        return entries
     }
 
     private func convert(_ original: Setting, _ draft: Draft) -> Setting {

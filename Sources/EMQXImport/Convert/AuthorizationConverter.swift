@@ -12,6 +12,9 @@ final class AuthorizationConverter {
         inert: ["pool_type", "max_retries", "retry_interval"],
         optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "max_rules"])
 
+    /// EMQX reads this file unless its configuration says otherwise.
+    private static let defaultPath = "${EMQX_ETC_DIR}/acl.conf"
+
     /// What EMQX 5.8 enforces without any configuration, before `no_match`.
     private static let defaultRules = """
         {allow, {username, "dashboard"}, subscribe, ["$SYS/#"]}.
@@ -29,12 +32,13 @@ final class AuthorizationConverter {
     ///   authorization.
     func convert(addingDefault: Bool) -> Setting? {
         let given = context.source.take("authorization")
-        guard given != nil || addingDefault || !accessLists.isEmpty else { return nil }
+        let hasList = !accessLists.isEmpty || context.locator.exists(Self.defaultPath)
+        guard given != nil || addingDefault || hasList else { return nil }
         var settings = given ?? .map()
         let draft = Draft("authorization", given, context)
         let sources = settings.take("sources")
         if settings.kind == .map, settings["no_match"] == nil {
-            let isKnown = hasConfigurationFile || sources == nil && accessLists.isEmpty
+            let isKnown = hasConfigurationFile || sources == nil && !hasList
             settings["no_match"] = .text(isKnown ? "allow" : "deny")
             if !isKnown {
                 draft.changes.append("The input does not have no_match, so requests without a rule are denied.")
@@ -42,7 +46,8 @@ final class AuthorizationConverter {
         }
         let policy = KeyPolicy(inert: ["builtin_record_count_refresh_interval"], optional: ["*"])
         var result = draft.convert(settings, by: ConfigurationFields.below("authorization"), policy)
-        var chain = AccessChain()
+        let denial = Setting.map(["permission": .text("deny")])
+        var chain = AccessChain(placeholder: .map(["type": .text("file"), "rules": .list([denial])]))
         for (index, source) in (sources?.elements ?? [.map(["type": .text("file")])]).enumerated() {
             add(source, Draft("authorization.sources.\(index + 1)", source, context), to: &chain)
         }
@@ -50,9 +55,12 @@ final class AuthorizationConverter {
             let reason = "No source of authorization.sources uses it. Add a file source in EMQX's configuration."
             context.report.add(list.name, .leftOut, reason, at: nil)
         }
-        if let gap = chain.gap, result["no_match"] != nil {
+        if let gap = chain.gap {
+            if result["no_match"] != nil {
+                draft.changes.append("no_match is deny instead of allow, since the rules of \(gap.object) are missing.")
+            }
             result["no_match"] = .text("deny")
-            draft.changes.append("no_match is deny instead of allow, since the rules of \(gap) are missing.")
+            result[ImportPin.key] = .text("no_match")
         }
         if draft.blockers.isEmpty { draft.accept() } else { draft.reject("Requests without a rule are denied.") }
         if !chain.entries.isEmpty { result["sources"] = .list(chain.entries) }
@@ -95,7 +103,8 @@ final class AuthorizationConverter {
             draft.blockers.append((error as? ImportFailure)?.problem.headline ?? "\(error)")
         }
         guard !rules.isEmpty || !draft.blockers.isEmpty else {
-            draft.changes.append("Its access list has no rules, so the source is not written.")
+            draft.changes.append("Its access list has no rules, so the source is disabled.")
+            chain.skip()
             return draft.accept()
         }
         let path = context.fileNames.make(from: "acl") + ".yaml"
@@ -114,17 +123,18 @@ final class AuthorizationConverter {
             return SourceFile(name: "\(draft.object).rules", text: rules.text)
         }
         let path = source["path"]?.text
-        if let list = try find(path ?? "${EMQX_ETC_DIR}/acl.conf") {
+        if let list = try find(path ?? Self.defaultPath) {
             context.usesInput = true
             draft.changes.append("The rules of \(list.name) are converted to YAML.")
             return list
         }
-        guard let path else {
+        guard path != nil || context.locator.exists(Self.defaultPath) else {
             draft.changes.append(
                 "It has the rules of EMQX's default acl.conf. If you changed that file, import it too.")
             return SourceFile(name: "default acl.conf", text: Self.defaultRules)
         }
-        draft.blockers.append("The file \(path) cannot be read. Name it as one more input and import again.")
+        draft.blockers.append(
+            "The file \(path ?? "acl.conf") cannot be read. Name it as one more input and import again.")
         return nil
     }
 

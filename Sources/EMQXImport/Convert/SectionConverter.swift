@@ -82,7 +82,7 @@ struct SectionConverter {
         var items: [Setting] = []
         for (index, element) in (source?.elements ?? []).enumerated() {
             let draft = Draft("\(path).\(index + 1)", element, context)
-            let item = draft.convert(element, by: fields, KeyPolicy())
+            var item = draft.convert(element, by: fields, KeyPolicy())
             draft.validate(in: .nested(path.split(separator: ".").map(String.init), .list([item])))
             if draft.blockers.isEmpty { check(item, draft) }
             guard draft.blockers.isEmpty else {
@@ -90,6 +90,8 @@ struct SectionConverter {
                 continue
             }
             draft.accept()
+            // Variables address items by their numbers in EMQX.
+            if index != items.count { item[ImportPin.key] = .text(ImportPin.wholeMapping) }
             items.append(item)
         }
         return items.isEmpty ? nil : .list(items)

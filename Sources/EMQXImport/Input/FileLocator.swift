@@ -1,4 +1,5 @@
 import ConfigSchema
+import Glibc
 
 /// Finds a file that EMQX's configuration names, also when the inputs were copied from another machine or a container.
 struct FileLocator {
@@ -13,8 +14,21 @@ struct FileLocator {
     /// Tries the path itself, then ever shorter ends of it in the inputs' folders and the two folders above them.
     /// - Parameter byNameAlone: whether a file of that name directly beside an input counts.
     func find(_ written: String, byNameAlone: Bool = true) -> InputFile? {
+        for candidate in candidates(written, byNameAlone: byNameAlone) {
+            if let bytes = environment.readFile(candidate) { return InputFile(path: candidate, bytes: bytes) }
+        }
+        return nil
+    }
+
+    /// Also true for a file that cannot be read, such as a dangling link.
+    func exists(_ written: String) -> Bool {
+        var status = stat()
+        return find(written) != nil || candidates(written, byNameAlone: true).contains { lstat($0, &status) == 0 }
+    }
+
+    private func candidates(_ written: String, byNameAlone: Bool) -> [String] {
         let path = written.replacing("${EMQX_ETC_DIR}", with: environment.variables["EMQX_ETC_DIR"] ?? "etc")
-        guard path.utf8.count < 4096, !path.utf8.contains(0) else { return nil }
+        guard path.utf8.count < 4096, !path.utf8.contains(0) else { return [] }
         var candidates = path.hasPrefix("/") ? [path] : []
         let names = path.split(separator: "/")
         for start in names.indices where start < names.count - 1 || byNameAlone {
@@ -22,9 +36,6 @@ struct FileLocator {
             let steps = start < names.count - 1 ? ["", "../", "../../"] : [""]
             candidates += steps.flatMap { step in folders.map { $0 + step + end } }
         }
-        for candidate in candidates {
-            if let bytes = environment.readFile(candidate) { return InputFile(path: candidate, bytes: bytes) }
-        }
-        return nil
+        return candidates
     }
 }

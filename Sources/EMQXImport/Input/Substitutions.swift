@@ -10,12 +10,13 @@ struct Substitutions {
     /// EMQX's start script sets these. They stay in the text, where ``FileLocator`` interprets them.
     private static let folderVariables = ["EMQX_ETC_DIR", "EMQX_LOG_DIR"]
 
-    func resolved() throws -> Setting { try resolve(root, depth: 0) ?? .map() }
+    func resolved() throws -> Setting { try resolve(root, depth: 0, pathBytes: 0) ?? .map() }
 
     /// Nil for an optional reference that leads nowhere.
-    private func resolve(_ value: Setting, depth: Int) throws -> Setting? {
+    /// - Parameter pathBytes: the length of the keys above the value. They count for each value, as the report repeats them.
+    private func resolve(_ value: Setting, depth: Int, pathBytes: Int) throws -> Setting? {
         if let place = value.place {
-            try budget.take(bytes: value.text.utf8.count, at: place)
+            try budget.take(bytes: pathBytes + value.text.utf8.count, at: place)
             guard depth <= 2 * InputBudget.maxDepth else {
                 throw ImportFailure(
                     .inputLimit, "a substitution refers to itself, or substitutions are nested too deeply",
@@ -25,12 +26,14 @@ struct Substitutions {
         var result = value
         switch value.kind {
         case .null, .text, .word, .block: break
-        case .reference, .optionalReference: return try lookUp(value, depth: depth + 1)
+        case .reference, .optionalReference: return try lookUp(value, depth: depth + 1, pathBytes: pathBytes)
         case .map:
             result = Setting(.map, at: value.place)
-            for (key, member) in value.entries { result[key] = try resolve(member, depth: depth + 1) }
+            for (key, member) in value.entries {
+                result[key] = try resolve(member, depth: depth + 1, pathBytes: pathBytes + key.utf8.count)
+            }
         case .list, .concatenation, .layers:
-            result.items = try value.items.compactMap { try resolve($0, depth: depth + 1) }
+            result.items = try value.items.compactMap { try resolve($0, depth: depth + 1, pathBytes: pathBytes) }
             if value.kind != .list { return try combine(result) }
         }
         return result
@@ -55,13 +58,15 @@ struct Substitutions {
         return result
     }
 
-    private func lookUp(_ reference: Setting, depth: Int) throws -> Setting? {
+    private func lookUp(_ reference: Setting, depth: Int, pathBytes: Int) throws -> Setting? {
         var found: Setting? = root
         for name in reference.items {
-            if let pending = found, pending.isUnresolved { found = try resolve(pending, depth: depth) }
+            if let pending = found, pending.isUnresolved {
+                found = try resolve(pending, depth: depth, pathBytes: pathBytes)
+            }
             found = found?[name.text]
         }
-        if let found { return try resolve(found, depth: depth) }
+        if let found { return try resolve(found, depth: depth, pathBytes: pathBytes) }
         let name = reference.text
         let written = "${\(name)}"
         if Self.folderVariables.contains(name) { return Setting(.text, text: written, at: reference.place) }

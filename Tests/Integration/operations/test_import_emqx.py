@@ -364,3 +364,55 @@ def test_emqx_files_in_the_rules_folder_name_the_importer(tmp_path, name, text):
     (tmp_path / name).write_text(text)
     result = run_sluice("rules", "check", "--strict", str(tmp_path), check=False)
     assert result.returncode == 1 and "sluice import emqx" in result.stderr
+
+
+NEWS_ONLY = '{allow, all, subscribe, ["news"]}.\n{deny, all}.\n'
+
+
+def test_the_access_list_beside_the_configuration_is_imported(imported):
+    result = imported({"emqx.conf": "mqtt.max_inflight = 8"}, "--strict", beside={"acl.conf": NEWS_ONLY})
+    assert "path: acl.yaml" in result.read() and "news" in result.read("acl.yaml")
+
+
+def test_an_unreadable_access_list_beside_the_configuration_denies(imported, tmp_path):
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in/acl.conf").symlink_to("missing")
+    result = imported({"emqx.conf": "mqtt.max_inflight = 8"})
+    assert result.status("authorization.sources.1") == "left_out" and "no_match: deny" in result.read()
+
+
+def test_variables_reach_their_own_entry_or_are_refused(imported):
+    text = """
+        authentication = [{mechanism = password_based, backend = mysql, enable = false}, {mechanism = jwt, secret = k}]
+        authorization.sources = [{type = file, rules = "% none"}, {type = file}, {type = redis}, {type = file}]"""
+    result = imported({"emqx.conf": text}, beside={"acl.conf": NEWS_ONLY})
+
+    def show(variable, value):
+        env = clean_environment(**{variable: value})
+        return run_sluice("config", "show", "--config", str(result.out / "sluice.yaml"), check=False, env=env)
+
+    refused = {
+        "EMQX_AUTHENTICATION__1__ENABLE": "false",
+        "EMQX_AUTHORIZATION__SOURCES__1__ENABLE": "false",
+        "EMQX_AUTHORIZATION__SOURCES__3": '{"enable": false}',
+        "EMQX_AUTHORIZATION__SOURCES__4__ENABLE": "true",
+        "EMQX_AUTHORIZATION__NO_MATCH": "allow",
+    }
+    for variable, value in refused.items():
+        run = show(variable, value)
+        assert run.returncode != 0 and f"{variable} cannot be obeyed" in run.stdout + run.stderr
+    assert show("EMQX_AUTHENTICATION__2__FROM", "username").returncode == 0
+    assert show("EMQX_AUTHORIZATION__NO_MATCH", "deny").returncode == 0
+
+
+@pytest.mark.parametrize(
+    "members, more",
+    [
+        ("x = 1", "".join(f"a{n + 1} = [${{a{n}}}, ${{a{n}}}]\n" for n in range(30))),
+        (", ".join(f"x{n} = 1" for n in range(1000)), ""),
+    ],
+    ids=["substituted", "nested"],
+)
+def test_keys_count_towards_the_limit(imported, members, more):
+    (problem,) = imported({"a.conf": f"a0.{'k' * 100_000} {{{members}}}\n{more}"}, code=1).report
+    assert "64 MiB" in problem["message"]
