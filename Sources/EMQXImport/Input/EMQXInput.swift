@@ -11,7 +11,9 @@ struct EMQXInput {
         let budget = InputBudget()
         var merged = Setting.map()
         var rest = RESTDocument(report: report)
-        for file in try files.map({ try Self.unpacked($0, report) }).sorted(by: { Self.rank($0) < Self.rank($1) }) {
+        let files = try files.map { try Self.unpacked($0, report) }
+        Self.reportUnnamedLayers(beside: files, environment, report)
+        for file in files.sorted(by: { Self.rank($0) < Self.rank($1) }) {
             let source = try file.text()
             if file.name == "acl.conf" || ErlangTerm.isAccessList(source) {
                 _ = try ErlangTerm.parse(source)
@@ -37,6 +39,21 @@ struct EMQXInput {
     private static func rank(_ file: InputFile) -> Int {
         let ends = ["base.hocon", "cluster.hocon", "", "emqx.conf", "cluster-override.conf", "local-override.conf"]
         return ends.firstIndex { !$0.isEmpty && file.name.hasSuffix($0) } ?? 2
+    }
+
+    /// EMQX merges these files with `emqx.conf`, and its authentication and authorization may be in them.
+    private static func reportUnnamedLayers(
+        beside files: [InputFile], _ environment: Environment, _ report: ReportBuilder
+    ) {
+        let locator = FileLocator(inputs: files.filter { $0.name == "emqx.conf" }.map(\.path), environment: environment)
+        let layers =
+            ["etc/base.hocon"]
+            + ["cluster.hocon", "cluster-override.conf", "local-override.conf"].map { "data/configs/\($0)" }
+        for found in layers.compactMap({ locator.find($0) })
+        where !files.contains(where: { $0.name.hasSuffix(found.name) }) {
+            report.add(
+                found.path, .leftOut, "EMQX reads this file too. Name it as one more input and import again.", at: nil)
+        }
     }
 
     private static func unpacked(_ file: InputFile, _ report: ReportBuilder) throws -> InputFile {

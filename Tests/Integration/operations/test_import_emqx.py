@@ -381,6 +381,12 @@ def test_an_unreadable_access_list_beside_the_configuration_denies(imported, tmp
     assert result.status("authorization.sources.1") == "left_out" and "no_match: deny" in result.read()
 
 
+def test_an_unnamed_configuration_beside_the_input_is_reported(imported):
+    beside = {"cluster.hocon": "authentication = [{mechanism = jwt, secret = k}]"}
+    result = imported({"emqx.conf": "mqtt.max_inflight = 8"}, "--strict", beside=beside, code=1)
+    assert result.status("in/cluster.hocon") == "left_out"
+
+
 def test_variables_reach_their_own_entry_or_are_refused(imported):
     text = """
         authentication = [{mechanism = password_based, backend = mysql, enable = false}, {mechanism = jwt, secret = k}]
