@@ -14,7 +14,9 @@ LOGS := .build-logs
 # Debug information costs build and link time. DEBUG_INFO=dwarf turns it on for a debugger or profiler; changing it
 # rebuilds everything.
 DEBUG_INFO ?= none
-BUILD := $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+# The compiler allocates much. With huge pages and larger caches in glibc's malloc it takes a tenth less time.
+MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000:glibc.malloc.top_pad=67108864
+BUILD := env $(MALLOC) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
 BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest

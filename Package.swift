@@ -12,7 +12,8 @@ let settings: [SwiftSetting] = [
 ]
 
 // For tests, and for modules that no message passes through: optimising takes four times as long as compiling. [ADR-0034]
-let unoptimised = settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+let unoptimised =
+    settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
 
 // libraft 0.22.x, unpacked there by scripts/fetch-raft.sh: Debian 12's own is of another line.
 let raftFolder = "\(Context.packageDirectory)/.deps/raft"

@@ -65,7 +65,7 @@ import Testing
         try one.add("ann")
         try two.add("bob")
         try two.manager.change(
-            rules: [.add(["permission": "deny", "action": "all", "topics": ["x"]], .all)])
+            rules: [.add(try SubmittedRule(["permission": "deny", "action": "all", "topics": ["x"]]), .all)])
         try one.manager.change(bans: [.add(Ban(kind: .clientID, who: "c1", by: "test", at: 1, until: nil))])
         let three = try rig("n3@h", joined: 3)
         for node in [one, two, three] {
@@ -153,7 +153,7 @@ import Testing
 
     @Test func `Two nodes that change at the same time lose nothing of each other`() async throws {
         let (one, two) = (try rig("n1@h", joined: 1), try rig("n2@h", joined: 2))
-        let rule = try #require(JSONValue(Array(#"{"permission":"allow","action":"all","topics":["x"]}"#.utf8)))
+        let rule = try SubmittedRule(["permission": "allow", "action": "all", "topics": ["x"]])
         DispatchQueue.concurrentPerform(iterations: 2) { index in
             for _ in 0..<25 {
                 do { try (index == 0 ? one : two).manager.change(rules: [.add(rule, .all)]) } catch {
