@@ -28,6 +28,7 @@ final class LastRequestHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard gate.isOpen else { return }
+        gate.undecodedBytes = 0
         switch unwrapInboundIn(data) {
         case .head(var head) where Self.isLast(head):
             version = head.version
@@ -54,13 +55,24 @@ final class LastRequestHandler: ChannelDuplexHandler {
     }
 }
 
-/// Discards input once it is closed. Input that stayed unread would reset the connection before the response is read.
+/// Bounds what the decoder stores. Once closed it discards input, since unread input would reset the connection before the
+/// response is read.
 private final class InputGate: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
+    /// The decoder's own limit of 80 KiB for a request's head does not count white space.
+    private static let maxUndecodedBytes = 256 * 1024
+
     var isOpen = true
+    /// Received since the decoder last produced a part of a request.
+    var undecodedBytes = 0
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isOpen { context.fireChannelRead(data) }
+        guard isOpen else { return }
+        undecodedBytes += unwrapInboundIn(data).readableBytes
+        context.fireChannelRead(data)
+        guard undecodedBytes > Self.maxUndecodedBytes else { return }
+        isOpen = false
+        context.close(promise: nil)
     }
 }

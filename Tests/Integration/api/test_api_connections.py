@@ -66,11 +66,17 @@ def test_a_stream_to_an_http_1_0_client_has_no_chunks(node):
 
 
 @pytest.mark.parametrize(
-    "start",
-    ["GET /status HTTP/1.1", "CONNECT localhost:1 HTTP/1.1", "GET /api/v5/sse/subscribe?topic=t HTTP/1.1\r\nAuthorization: KEY"],
+    "head",
+    [
+        "GET /status HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
+        "GET /api/v5/sse/subscribe?topic=t HTTP/1.1\r\nAuthorization: KEY\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
+        "CONNECT localhost:1 HTTP/1.1\r\n\r\n",
+        "GET /status HTTP/1.1\r\nX-Padded:",
+    ],
+    ids=["upgrade", "upgrade of a stream", "tunnel", "white space in a header"],
 )
-def test_input_after_an_upgrade_request_is_not_stored(node, api, start):
-    head = f"{start}\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n".replace("KEY", api.authorization)
+def test_input_that_is_not_parsed_is_not_stored(node, api, head):
+    head = head.replace("KEY", api.authorization)
     before = node.rss_kb(peak=True)
     with raw(api) as link, contextlib.suppress(OSError):
         link.sendall(head.encode())
