@@ -60,7 +60,7 @@ package final class ManagementServer: Sendable {
         let loadCertificate: @Sendable () -> [String] = {
             do { try listener.useCertificate(https.certificateFile, keyFile: https.keyFile) } catch {
                 return [
-                    "dashboard.listeners.https: \(https.certificateFile) and \(https.keyFile) are not a readable certificate and its key: \(error)"
+                    "dashboard.listeners.https: cannot use certfile and keyfile: \(error)"
                 ]
             }
             return []

@@ -19,6 +19,8 @@ package final class TLSContext: @unchecked Sendable {
     let role: TLSSettings.Role
     let verifiesPeer: Bool
     private let serverNames: [String: TLSContext]
+    /// A `STACK_OF(X509)` with one reference to each certificate; nil without intermediates.
+    private var intermediates: OpaquePointer?
 
     package init(_ settings: TLSSettings) throws(TLSError) {
         TLSFile.startLibrary()
@@ -36,7 +38,10 @@ package final class TLSContext: @unchecked Sendable {
         if !serverNames.isEmpty { selectContextByServerName() }
     }
 
-    deinit { SSL_CTX_free(pointer) }
+    deinit {
+        SSL_CTX_free(pointer)
+        OPENSSL_sk_pop_free(intermediates) { X509_free(OpaquePointer($0)) }
+    }
 
     private func configure(_ settings: TLSSettings) throws(TLSError) {
         SSL_CTX_set_security_level(pointer, Self.securityLevel)
@@ -58,7 +63,10 @@ package final class TLSContext: @unchecked Sendable {
         guard SSL_CTX_use_certificate(pointer, identity.certificate.pointer) == 1,
             identity.chain.allSatisfy({ sluice_ssl_add_chain_certificate(pointer, $0.pointer) == 1 }),
             SSL_CTX_use_PrivateKey(pointer, identity.key.pointer) == 1
-        else { throw .fromLibrary("\(identity.origin): the certificate cannot be used") }
+        else {
+            let advice = "SHA-1 signatures and RSA keys below 1,024 bits are refused"
+            throw .fromLibrary("\(identity.origin): the certificate cannot be used (\(advice))")
+        }
     }
 
     // MARK: The peer's certificate
@@ -70,9 +78,13 @@ package final class TLSContext: @unchecked Sendable {
             guard SSL_CTX_set_default_verify_paths(pointer) == 1 else {
                 throw .fromLibrary("the system's certificate authorities cannot be used")
             }
-        case .roots(let authorities): try trust(authorities)
-        case .anchors(let authorities):
+        case .roots(let authorities):
             try trust(authorities)
+            try name(authorities)
+        case .anchors(let anchors, let intermediates):
+            try trust(anchors)
+            try name(anchors + intermediates)
+            if !intermediates.isEmpty { try completeChains(with: intermediates) }
             X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(pointer), UInt(X509_V_FLAG_PARTIAL_CHAIN))
         }
         let mode = SSL_VERIFY_PEER | (settings.requiresClientCertificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
@@ -85,14 +97,29 @@ package final class TLSContext: @unchecked Sendable {
     private func trust(_ authorities: [Certificate]) throws(TLSError) {
         guard !authorities.isEmpty else { throw TLSError("there is no certificate authority to trust") }
         let store = SSL_CTX_get_cert_store(pointer)
-        // A client with several certificates chooses by the names that the server sends.
-        let sendsNames =
-            role == .server && authorities.reduce(0) { $0 + $1.subjectSize + 2 } <= Self.maxAuthorityNamesSize
-        for authority in authorities {
-            guard X509_STORE_add_cert(store, authority.pointer) == 1,
-                !sendsNames || SSL_CTX_add_client_CA(pointer, authority.pointer) == 1
-            else { throw .fromLibrary("the certificate authorities cannot be used") }
+        guard authorities.allSatisfy({ X509_STORE_add_cert(store, $0.pointer) == 1 }) else {
+            throw .fromLibrary("the certificate authorities cannot be used")
         }
+    }
+
+    /// A client with several certificates chooses by the names that the server sends.
+    private func name(_ authorities: [Certificate]) throws(TLSError) {
+        guard role == .server, authorities.reduce(0, { $0 + $1.subjectSize + 2 }) <= Self.maxAuthorityNamesSize else {
+            return
+        }
+        guard authorities.allSatisfy({ SSL_CTX_add_client_CA(pointer, $0.pointer) == 1 }) else {
+            throw .fromLibrary("the certificate authorities cannot be used")
+        }
+    }
+
+    /// In the store, an intermediate would end a partial chain, and the constraints of the anchor above it would not apply.
+    private func completeChains(with certificates: [Certificate]) throws(TLSError) {
+        intermediates = OPENSSL_sk_new_null()
+        guard certificates.allSatisfy({ X509_add_cert(intermediates, $0.pointer, X509_ADD_FLAG_UP_REF) == 1 }) else {
+            throw .fromLibrary("the certificate authorities cannot be used")
+        }
+        SSL_CTX_set_cert_verify_callback(
+            pointer, sluice_verify_with_intermediates, UnsafeMutableRawPointer(intermediates))
     }
 
     // MARK: Server names

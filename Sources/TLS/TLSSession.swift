@@ -66,8 +66,10 @@ package final class TLSSession {
             input = Bytes(start: nil, count: 0)
             ERR_clear_error()
         }
-        if SSL_do_handshake(ssl) == 1 { return input }
-        if SSL_want(ssl) == SSL_READING {
+        let status = SSL_do_handshake(ssl)
+        if status == 1 { return input }
+        // `SSL_want` also says "reading" after a malformed record.
+        if SSL_get_error(ssl, status) == SSL_ERROR_WANT_READ {
             // A resumption does not verify the client's chain, so it must not extend the session with another ticket.
             if SSL_session_reused(ssl) == 1, peerCertificate != nil { SSL_set_num_tickets(ssl, 0) }
             return nil

@@ -12,8 +12,8 @@ package struct TLSSettings: Sendable {
         case system
         /// A chain must end in a root among these.
         case roots([Certificate])
-        /// A chain may end in any of these, root or intermediate.
-        case anchors([Certificate])
+        /// A chain may end in any of the anchors, root or not. The peer need not send the `intermediates` below them.
+        case anchors([Certificate], intermediates: [Certificate] = [])
     }
 
     package let role: Role

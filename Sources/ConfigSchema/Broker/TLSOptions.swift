@@ -29,7 +29,7 @@ package struct TLSOptions: Sendable {
 
     /// Which certificates of `cacertfile` may end a client's chain. [EMQX partial_chain]
     package enum PartialChain: String, Sendable, CaseIterable {
-        /// The roots, or all certificates if the file has no root.
+        /// The roots, or the topmost intermediates if the file has no root.
         case auto
         /// The roots.
         case off = "false"
@@ -80,7 +80,7 @@ package struct TLSOptions: Sendable {
         partialChain = keys.declare(
             "partial_chain", FieldType<PartialChain>.choice, default: .auto,
             doc: "Which certificates of cacertfile are trusted: `false` the roots; `true` or `cacert_from_cacertfile` "
-                + "the last one; `two_cacerts_from_cacertfile` the last two; `auto` the roots, or all if there is no root."
+                + "the last one; `two_cacerts_from_cacertfile` the last two; `auto` the roots, or without one the topmost intermediates."
         )
         prefersOwnCipherOrder = keys.declare(
             "honor_cipher_order", .bool, default: true,

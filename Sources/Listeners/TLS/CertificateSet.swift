@@ -65,17 +65,19 @@ final class CertificateSet: Sendable {
         -> TLSSettings.Trust
     {
         switch partialChain {
-        case .off: .roots(authorities)
-        // Beside a root, an intermediate may be there only to complete the server's own chain.
-        case .auto: authorities.contains(where: \.isRoot) ? .roots(authorities) : .anchors(authorities)
-        case .on, .last: .anchors(descendants(of: authorities.suffix(1), among: authorities))
-        case .lastTwo: .anchors(descendants(of: authorities.suffix(2), among: authorities))
+        case .off: return .roots(authorities)
+        case .on, .last: return trust(anchors: authorities.suffix(1), among: authorities)
+        case .lastTwo: return trust(anchors: authorities.suffix(2), among: authorities)
+        case .auto:
+            // Beside a root, an intermediate may be there only to complete the server's own chain.
+            if authorities.contains(where: \.isRoot) { return .roots(authorities) }
+            return trust(anchors: authorities.filter { $0.issuers(among: authorities).isEmpty }, among: authorities)
         }
     }
 
-    /// The anchors and the authorities below them, which a client then need not send.
-    private static func descendants(of anchors: ArraySlice<Certificate>, among all: [Certificate]) -> [Certificate] {
-        all.filter { ([$0] + $0.issuers(among: all)).contains(where: anchors.contains) }
+    private static func trust(anchors: [Certificate], among all: [Certificate]) -> TLSSettings.Trust {
+        let below = all.filter { !anchors.contains($0) && $0.issuers(among: all).contains(where: anchors.contains) }
+        return .anchors(anchors, intermediates: below)
     }
 
     private static func readRevocationLists(

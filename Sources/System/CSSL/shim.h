@@ -35,6 +35,19 @@ static inline int sluice_ssl_set_server_name(SSL *ssl, const char *name) {
     return (int)SSL_set_tlsext_host_name(ssl, name);
 }
 
+/// A callback for `SSL_CTX_set_cert_verify_callback`. It verifies as OpenSSL does, but may also use the certificates of
+/// the stack `intermediates` as if the peer had sent them.
+static inline int sluice_verify_with_intermediates(X509_STORE_CTX *verification, void *intermediates) {
+    STACK_OF(X509) *sent = X509_STORE_CTX_get0_untrusted(verification);
+    STACK_OF(X509) *all = sk_X509_dup((STACK_OF(X509) *)intermediates);
+    int is_valid = all && (!sent || X509_add_certs(all, sent, X509_ADD_FLAG_DEFAULT));
+    X509_STORE_CTX_set0_untrusted(verification, all);
+    is_valid = is_valid && X509_verify_cert(verification) > 0;
+    X509_STORE_CTX_set0_untrusted(verification, sent);
+    sk_X509_free(all);
+    return is_valid;
+}
+
 /// The reason code of the first error in the thread's queue if libssl raised it, and 0 otherwise.
 static inline int sluice_ssl_error_reason(void) {
     unsigned long error = ERR_peek_error();

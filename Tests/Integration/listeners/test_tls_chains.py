@@ -19,17 +19,19 @@ REFUSED = "A client certificate was refused."
 def pki(tmp_path_factory):
     """Below `root`: `devices` signs `meter`, `staff` signs `laptop`, and `servers` signs `edge`, which signs `server`.
 
-    The clients' files hold their intermediates too, except `bare-meter`'s.
+    The clients' files hold their intermediates too, except `bare-meter`'s. `servers` may sign only for `localhost`.
     """
     folder = tmp_path_factory.mktemp("chains")
     issuers = {"root": None, "other": None, "devices": "root", "staff": "root", "servers": "root", "edge": "servers",
-               "server": "edge", "meter": "devices", "laptop": "staff"}
+               "server": "edge", "meter": "devices", "laptop": "staff", "impostor": "edge"}
     for name, issuer in issuers.items():
-        is_authority = name not in ("server", "meter", "laptop")
+        is_authority = name not in ("server", "meter", "laptop", "impostor")
+        host = "elsewhere" if name == "impostor" else "localhost"
+        constraint = ["-addext", "nameConstraints=permitted;DNS:localhost"] if name == "servers" else []
         subprocess.run(
             ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
              "-subj", f"/CN={name}", "-addext", f"basicConstraints=critical,CA:{str(is_authority).upper()}",
-             "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost", "-keyout", f"{name}.key", "-out", f"{name}.pem",
+             "-addext", f"subjectAltName=DNS:{host}", *constraint, "-keyout", f"{name}.key", "-out", f"{name}.pem",
              *(["-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key"] if issuer else [])],
             cwd=folder, check=True, capture_output=True, timeout=30)
     for suffix in ("pem", "key"):
@@ -120,6 +122,12 @@ def test_partial_chain_decides_which_authorities_end_a_chain(listen, pki, author
     options = {} if partial_chain is None else {"partial_chain": partial_chain}
     _, port = listen(*authorities.split(), verify="verify_peer", fail_if_no_peer_cert=True, **options)
     assert [name for name in ("meter", "bare-meter", "laptop") if connects(port, pki, name)] == accepted.split()
+
+
+@pytest.mark.parametrize("partial_chain", [True, "auto"])
+def test_the_constraints_of_an_intermediate_anchor_apply(listen, pki, partial_chain):
+    _, port = listen("edge", "servers", verify="verify_peer", fail_if_no_peer_cert=True, partial_chain=partial_chain)
+    assert connects(port, pki, "server") and not connects(port, pki, "impostor")
 
 
 @pytest.mark.parametrize("options, cipher", [({}, "AES128-GCM-SHA256"), ({"honor_cipher_order": False}, "AES128-SHA")])
