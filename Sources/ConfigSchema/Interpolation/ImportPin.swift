@@ -4,11 +4,14 @@ package enum ImportPin {
     package static let key = "x-pinned"
     package static let wholeMapping = "all"
 
-    /// An error if the override reaches a pinned mapping, or changes a pinned key.
+    /// An error if the override reaches a pinned mapping, appends to a list that ends with one, or changes a pinned key.
     static func problem(of override: Override, in root: YAMLNode) -> ConfigProblem? {
+        func node(_ path: some Collection<String>) -> YAMLNode? {
+            Override(path: Array(path), value: override.value).current(in: root)
+        }
         for length in override.path.indices.map({ $0 + 1 }) {
             let owner = Array(override.path[..<length])
-            guard let pin = Override(path: owner, value: override.value).current(in: root)?[key]?.text else { continue }
+            guard let pin = (node(owner) ?? node(owner.dropLast())?.items?.last)?[key]?.text else { continue }
             let changesKey = override.path == owner + [pin] && override.current(in: root)?.text != override.value.text
             guard pin == wholeMapping || changesKey else { continue }
             let name = (changesKey ? override.path : owner).joined(separator: ".")

@@ -26,7 +26,7 @@ struct AccessChain {
         }
         var entry = converted
         if !source.isEnabled || gap != nil { entry["enable"] = .flag(false) }
-        if gap != nil { entry[ImportPin.key] = .text(ImportPin.wholeMapping) }
+        if gap != nil || !isComplete && !source.isEnabled { entry[ImportPin.key] = .text(ImportPin.wholeMapping) }
         entries.append(entry)
         guard source.isEnabled else { return draft.accept() }
         draft.accept(

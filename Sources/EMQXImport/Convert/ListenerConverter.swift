@@ -72,7 +72,11 @@ struct ListenerConverter {
         var source = listener
         let bind = Self.address(source["bind"]?.text ?? "\(port)")
         let address = BindAddress(bind)
-        let disabled = Setting.map(["enable": .flag(false), "bind": address.map { _ in .text(bind) }])
+        var disabled = Setting.map(["enable": .flag(false), "bind": address.map { _ in .text(bind) }])
+        // A variable must not open it without its options.
+        if source.keys.contains(where: { !["enable", "enabled", "bind"].contains($0) }) || !sharedBlockers.isEmpty {
+            disabled[ImportPin.key] = .text("enable")
+        }
         guard source.isEnabled, source.text != "marked_for_deletion" else {
             draft.changes.append("It is disabled in EMQX, so only its address is written.")
             draft.accept()
@@ -141,7 +145,11 @@ struct ListenerConverter {
             draft.omit("ssl_options.depth", "Sluice's limit for certificate chains is fixed.", at: depth.place)
             tls["depth"] = nil
         }
-        guard tls["verify"]?.text ?? "verify_none" == "verify_none" else { return }
+        guard tls["verify"]?.text ?? "verify_none" == "verify_none" else {
+            // EMQX's default. Sluice's own trusts the intermediates of a file without a root.
+            if tls["partial_chain"] == nil { tls["partial_chain"] = .flag(false) }
+            return
+        }
         // Without verify_peer the file only completes the server's chain, so its absence does not close the listener.
         if let file = tls["cacertfile"], !draft.hasPEM(file) {
             tls["cacertfile"] = nil

@@ -387,9 +387,29 @@ def test_an_unnamed_configuration_beside_the_input_is_reported(imported):
     assert result.status("in/cluster.hocon") == "left_out"
 
 
+def test_a_variable_cannot_enable_a_database_whose_rules_are_missing(imported):
+    result = imported({"emqx.conf": "authorization.sources = [{type = built_in_database, enable = false}]"})
+    env = clean_environment(EMQX_AUTHORIZATION__SOURCES__1__ENABLE="true")
+    run = run_sluice("config", "show", "--config", str(result.out / "sluice.yaml"), check=False, env=env)
+    assert run.returncode != 0 and "cannot be obeyed" in run.stdout + run.stderr
+
+
+@pytest.mark.parametrize(
+    "options, written",
+    [("", "cacertfile"), ("verify = verify_peer", "partial_chain: false"),
+     ("verify = verify_peer, partial_chain = true", "partial_chain: true")],
+)
+def test_a_tls_listener_keeps_its_chain_and_whom_it_trusts(imported, certificates, options, written):
+    files = {"certfile": "server.pem", "keyfile": "server.key", "cacertfile": "ca.pem"}
+    paths = "".join(f'{key} = "{certificates / name}"\n' for key, name in files.items())
+    text = f'listeners.ssl.default {{bind = "127.0.0.1:8883", ssl_options {{{paths} {options}}}}}'
+    assert written in imported({"emqx.conf": text}, "--strict").read()
+
+
 def test_variables_reach_their_own_entry_or_are_refused(imported):
     text = """
         authentication = [{mechanism = password_based, backend = mysql, enable = false}, {mechanism = jwt, secret = k}]
+        listeners.tcp.inner {bind = "127.0.0.1:11883", enable = false, access_rules = ["deny all"]}
         authorization.sources = [{type = file, rules = "% none"}, {type = file}, {type = redis}, {type = file}]"""
     result = imported({"emqx.conf": text}, beside={"acl.conf": NEWS_ONLY})
 
@@ -402,7 +422,9 @@ def test_variables_reach_their_own_entry_or_are_refused(imported):
         "EMQX_AUTHORIZATION__SOURCES__1__ENABLE": "false",
         "EMQX_AUTHORIZATION__SOURCES__3": '{"enable": false}',
         "EMQX_AUTHORIZATION__SOURCES__4__ENABLE": "true",
+        "EMQX_AUTHORIZATION__SOURCES__5": '{"type": "built_in_database"}',
         "EMQX_AUTHORIZATION__NO_MATCH": "allow",
+        "EMQX_LISTENERS__TCP__INNER__ENABLE": "true",
     }
     for variable, value in refused.items():
         run = show(variable, value)
