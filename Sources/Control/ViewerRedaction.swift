@@ -8,6 +8,8 @@ import JSONTree
 enum ViewerRedaction {
     private static let mask = JSONValue.string(RuleSecrets.mask)
     private static let urlKeys: Set<String> = ["url", "endpoint", "proxy", "token_url"]
+    /// Topics and client ids, which may look like URLs.
+    private static let nameKeys: Set<String> = ["from", "topic", "topics", "trigger", "subject"]
     /// Mappings of which only the names are shown.
     private static let freeKeys: Set<String> = ["headers", "body"]
     /// Keys of a definition whose members are judged one by one.
@@ -52,6 +54,12 @@ enum ViewerRedaction {
         if path.contains(where: freeKeys.contains) { return names(value) }
         if key == "definition" { return definition(value, key: key) }
         switch value {
+        case .string where nameKeys.contains(key): return value
+        case .string(let text) where key == "sql":
+            // A URL ends with its literal.
+            return .string(
+                text.split(separator: "'", omittingEmptySubsequences: false).map { redacted(text: String($0)) }.joined(
+                    separator: "'"))
         case .string(let text):
             return .string(urlKeys.contains(path.last ?? "") ? origin(of: text) : redacted(text: text))
         case .array(let items): return .array(items.map { redacted($0, key: key) })

@@ -135,3 +135,13 @@ def test_a_viewer_finds_a_client_whose_id_is_a_url(sluice, client):
     node, name = serve(sluice), "spiffe://plant/pump/7"
     client(node, name)
     assert [found["clientid"] for found in node.api.role("viewer").get("clients")["data"]] == [name]
+
+
+def test_a_viewer_gets_filters_unchanged_and_sql_without_the_paths_of_urls(sluice):
+    node = serve(sluice)
+    sql = """SELECT concat('http://',payload.host) AS a, 'https://example.org%s' AS b FROM "t" """.strip()
+    node.api.post("rules", {"id": "urls", "sql": sql % "/hidden"}, 201)
+    node.api.post("rules", {"id": "filter", "sql": 'SELECT topic FROM "spiffe://plant/#"'}, 201)
+    viewer = node.api.role("viewer")
+    assert viewer.get("rules/urls")["sql"] == sql % ""
+    assert viewer.get("rules/filter")["from"] == ["spiffe://plant/#"]
