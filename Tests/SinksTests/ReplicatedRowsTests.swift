@@ -152,7 +152,8 @@ import Testing
     }
 
     @Test(arguments: FullPolicy.allCases) func `the leader applies the size limit`(policy: FullPolicy) async throws {
-        let pair = try Pair { ($0.maxBytes, $0.onFull, $0.batch.maxMessages) = (64 << 10, policy, 100) }
+        // Rows in flight are never dropped, so a batch must leave room in the buffer for the newest rows.
+        let pair = try Pair { ($0.maxBytes, $0.onFull, $0.batch.maxMessages) = (64 << 10, policy, 20) }
         defer { pair.end() }
         for round in 0..<100 { try pair.send(round * 20..<round * 20 + 20, on: round % 2) }
         await eventually(60, "all rows") { pair.rigs[0].counters.received == 2000 }
