@@ -35,6 +35,7 @@ spec:
       containers:
         - name: sluice
           image: sluice
+          imagePullPolicy: IfNotPresent
           env:
             - {name: CLUSTER_COOKIE, valueFrom: {secretKeyRef: {name: sluice-cookie, key: cookie}}}
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
