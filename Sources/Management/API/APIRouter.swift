@@ -12,8 +12,8 @@ struct APIRouter: Sendable {
     private let plane: ControlPlane
     private let isLocal: Bool
     private let prometheusNeedsKey: Bool
-    /// Fixed segments come before parameters.
-    private let entries: [Entry]
+    /// By their ``resource(of:)``. Fixed segments come before parameters.
+    private let entries: [String: [Entry]]
 
     /// - Parameter isLocal: for the admin socket, where everybody is an administrator.
     init(_ plane: ControlPlane, isLocal: Bool, prometheusNeedsKey: Bool) {
@@ -22,13 +22,18 @@ struct APIRouter: Sendable {
         self.prometheusNeedsKey = prometheusNeedsKey
         let routes =
             RouteTable.groups.flatMap(\.routes).filter { isLocal || $0.permission != .local } + [OpenAPIDocument.route]
-        entries = routes.map { Entry(segments: $0.path.split(separator: "/").map(String.init), route: $0) }
+        let all = routes.map { Entry(segments: $0.path.split(separator: "/").map(String.init), route: $0) }
             .sorted { $0.route.path.count { $0 == "{" } < $1.route.path.count { $0 == "{" } }
+        entries = Dictionary(grouping: all) { Self.resource(of: $0.segments) }
+        assert(!entries.keys.contains { $0.contains("{") }, "A route's parameters come after its resource.")
     }
+
+    /// The start of a path, such as `api/v5/clients`.
+    private static func resource(of path: [String]) -> String { path.prefix(3).joined(separator: "/") }
 
     func admit(_ head: RequestHead) -> Admission {
         if !isLocal, let file = DashboardFiles.reply(to: head) { return .reply(file) }
-        let matches = entries.compactMap { entry in
+        let matches = entries[Self.resource(of: head.path), default: []].compactMap { entry in
             Self.match(entry.segments, head.path).map { (route: entry.route, values: $0) }
         }
         guard
