@@ -11,7 +11,7 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
 ]
 
-// For tests, and for modules that no message passes through: optimising takes four times as long as compiling. [ADR-0034]
+// For tests, the command line and administration: optimising takes four times as long as compiling. [ADR-0034]
 let unoptimised =
     settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
 
@@ -45,9 +45,8 @@ let package = Package(
         // System libraries, each behind a thin C target.
         .systemLibrary(
             name: "CYAML", path: "Sources/System/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-        .systemLibrary(
-            name: "CCurl", path: "Sources/System/CCurl", pkgConfig: "libcurl",
-            providers: [.apt(["libcurl4-openssl-dev"])]),
+        // Without pkg-config: on Debian 13 it adds -isystem, which SwiftPM refuses with a warning.
+        .systemLibrary(name: "CCurl", path: "Sources/System/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
         .systemLibrary(
             name: "CPCRE2", path: "Sources/System/CPCRE2", pkgConfig: "libpcre2-8", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(
@@ -127,7 +126,7 @@ let package = Package(
                 .product(name: "NIOWebSocket", package: "swift-nio"),
             ],
             swiftSettings: settings),
-        .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: unoptimised),
+        .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
         .target(
             name: "RuleEngine",
             dependencies: ["Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ"],
@@ -155,7 +154,7 @@ let package = Package(
             dependencies: [
                 "ConfigSchema", "RuleEngine", "Sinks", "Archive", "Topics", "Buffers", "JSONTree", "CZlib",
             ],
-            swiftSettings: unoptimised),
+            swiftSettings: settings),
         .target(
             name: "EMQXImport",
             dependencies: ["ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "Topics", "Buffers", "CZlib"],

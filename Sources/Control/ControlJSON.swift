@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Glibc
 
 /// The JSON form of requests and responses.
 package enum ControlJSON {
@@ -16,7 +17,7 @@ package enum ControlJSON {
     package static func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws(ControlError) -> Value
     {
         // Foundation's decoder traps on some invalid bytes in object keys.
-        guard String(validating: bytes, as: UTF8.self) != nil, !bytes.contains(0) else {
+        guard String(validating: bytes, as: UTF8.self) != nil, memchr(bytes, 0, bytes.count) == nil else {
             throw ControlError(.rejected, "the JSON is not UTF-8")
         }
         let decoder = JSONDecoder()

@@ -51,22 +51,11 @@ struct RowPrinter {
         return text.count > maxCellWidth ? text.prefix(maxCellWidth - 1) + "…" : text
     }
 
-    /// An apostrophe keeps a spreadsheet from running text as a formula, and from rounding an id or dropping its zeros.
     private static func field(_ value: JSONValue) -> String {
         switch value {
-        case .null: return ""
-        case .integer, .number, .boolean: return value.text
-        default:
-            let text = value.string ?? value.text
-            let isFormula =
-                text.unicodeScalars.first { $0 != " " }.map("=+-@\t\r\n＝＋－＠".unicodeScalars.contains) ?? false
-            let isNumber =
-                Double(text) != nil
-                && (text.utf8.count > 15 || text.hasPrefix("0") && !text.hasPrefix("0.") && text != "0"
-                    || text.contains { $0 == "e" || $0 == "E" })
-            let escaped = String(
-                decoding: text.utf8.flatMap { $0 == UInt8(ascii: "\"") ? [$0, $0] : [$0] }, as: UTF8.self)
-            return "\"" + (isFormula || isNumber ? "'" : "") + escaped + "\""
+        case .null: ""
+        case .integer, .number, .boolean: value.text
+        default: CSVField.quoted(value.string ?? value.text)
         }
     }
 }
