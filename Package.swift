@@ -162,7 +162,7 @@ let package = Package(
         .target(
             name: "Listeners",
             dependencies: [
-                "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", log,
+                "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", "CSSL", log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),

@@ -120,7 +120,8 @@ def unreachable_targets(description: dict) -> list[str]:
         if name in reached or name not in targets:
             continue
         reached.add(name)
-        todo += [dependency_name(dependency) for dependency in targets[name]["dependencies"]]
+        used = targets[name]["dependencies"] + (targets[name].get("pluginUsages") or [])
+        todo += [dependency_name(dependency) for dependency in used]
     return sorted(set(targets) - reached)
 
 

@@ -143,7 +143,7 @@ BUILT_IN_RULES = {"authorization": {"sources": [{"type": "built_in_database"}]}}
 
 def granted(subscriber):
     filters = ("all", "#", "$SYS/#")
-    return [name for name, code in zip(filters, suback(subscriber, *filters)) if code == 0]
+    return [name for name, code in zip(filters, suback(subscriber, *filters), strict=True) if code == 0]
 
 
 def test_a_rule_of_the_api_grants_only_the_topic_that_it_names(sluice, client):

@@ -8,6 +8,7 @@ import pytest
 from support.api import API, brokers, serve
 from support.broker import free_port
 
+STREAM = "GET /api/v5/sse/subscribe?topic=t"
 UPGRADE = {"Connection": "Upgrade, HTTP2-Settings", "Upgrade": "h2c", "HTTP2-Settings": "AAMAAABk"}
 
 
@@ -60,7 +61,7 @@ def test_every_request_that_offers_an_upgrade_is_answered(api):
 
 def test_a_stream_to_an_http_1_0_client_has_no_chunks(node):
     with raw(node.api) as link, link.makefile("rb") as stream:
-        link.sendall(f"GET /api/v5/sse/subscribe?topic=t HTTP/1.0\r\nAuthorization: {node.api.authorization}\r\n\r\n".encode())
+        link.sendall(f"{STREAM} HTTP/1.0\r\nAuthorization: {node.api.authorization}\r\n\r\n".encode())
         head = b"".join(iter(stream.readline, b"\r\n")).lower()
     assert head.startswith(b"http/1.0 200") and b"transfer-encoding" not in head
 
@@ -69,7 +70,7 @@ def test_a_stream_to_an_http_1_0_client_has_no_chunks(node):
     "head",
     [
         "GET /status HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
-        "GET /api/v5/sse/subscribe?topic=t HTTP/1.1\r\nAuthorization: KEY\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
+        f"{STREAM} HTTP/1.1\r\nAuthorization: KEY\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
         "CONNECT localhost:1 HTTP/1.1\r\n\r\n",
         "GET /status HTTP/1.1\r\nX-Padded:",
     ],
