@@ -29,7 +29,7 @@ class Authority:
         (folder / f"{name}.index").write_text("")
         (folder / f"{name}.crlnumber").write_text("1000\n")
         self.run("req", "-x509", *self.key(kind), "-nodes", "-days", "2", "-subj", f"/CN=test authority {name}",
-                 "-keyout", f"{name}.key", "-out", f"{name}.pem")
+                 "-addext", "keyUsage=critical,keyCertSign,cRLSign", "-keyout", f"{name}.key", "-out", f"{name}.pem")
 
     @staticmethod
     def key(kind: str) -> list:
