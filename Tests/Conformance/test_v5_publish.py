@@ -428,7 +428,8 @@ def test_MQTT_2_2_1_3_packet_id_0_closes(mq, qos):
 @pytest.mark.optional("reason code 0x10")
 @pytest.mark.parametrize("qos", [1, 2])
 def test_MQTT_3_4_2_1_no_matching_subscribers_0x10(mq, qos):
-    assert mq.client().publish(mq.topic("nobody"), b"x", qos) == 0x10
+    """the topic begins with $ because a test that runs in parallel may subscribe to #"""
+    assert mq.client().publish(f"$ct/{mq.uid}/nobody", b"x", qos) == 0x10
 
 
 def test_MQTT_4_3_2_5_packet_id_is_free_again_after_puback(mq):
