@@ -49,6 +49,13 @@ package final class SinkRuntime: Sendable {
     /// - Returns: the running worker; it stops by ``SinkWorker/beginDrain(until:keepsStored:)``.
     /// - Throws: if the system has no thread or descriptor, or a certificate file cannot be read.
     package func start(_ definition: SinkDefinition) throws(SinkFailure) -> SinkWorker {
+        let worker = try prepare(definition)
+        worker.activate()
+        return worker
+    }
+
+    /// The part of ``start(_:)`` that can fail. The worker leaves queued rows alone until ``SinkWorker/activate()``.
+    package func prepare(_ definition: SinkDefinition) throws(SinkFailure) -> SinkWorker {
         let worker: SinkWorker
         switch definition.kind {
         case .blocking(let make):

@@ -15,7 +15,7 @@ struct SinkStarter: Sendable {
     let environment: SinkEnvironment
 
     /// - Returns: by id, the unchanged running sinks and the newly started ones.
-    /// - Throws: if a sink cannot start that may not fail. The ones started by this call are stopped.
+    /// - Throws: if a sink cannot start that may not fail. The ones started by this call are stopped, and have sent nothing.
     func start(
         _ definition: RuleSetDefinition, keeping running: [String: RunningSink], _ mayFail: (ActionDefinition) -> Bool,
         _ failures: inout [String: String]
@@ -42,6 +42,7 @@ struct SinkStarter: Sendable {
             }
             throw error
         }
+        for (id, sink) in sinks where running[id]?.worker !== sink.worker { sink.worker.activate() }
         return sinks
     }
 
@@ -58,7 +59,7 @@ struct SinkStarter: Sendable {
         definition.stateObserver = { watch.changed(to: $0) }
         definition.troubleObserver = { watch.changed(to: $0) }
         do throws(SinkFailure) {
-            return RunningSink(worker: try runtime.start(definition), content: content, watch: watch)
+            return RunningSink(worker: try runtime.prepare(definition), content: content, watch: watch)
         } catch {
             watch.end()
             throw error

@@ -12,15 +12,16 @@ extension SinkWorker {
         let round = inbox.beginRound(scheduler, connection)
         stored.remove(round.settled)
         tests += round.tests
-        let isFirstOffer = knownOffers == 0 && records.offers != 0
+        let isActive = isActive.load(ordering: .acquiring)
+        let isFirstOffer = isActive && knownOffers == 0 && records.offers != 0
         let wasPaused = isFirstOffer && records.isPaused(id)
         if wasPaused {
             inbox.command { $0.isPaused = true }
             logger.warning("The sink is paused; `sluice ctl sinks resume` continues it.")
         }
-        takeLeftovers(isRunning: round.phase == .running)
+        if isActive { takeLeftovers(isRunning: round.phase == .running) }
         if round.heldUntil == 0 { admit(round.chunks) }
-        let hasAdopted = takeReplicated()
+        let hasAdopted = isActive && takeReplicated()
         scheduler.isPaused =
             (round.isPaused || wasPaused || isPausedInCluster) && (round.phase == .running || keepsUndelivered)
         if round.dropBytes > 0 { scheduler.dropOldest(bytes: round.dropBytes) }

@@ -31,6 +31,8 @@ package final class SinkWorker: @unchecked Sendable {
     let inherited = Mutex<[RecordOverflow.Run]>([])
     /// Whether its records stay in the log when it ends.
     let keepsStored = Atomic(false)
+    /// See ``activate()``.
+    let isActive = Atomic(false)
     let logger: Logger
     let done: EventSignal
     let stateObserver: (@Sendable (SinkStatus.State) -> Void)?
@@ -93,10 +95,16 @@ package final class SinkWorker: @unchecked Sendable {
         }
         done = try EventSignal()
         records.watch(for: ObjectIdentifier(self), wakeUp)
-        if let backlog { records.replicated.subscribe(backlog.subscriber) }
     }
 
     deinit { records.endWatch(for: ObjectIdentifier(self)) }
+
+    /// Lets the worker take the rows that are queued for its sink, on disk and in the cluster. Once, before it gets rows; any thread.
+    package func activate() {
+        if let backlog { records.replicated.subscribe(backlog.subscriber) }
+        isActive.store(true, ordering: .releasing)
+        inbox.command { _ in }
+    }
 
     /// Its name among all sinks.
     package var id: String { "\(type):\(name)" }

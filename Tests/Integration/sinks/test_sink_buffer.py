@@ -198,12 +198,15 @@ def test_a_refused_change_leaves_what_waits_for_its_action(sluice, client, fault
     # One of the sinks can't be started, so that none is.
     wrong = webhook_rule("wrong", "x", "https://127.0.0.1:9").replace(
         'url: "https://127.0.0.1:9"', f'url: "https://127.0.0.1:9"\n      ssl: {{cacertfile: "{tmp_path}/none.pem"}}')
-    broker.write_rules("both.yaml", webhook_rule("hook", "h/#", receiver.url) + "---" + wrong)
+    refused = faulty_receiver()
+    others = "".join(webhook_rule(f"other{n}", "o", refused.url) + "---" for n in range(100))
+    broker.write_rules("both.yaml", webhook_rule("hook", "h/#", refused.url) + "---" + others + wrong)
     broker.wait_for_output("a sink could not be started", deadline=10)
     receiver.start()
     broker.write_rules("both.yaml", webhook_rule("hook", "h/#", receiver.url))
     wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")
     assert numbers(receiver) == list(range(50))
+    assert rows(refused) == []
 
 
 def test_rows_keep_their_path_and_rule_over_a_restart_with_another_path(sluice, client, faulty_receiver):
