@@ -33,10 +33,10 @@ LAYERS = [
     "Lifecycle",
     "Connection",
     "Shard",
-    "Embedded",
     "Loop",
     "Persistence",
     "Node",
+    "Embedded",
     "RuleSets",
     "Administration",
 ]

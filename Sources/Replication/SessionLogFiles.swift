@@ -1,3 +1,4 @@
+import Buffers
 import Consensus
 import Storage
 
@@ -6,7 +7,9 @@ package struct SessionLogFiles {
     private let folder: SessionFolder
 
     package init(dataDirectory: String) {
-        folder = SessionFolder(path: dataDirectory + "/sessions", files: SystemFiles(), durability: .process)
+        folder = SessionFolder(
+            path: dataDirectory + "/sessions", files: SystemFiles(), durability: .process, hasThreads: true,
+            runtime: SystemRuntime())
     }
 
     /// The node is one of several cores.

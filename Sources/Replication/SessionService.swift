@@ -1,8 +1,6 @@
-import Buffers
-package import Cluster
-import Consensus
+package import Buffers
+import Cluster
 import Dispatch
-import Glibc
 package import Logging
 import Sessions
 package import Storage
@@ -10,7 +8,7 @@ import Synchronization
 
 /// A node's part in the session log: its client, and the thread that runs the machine on a core or a lone node. [ADR-0031]
 ///
-/// `@unchecked Sendable`: `cluster`, `snapshotBytes`, `consumer` and `delegate` are set before ``start()``; the rest is
+/// `@unchecked Sendable`: `cluster`, `consumer` and `delegate` are set before ``start()``; the rest is
 /// thread-safe.
 package final class SessionService: @unchecked Sendable {
     package let client: SessionLogClient
@@ -25,55 +23,59 @@ package final class SessionService: @unchecked Sendable {
     let folder: SessionFolder
     let logger: Logger
     let inbox = LoopInbox()
-    private(set) var cluster: (node: ClusterNode, mesh: Mesh)?
-    private(set) var snapshotBytes: Int?
+    let runtime: any Runtime
+    private(set) var cluster: (any SessionCluster)?
 
     private let runner: LoopRunner
     private let thread = Mutex<NamedThread?>(nil)
-    private let raft = Mutex<RaftNode?>(nil)
     let isFailed = Atomic<Bool>(false)
     private let isProposingFounder = Atomic<Bool>(false)
 
-    /// - Parameter durability: of a lone node's acknowledgements.
-    package init(name: String, directory: String, durability: Durability, files: any FileOperations, logger: Logger) {
-        (self.name, self.logger) = (name, logger)
-        folder = SessionFolder(path: directory, files: files, durability: durability)
+    /// - Parameters:
+    ///   - durability: of a lone node's acknowledgements.
+    ///   - hasThreads: false if the owner calls ``runTurns()``.
+    package init(
+        name: String, directory: String, durability: Durability, files: any FileOperations, hasThreads: Bool,
+        runtime: any Runtime, logger: Logger
+    ) {
+        self.name = name
+        self.runtime = runtime
+        self.logger = logger
+        folder = SessionFolder(
+            path: directory, files: files, durability: durability, hasThreads: hasThreads, runtime: runtime)
         runner = LoopRunner(inbox: inbox)
-        client = SessionLogClient(name: name)
-        imports = SessionImporter(client: client, logger: logger)
+        client = SessionLogClient(name: name, runtime: runtime)
+        imports = SessionImporter(client: client, runtime: runtime, logger: logger)
         client.postbox = self
     }
 
     /// Shares the sessions with that cluster. Before ``start()``.
-    /// - Parameter snapshotBytes: of entries, after which Raft takes a snapshot.
-    package func join(_ node: ClusterNode, mesh: Mesh, snapshotBytes: Int?) {
-        (cluster, self.snapshotBytes) = ((node, mesh), snapshotBytes)
-    }
+    package func join(_ cluster: any SessionCluster) { self.cluster = cluster }
 
     /// Opens the store, and starts the thread. Blocks.
     package func start() throws(StorageError) {
-        nonisolated(unsafe) let loop = try SessionLogLoop(self)  // belongs to the thread from here on
+        runner.open(try SessionLogLoop(self))
+        if folder.hasThreads { try startThread() }
+        guard let cluster else { return }
+        cluster.links.own(.replication, Lane(service: self))
+        cluster.serveStore { [inbox] request in
+            if !inbox.post(.task { $0.catchUp?.serve(request, from: $0.replica) }) { request.refuse() }
+        }
+        QueueSearch.answerCalls(on: cluster.links, by: self)
+    }
+
+    private func startThread() throws(StorageError) {
         do throws(StorageError) {
-            let started = try NamedThread("sessions", orThrow: StorageError.noThread) { [runner] in runner.run(loop) }
+            let started = try NamedThread("sessions", orThrow: StorageError.noThread) { [runner] in runner.run() }
             thread.withLock { $0 = started }
         } catch {
-            loop.stop()
+            runner.close()
             throw error
         }
-        guard let mesh = cluster?.mesh else { return }
-        mesh.own(.replication, Lane(service: self))
-        mesh.acceptStreams(group: DataGroup.streamGroup) { [weak self] descriptor, id, name in
-            if let raft = self?.raft.withLock({ $0 }) {
-                raft.accept(stream: descriptor, from: id, name: name)
-            } else {
-                close(descriptor)
-            }
-        }
-        mesh.acceptStreams(group: StoreTransfer.streamGroup) { [inbox] descriptor, _, _ in
-            if !inbox.post(.task { $0.catchUp?.serve(descriptor, from: $0.replica) }) { close(descriptor) }
-        }
-        QueueSearch.answerCalls(on: mesh, by: self)
     }
+
+    /// Does the work of the log's thread, for a node that has none.
+    package func runTurns() { runner.runTurns(now: runtime.now) }
 
     /// The store has stopped for good on this node.
     package var hasFailed: Bool { isFailed.load(ordering: .relaxed) }
@@ -81,16 +83,16 @@ package final class SessionService: @unchecked Sendable {
     /// Waits until the node has been sent its sessions, and for as long as sessions of an earlier version are imported.
     /// - Parameter milliseconds: how long to wait for a leader.
     package func awaitSessions(milliseconds: Int64) {
-        var deadline = MonotonicClock.milliseconds + milliseconds
-        while MonotonicClock.milliseconds < deadline, !hasFailed {
+        var deadline = runtime.now + milliseconds
+        while runtime.now < deadline, !hasFailed {
             let state = client.state
             if state.contains(.served), !state.refusesWrites {
                 if !state.contains(.upgrading), client.hasAllGrants { return }
-                deadline = max(deadline, MonotonicClock.milliseconds + 2000)
+                deadline = max(deadline, runtime.now + 2000)
             } else if state.contains(.diskFull), client.hasAllGrants {
                 return
             }
-            usleep(1000)
+            runtime.sleep(milliseconds: 1)
         }
     }
 
@@ -98,16 +100,17 @@ package final class SessionService: @unchecked Sendable {
     package func handOver() {
         imports.stop()
         client.flush(milliseconds: 2000)
-        let deadline = MonotonicClock.milliseconds + 1000
-        while ask({ $0.resign() }) == true, MonotonicClock.milliseconds < deadline { usleep(5000) }
+        let deadline = runtime.now + 1000
+        while ask({ $0.resign() }) == true, runtime.now < deadline { runtime.sleep(milliseconds: 5) }
     }
 
     /// Ends the thread and closes the store.
     package func stop() {
         imports.stop()
-        client.flush(milliseconds: 2000)
+        if folder.hasThreads { client.flush(milliseconds: 2000) }
         inbox.close()
         thread.withLock { $0.take() }?.join()
+        runner.close()
     }
 
     /// Lets the batches that a shard submits wait for ``endInlineTurn()``, which must follow in the same tick.
@@ -120,6 +123,7 @@ package final class SessionService: @unchecked Sendable {
     /// - Returns: nil if the thread does not run, or does not answer in time.
     func ask<Value: Sendable>(milliseconds: Int = 2000, _ body: @escaping @Sendable (SessionLogLoop) -> Value) -> Value?
     {
+        guard folder.hasThreads else { return runner.withLoop(body) }
         guard thread.withLock({ $0 != nil }) else { return nil }
         let (done, answer) = (DispatchSemaphore(value: 0), Answer<Value>())
         let isPosted = inbox.post(
@@ -138,8 +142,6 @@ package final class SessionService: @unchecked Sendable {
 
     // MARK: For the loop
 
-    func route(streamsTo member: RaftNode?) { raft.withLock { $0 = member } }
-
     func clusterChanged(_ view: ClusterView) {
         var membership: SessionLogState = []
         if view.memberCount > 1 { membership.insert(.hasPeers) }
@@ -149,11 +151,11 @@ package final class SessionService: @unchecked Sendable {
 
     /// The loop asks again for as long as it is needed.
     func proposeFounder(_ founder: UInt64, replacing expected: UInt64) {
-        guard let store = cluster?.node.store, !isProposingFounder.exchange(true, ordering: .acquiringAndReleasing)
+        guard let cluster, !isProposingFounder.exchange(true, ordering: .acquiringAndReleasing)
         else { return }
-        store.propose(.setSessionFounder(founder, expected: expected)) { [self] result in
+        cluster.proposeFounder(founder, replacing: expected) { [self] isCommitted in
             isProposingFounder.store(false, ordering: .releasing)
-            if case .success = result { inbox.wake(checksRole: true) }
+            if isCommitted { inbox.wake(checksRole: true) }
         }
     }
 
@@ -194,11 +196,11 @@ package final class SessionService: @unchecked Sendable {
 }
 
 extension SessionService: Postbox {
-    var peers: [MeshPeer] { cluster?.mesh.peers ?? [] }
+    var peers: [MeshPeer] { cluster?.links.peers ?? [] }
 
     func send(_ message: OutputBuffer, to endpoint: Endpoint) {
         if case .peer(let slot) = endpoint {
-            _ = cluster?.mesh.post(message, to: slot, lane: .replication)
+            _ = cluster?.links.post(message, to: slot, lane: .replication)
         } else if message.bytes.first.flatMap(MessageKind.init)?.isForLeader == true {
             inbox.post(.message(message, from: .local))
         } else {
@@ -207,6 +209,6 @@ extension SessionService: Postbox {
     }
 
     func backlog(of endpoint: Endpoint) -> Int {
-        if case .peer(let slot) = endpoint { cluster?.mesh.replicationBacklog(of: slot) ?? 0 } else { delegate.backlog }
+        if case .peer(let slot) = endpoint { cluster?.backlog(of: slot) ?? 0 } else { delegate.backlog }
     }
 }

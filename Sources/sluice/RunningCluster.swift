@@ -4,6 +4,7 @@ import ConfigSchema
 import Dispatch
 import Glibc
 import Logging
+import Replication
 
 /// A node's part in a cluster, from the configuration: identity, links, membership, discovery.
 ///
@@ -59,7 +60,8 @@ final class RunningCluster: Sendable {
         clusterOptions.autocleanMilliseconds = settings.autoclean.finite.map { max(1, $0.components.seconds * 1000) }
         let node = ClusterNode(clusterOptions, storage: storage, mesh: mesh, logger: logger)
         self.node = node
-        broker.sessionLog?.join(node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes)
+        broker.sessionLog?.join(
+            MeshCluster(node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes, logger: logger))
         mesh.observe { [weak node] event in
             switch event {
             case .heard(let hello): node?.heard(hello)

@@ -183,6 +183,7 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
     func read(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
         system.read(descriptor, into: buffer, at: offset)
     }
+    func exists(_ path: String) -> Bool { system.exists(path) }
     func size(_ descriptor: Int32) -> Int { system.size(descriptor) }
     func sync(_ descriptor: Int32) -> Int { change("sync") { system.sync(descriptor) } }
     func truncate(_ descriptor: Int32, to size: Int) -> Int {

@@ -1,23 +1,15 @@
 import Buffers
 package import Listeners
 package import Logging
-import RuleEngine
+package import Replication
+import Storage
 import Synchronization
 
-/// Shards without threads, sockets or storage, on a manual clock and seeded random numbers, for deterministic tests.
+/// A node without threads, sockets or sinks, on a manual clock and seeded random numbers, for deterministic tests. With
+/// ``NodeOptions/storage`` it has persistence, and with a cluster also links and a part in the session log. [ADR-0035]
 ///
 /// Nothing happens until the caller runs a tick. Not thread-safe.
 package final class EmbeddedBroker {
-    private final class ManualTime: TimeSource {
-        let elapsedMilliseconds = Atomic<Int64>(0)
-
-        func read() -> ClockReading {
-            let elapsed = elapsedMilliseconds.load(ordering: .relaxed) * 1_000_000
-            return ClockReading(
-                uptimeNanoseconds: 1_000_000_000_000 + elapsed, wallNanoseconds: 1_700_000_000_000_000_000 + elapsed)
-        }
-    }
-
     private final class WakeFlag: Sendable {
         let isSet = Atomic<Bool>(false)
     }
@@ -27,39 +19,75 @@ package final class EmbeddedBroker {
 
     /// Shards that ``run()`` and ``advance(milliseconds:)`` skip, as if their threads were busy.
     package var suspendedShards: Set<Int> = []
-
-    private let time = ManualTime()
+    private let runtime: ManualRuntime
     private let wakeFlag = WakeFlag()
-    private let services: NodeServices
+    private let core: NodeCore
     private let shards: [Shard]
     private var connectionCount: UInt64 = 0
+    private var nextTimer: Int64
+    private var isClosed = false
 
-    package init(_ options: NodeOptions, seed: UInt64, logger: Logger) throws(RewriteError) {
-        services = NodeServices(options, access: nil, time: time, logger: logger)
-        let mailboxes = (0..<options.shards).map { _ in Mailbox() }
-        var shards: [Shard] = []
-        for (index, mailbox) in mailboxes.enumerated() {
-            mailbox.wake = { [wakeFlag] in wakeFlag.isSet.store(true, ordering: .relaxed) }
-            let context = services.makeContext(
-                index: index, of: mailboxes.count, settings: options.mqtt,
-                random: RandomSource(seed: seed &+ UInt64(index)))
-            shards.append(
-                try Shard(
-                    context: context, node: services, options: options, mailboxes: mailboxes, persistence: nil,
-                    forwarding: nil))
-        }
-        Shard.connect(shards)
-        self.shards = shards
+    package convenience init(_ options: NodeOptions, seed: UInt64, logger: Logger) throws {
+        try self.init(options, runtime: ManualRuntime(seed: seed), cluster: nil, logger: logger)
     }
 
-    deinit { for shard in shards { shard.end() } }
+    package init(_ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger) throws
+    {
+        var options = options
+        options.storage?.hasThreads = false
+        self.runtime = runtime
+        nextTimer = runtime.now + Self.timerInterval
+        core = NodeCore(options, access: nil, runtime: runtime, logger: logger)
+        if let cluster {
+            core.attach(mesh: cluster.links)
+            core.persistence.service?.join(cluster)
+        }
+        shards = try core.makeShards(options)
+        for shard in shards { shard.mailbox.wake = { [wakeFlag] in wakeFlag.isSet.store(true, ordering: .relaxed) } }
+        try core.openStorage(options)
+        try core.connect(options)
+    }
 
-    package var sessionCount: Int { services.registry.count }
+    deinit { close() }
+
+    /// Ends the node without a word to its clients or to other nodes.
+    package func close() {
+        guard !exchange(&isClosed, with: true) else { return }
+        sessionLog?.stop()
+        for shard in shards { shard.end() }
+        core.persistence.close()
+    }
+
+    // MARK: What an operator sees and does
+
+    package var sessionCount: Int { core.services.registry.count }
+    package var sessionLog: SessionService? { core.persistence.service }
+    package var alarms: AlarmTable { core.alarms }
 
     /// A counter by its metric name, summed over the shards.
     package func metric(_ name: String) -> Int {
         shards.flatMap(\.counters.metrics).reduce(0) { $0 + ($1.name == name ? $1.value : 0) }
     }
+
+    /// Ends the start of a node in a cluster.
+    package func acceptClients() { core.persistence.isAccepting.store(true, ordering: .releasing) }
+
+    /// Disconnects all clients, and refuses new ones until ``undrain()``.
+    package func drain() {
+        let redirection = Redirection(to: nil)
+        core.services.redirector.current = redirection
+        for (index, shard) in shards.enumerated() {
+            tick(index) {
+                for connection in shard.connections.sorted(by: { $0.endpoints.number < $1.endpoints.number }) {
+                    core.services.redirector.redirect(connection, redirection)
+                }
+            }
+        }
+    }
+
+    package func undrain() { core.services.redirector.current = nil }
+
+    // MARK: Running
 
     /// Serves a transport on a shard.
     /// - Returns: the receiver of its bytes and events, to be called within ``tick(_:_:)``.
@@ -79,24 +107,41 @@ package final class EmbeddedBroker {
         return events()
     }
 
-    /// Runs ticks until no shard wakes another.
+    /// Runs the shards, the session log and the disk until none wakes another.
     package func run() {
-        repeat {
-            wakeFlag.isSet.store(false, ordering: .relaxed)
-            for index in runningShards { tick(index) {} }
-        } while wakeFlag.isSet.load(ordering: .relaxed)
+        wakeFlag.isSet.store(true, ordering: .relaxed)
+        runWoken()
     }
 
-    /// Moves the clock, with a timer tick at each interval.
+    /// Does what is due at the runtime's time.
+    package func poll() {
+        core.services.wakeTimer.wakeWaiting()
+        if runtime.now >= nextTimer {
+            nextTimer = runtime.now + Self.timerInterval
+            for index in runningShards { tick(index, shards[index].timerTick) }
+            core.timerTick(now: runtime.now)
+            if let first = runningShards.first { tick(first) { NodeCore.timerTick(on: shards[first]) } }
+        }
+        runWoken()
+    }
+
+    /// Moves the clock, with a timer tick at each interval. For a node that has its runtime to itself.
     package func advance(milliseconds: Int64) {
-        var now = time.elapsedMilliseconds.load(ordering: .relaxed)
-        let end = now + milliseconds
-        while now < end {
-            now = min(end, (now / Self.timerInterval + 1) * Self.timerInterval)
-            time.elapsedMilliseconds.store(now, ordering: .relaxed)
-            if now % Self.timerInterval == 0 { for index in runningShards { tick(index, shards[index].timerTick) } }
+        let end = runtime.now + milliseconds
+        while runtime.now < end {
+            runtime.elapsed += min(end, nextTimer) - runtime.now
+            poll()
+            runtime.runTasks()
             run()
         }
+    }
+
+    private func runWoken() {
+        repeat {
+            if wakeFlag.isSet.exchange(false, ordering: .relaxed) { for index in runningShards { tick(index) {} } }
+            core.persistence.store?.log.runWriter()
+            sessionLog?.runTurns()
+        } while wakeFlag.isSet.load(ordering: .relaxed)
     }
 
     private var runningShards: [Int] { shards.indices.filter { !suspendedShards.contains($0) } }

@@ -23,13 +23,17 @@ final class WakeTimer: @unchecked Sendable {  // everything under the mutex but 
             while !stopping.load(ordering: .acquiring) {
                 guard semaphore.wait(milliseconds: 60_000) else { continue }
                 usleep(5000)
-                let due = waiting.withLock { waiting in
-                    defer { waiting.removeAll(keepingCapacity: true) }
-                    return Array(waiting.values)
-                }
-                for mailbox in due { mailbox.wake() }
+                wakeWaiting()
             }
         }
+    }
+
+    func wakeWaiting() {
+        let due = waiting.withLock { waiting in
+            defer { waiting.removeAll(keepingCapacity: true) }
+            return Array(waiting.values)
+        }
+        for mailbox in due { mailbox.wake() }
     }
 
     func stop() {

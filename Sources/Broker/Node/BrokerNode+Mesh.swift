@@ -13,16 +13,7 @@ extension BrokerNode {
     package func attach(
         mesh: any MeshLinks, highWaterMark: Int? = nil, comparisonInterval: Int64 = 30_000
     ) {
-        let links = NodeLinks(
-            mesh: mesh, services: services, node: persistence,
-            highWaterMark: highWaterMark ?? type(of: mesh).highWaterMark,
-            comparisonInterval: comparisonInterval)
-        self.links = links
-        persistence.isAccepting.store(false, ordering: .releasing)
-        router.links = links
-        router.exclusive.links = links.exclusives
-        retained.replicate(origin: withBytes(name) { topicHash($0) })
-        links.handleRouteHash()
+        core.attach(mesh: mesh, highWaterMark: highWaterMark, comparisonInterval: comparisonInterval)
         handleExclusives(mesh)
         mesh.handle(.findClient) { [registry] _, clientID, reply in
             reply(.success(registry.find(String(decoding: clientID, as: UTF8.self)) == nil ? [] : [1]))

@@ -19,12 +19,10 @@ package final class BrokerNode: @unchecked Sendable {
     package let name: String
     package let version: String
     let settings: MQTTZone
-    let services: NodeServices
-    let persistence: PersistentNode
+    let core: NodeCore
     let peaks = StatisticPeaks()
     /// What sinks have in the store.
     let records = RecordStore()
-    package let alarms: AlarmTable
     package let startedAt: Int64
     /// Empty until each of them can be woken. From any thread.
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
@@ -44,12 +42,13 @@ package final class BrokerNode: @unchecked Sendable {
         name = options.name
         version = options.version
         settings = options.mqtt
-        services = NodeServices(options, access: access, time: SystemTime(), logger: logger)
-        alarms = AlarmTable(options.alarm, logger: logger)
-        persistence = PersistentNode(services, options: options, alarms: alarms)
+        core = NodeCore(options, access: access, runtime: SystemRuntime(), logger: logger)
         startedAt = MonotonicClock.milliseconds
     }
 
+    package var alarms: AlarmTable { core.alarms }
+    var services: NodeServices { core.services }
+    var persistence: PersistentNode { core.persistence }
     /// Nil allows every client everything.
     package var access: AccessControl? { services.access }
     var logger: Logger { services.logger }
@@ -59,7 +58,7 @@ package final class BrokerNode: @unchecked Sendable {
     var retained: RetainedStore { services.retained }
     var delayed: DelayedStore { services.delayed }
     /// Nil for a node without a mesh.
-    var links: NodeLinks?
+    var links: NodeLinks? { core.links }
     /// Nil for a node that stores no sessions.
     package var sessionLog: SessionService? { persistence.service }
 
@@ -97,11 +96,10 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     private func begin(_ options: NodeOptions) throws {
-        let (shards, persistent, linked) = try makeShards(options)
+        let shards = try core.makeShards(options)
         loops = try shards.map { try ShardLoop(shard: $0, wakeupWindow: options.wakeupWindow) }
         build(shards)
-        links?.begin(linked)
-        try persistence.open(persistent, storage: options.storage)
+        try core.openStorage(options)
         if let store = persistence.store { try records.open(store) }
         if let client = persistence.service?.client {
             records.replicated.connect(to: SessionRowLog(client), logger: services.logger)
@@ -119,31 +117,9 @@ package final class BrokerNode: @unchecked Sendable {
                 first.execute { AlarmAnnouncer(alarm: alarm, shard: $0).announce(publishes: publishes) }
             }
         }
-        links?.open()
-        try persistence.startSessionLog(settings: settings)
+        try core.connect(options)
         housekeeper = Housekeeper(node: self, options: options)
         try housekeeper?.start()
-    }
-
-    private func makeShards(_ options: NodeOptions) throws(RewriteError) -> ([Shard], [PersistentShard], [ShardLinks]) {
-        // Routes, outboxes and congestion name shards by the bits of one word.
-        let mailboxes = (0..<min(options.shards, 64)).map { _ in Mailbox() }
-        var (shards, persistent, linked): ([Shard], [PersistentShard], [ShardLinks]) = ([], [], [])
-        for index in mailboxes.indices {
-            let context = services.makeContext(index: index, of: mailboxes.count, settings: settings, random: .system)
-            let side = sessionLog.map { PersistentShard(context: context, node: persistence, client: $0.client) }
-            let forwarding = links.map { ShardLinks(hub: $0, context: context) }
-            let shard = try Shard(
-                context: context, node: services, options: options, mailboxes: mailboxes, persistence: side,
-                forwarding: forwarding)
-            side?.connect(to: shard)
-            forwarding?.shard = shard
-            shards.append(shard)
-            if let side { persistent.append(side) }
-            if let forwarding { linked.append(forwarding) }
-        }
-        Shard.connect(shards)
-        return (shards, persistent, linked)
     }
 
     /// Waits until the session log serves this node and has granted it its sessions, and for as long as sessions of an earlier

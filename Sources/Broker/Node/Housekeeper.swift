@@ -30,7 +30,7 @@ final class Housekeeper: @unchecked Sendable {
         systemTopics = SystemTopics(
             node: node.name, version: node.version, heartbeatInterval: options.heartbeatInterval,
             messageInterval: options.systemMessageInterval, startedAt: node.startedAt)
-        let time = node.services.time.read()
+        let time = node.services.runtime.read()
         clockOffset = time.wall - time.now
     }
 
@@ -47,29 +47,26 @@ final class Housekeeper: @unchecked Sendable {
     }
 
     private func tick() {
-        let time = node.services.time.read()
+        let time = node.services.runtime.read()
         reportClockStep(time)
         node.peaks.note(node.gauges)
         boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
         flushThrottledLines()
         updateAccessAlarms()
-        node.persistence.timerTick()
-        node.links?.timerTick(now: time.now)
+        node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
             return
         }
         let values = systemTopics.due(at: time, of: node)
         shard.execute { [self] shard in
             isTaskPending.store(false, ordering: .releasing)
-            shard.retained.removeExpired()
-            shard.delayed.publishDue()
+            NodeCore.timerTick(on: shard)
             for value in values {
                 let message = withBytes(value.text) {
                     shard.context.makeMessage(topic: value.topic, payload: $0, isRetained: value.isRetained)
                 }
                 shard.pipeline.publish(message)
             }
-            shard.retained.sweepTombstones()
         }
     }
 

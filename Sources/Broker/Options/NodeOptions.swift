@@ -34,6 +34,8 @@ package struct StorageOptions: Sendable {
     package var directory: String
     package var durability = Durability.process
     package var files: any FileOperations = SystemFiles()
+    /// False for an ``EmbeddedBroker``, which does the work of the stores' and the session log's threads itself.
+    var hasThreads = true
 
     package init(directory: String) { self.directory = directory }
 }

@@ -37,7 +37,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service = (options.sessionDirectory ?? options.storage.map { $0.directory + "/sessions" }).map { directory in
             SessionService(
                 name: services.name, directory: directory, durability: options.storage?.durability ?? .none,
-                files: options.storage?.files ?? SystemFiles(), logger: services.logger)
+                files: options.storage?.files ?? SystemFiles(), hasThreads: options.storage?.hasThreads ?? true,
+                runtime: services.runtime, logger: services.logger)
         }
         service?.delegate = self
     }
@@ -60,6 +61,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         guard let storage else { return }
         var settings = StoreOptions(directory: storage.directory)
         settings.log.durability = storage.durability
+        settings.log.hasThreads = storage.hasThreads
         settings.log.fit(diskBytes: storage.files.diskBytes(storage.directory))
         settings.log.onEvent = { [alarms = storageAlarms.wal] in alarms.tell($0) }
         let (store, report) = try DurableStore.open(settings, files: storage.files)
@@ -69,7 +71,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             shard.local = LocalWrites(store: store, context: shard.context) { mailbox.wake() }
         }
         service?.client.follow(wal: store.log)
-        let now = services.time.read().wall
+        let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
         try RetainedTables.restore(services.retained, from: store, now: now, logger: services.logger)
     }
@@ -91,10 +93,10 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     }
 
     /// Call it twice a second.
-    func timerTick() {
+    func timerTick(now: Int64) {
         guard let client = service?.client else { return }
         client.checkTimeouts()
-        logAlarms.update(client.state, now: MonotonicClock.milliseconds)
+        logAlarms.update(client.state, now: now)
     }
 
     /// Each shard says in every tick whether its rules want dropped messages.
@@ -135,7 +137,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             } catch { return false }
         }
         // The entry may be old, so the expiry stays as its node's clock set it.
-        let (wall, retained) = (services.time.read().wall, services.retained)
+        let (wall, retained) = (services.runtime.read().wall, services.retained)
         var batch = RetainedBatch(change, wall: nil)
         while let record = batch.next() {
             switch record {

@@ -16,26 +16,27 @@ final class NodeServices: @unchecked Sendable {
     let ruleStore = KeyValueStore()
     /// Nil allows every client everything.
     let access: AccessControl?
-    let time: any TimeSource
+    let runtime: any Runtime
     let logger: Logger
     /// For log lines that clients can cause.
     let lines: LogThrottle
 
-    init(_ options: NodeOptions, access: AccessControl?, time: any TimeSource, logger: Logger) {
+    init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
         name = options.name
         router = Router(strategy: mqtt.sharedStrategy)
         retained = RetainedStore(limit: mqtt.retainedLimit, byteLimit: mqtt.retainedByteLimit)
         delayed = DelayedStore(limit: mqtt.topics.delayedLimit, byteLimit: mqtt.topics.delayedByteLimit)
         self.access = access
-        self.time = time
+        self.runtime = runtime
         self.logger = logger
         lines = LogThrottle(logger)
     }
 
-    func makeContext(index: Int, of count: Int, settings: MQTTZone, random: RandomSource) -> ShardContext {
+    func makeContext(index: Int, of count: Int, settings: MQTTZone) -> ShardContext {
         ShardContext(
-            index: index, shardCount: count, nodeName: name, settings: settings, time: time, random: random,
+            index: index, shardCount: count, nodeName: name, settings: settings, time: runtime,
+            random: RandomSource(seed: runtime.random()),
             logger: logger, lines: lines)
     }
 }

@@ -29,6 +29,7 @@ package final class SessionLogClient: @unchecked Sendable {
     unowned(unsafe) var postbox: (any Postbox)!
     unowned(unsafe) var delegate: (any SessionLogDelegate)!
 
+    private let runtime: any Runtime
     private let lock = Monitor()
     private let flags = Atomic<UInt16>(SessionLogState.lacksFilters.rawValue)
     private var registration: Registration
@@ -44,11 +45,15 @@ package final class SessionLogClient: @unchecked Sendable {
     private var clusterID: UInt64 = 0
     private var membership: SessionLogState = []
     /// Monotonic milliseconds at which the node was last served with no batch waiting, or had one confirmed.
-    private var progressAt = MonotonicClock.milliseconds
+    private var progressAt: Int64
     private var wal: (log: SegmentLog, waiter: LogWaiter)?
     private let events = OutputBuffer()
 
-    init(name: String) { registration = Registration(run: .random(in: 1 ... .max), name: name) }
+    init(name: String, runtime: any Runtime) {
+        self.runtime = runtime
+        registration = Registration(run: runtime.random(), name: name)
+        progressAt = runtime.now
+    }
 
     /// One atomic load.
     package var state: SessionLogState { SessionLogState(rawValue: flags.load(ordering: .acquiring)) }
@@ -95,7 +100,7 @@ package final class SessionLogClient: @unchecked Sendable {
     }
 
     private func append(_ commands: OutputBuffer, walSequence: UInt64, shard: Int?, completion: Completion?) -> UInt64 {
-        if stream.isEmpty, state.contains(.served) { progressAt = MonotonicClock.milliseconds }
+        if stream.isEmpty, state.contains(.served) { progressAt = runtime.now }
         let number = stream.append(commands.bytes, walSequence: walSequence, shard: shard, completion: completion)
         sendBatches()
         if stream.bytes > Self.highWaterMark { publishState(now: nil) }
@@ -123,11 +128,9 @@ package final class SessionLogClient: @unchecked Sendable {
 
     /// Waits until all batches are confirmed, for as long as a leader serves the node.
     package func flush(milliseconds: Int64) {
-        let deadline = MonotonicClock.milliseconds + milliseconds
-        lock.withLock {
-            while !stream.isEmpty, leader?.isServing == true, MonotonicClock.milliseconds < deadline {
-                lock.wait(milliseconds: 2)
-            }
+        let deadline = runtime.now + milliseconds
+        while lock.withLock({ !stream.isEmpty && leader?.isServing == true }), runtime.now < deadline {
+            runtime.sleep(milliseconds: 2)
         }
     }
 
@@ -170,7 +173,7 @@ package final class SessionLogClient: @unchecked Sendable {
 
     private func heard(_ announcement: Announcement, from endpoint: Endpoint) {
         guard endpoint == .local || announcement.clusterID == clusterID else { return }
-        let now = MonotonicClock.milliseconds
+        let now = runtime.now
         if leader?.endpoint != endpoint || leader?.announcement.term != announcement.term {
             if let leader, leader.announcement.term > announcement.term, now - leader.heardAt < Self.leaderTimeout {
                 return
@@ -207,7 +210,7 @@ package final class SessionLogClient: @unchecked Sendable {
         leader?.isServing = false
         delegate.dropDelayedMessages()
         for shard in 0..<delegate.shardCount { deliver(.fenced, to: shard) }
-        greet(now: MonotonicClock.milliseconds)
+        greet(now: runtime.now)
     }
 
     private func apply(_ input: inout StoredReader, _ done: inout [(Completion, Bool)]) {
@@ -215,7 +218,7 @@ package final class SessionLogClient: @unchecked Sendable {
         guard header.term == leader?.announcement.term, header.generation == registration.generation,
             header.isWelcome || leader?.isServing == true
         else { return }
-        let now = MonotonicClock.milliseconds
+        let now = runtime.now
         leader?.heardAt = now
         let changes = filters.apply(input.counted(), isComplete: header.replacesFilters)
         if !changes.isEmpty { delegate.setFilters(changes) }
@@ -265,7 +268,7 @@ package final class SessionLogClient: @unchecked Sendable {
         lock.withLock {
             body(&done)
             let wasUnavailable = state.contains(.unavailable)
-            publishState(now: MonotonicClock.milliseconds)
+            publishState(now: runtime.now)
             if !wasUnavailable, state.contains(.unavailable) { done += stream.takeCompletions().map { ($0, false) } }
         }
         for (completion, isCommitted) in done { completion(isCommitted) }

@@ -1,12 +1,9 @@
-import Cluster
 import Consensus
 import Logging
 import Synchronization
 
 /// This core's member of the Raft group `data`, whose members follow the cluster's cores. Confined to the log's thread.
 final class DataGroup {
-    /// The mesh's number for its streams.
-    static let streamGroup: UInt64 = 1
     /// Milliseconds between attempts to give the leadership away.
     private static let transferInterval: Int64 = 2000
 
@@ -14,7 +11,7 @@ final class DataGroup {
         let isChanging = Atomic<Bool>(false)
     }
 
-    let raft: RaftNode
+    let raft: any Consensus
     let memberID: UInt64
     private let pending = Pending()
     private var committedMembers: [ConsensusMember] = []
@@ -35,20 +32,18 @@ final class DataGroup {
         return configuration
     }
 
+    /// - Parameter wake: called when the member's role or term has changed.
     init(
-        _ configuration: RaftConfiguration, log: EntryLog, mesh: Mesh, logger: Logger,
+        _ configuration: RaftConfiguration, log: EntryLog, cluster: any SessionCluster, logger: Logger,
         wake: @escaping @Sendable () -> Void
     ) throws(ConsensusStartError) {
-        (memberID, self.logger) = (configuration.id, logger)
-        raft = RaftNode(configuration, machine: log, log: logger) { id, name, connected in
-            mesh.openStream(to: id, name: name, group: Self.streamGroup, connected: connected)
-        }
+        memberID = configuration.id
+        self.logger = logger
         let last = Mutex((ConsensusStatus.State.unavailable, UInt64(0)))
-        raft.observe { status in
+        raft = try cluster.startMember(configuration, machine: log) { status in
             let role = (status.state, status.term)
             if last.withLock({ exchange(&$0, with: role) != role }) { wake() }
         }
-        try raft.start()
     }
 
     /// The cores that vote by a committed change. A wiped core's former self has its name, but is not among them.

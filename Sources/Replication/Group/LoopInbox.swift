@@ -55,6 +55,8 @@ final class LoopInbox: @unchecked Sendable {
         }
     }
 
+    var hasWork: Bool { monitor.withLock { isWoken && !isClosed } }
+
     func take() -> (items: [Item], checksRole: Bool) {
         monitor.withLock {
             isWoken = isClosed

@@ -1,7 +1,9 @@
 import Buffers
+import Storage
 import Synchronization
 
-/// Runs the turns of a ``SessionLogLoop``: on the log's thread or, on a lone node, inline on a shard's. [ADR-0020]
+/// Runs the turns of a ``SessionLogLoop``: on the log's thread, inline on a lone node's shard [ADR-0020], or on the only
+/// thread of an embedded node.
 ///
 /// `@unchecked Sendable`: the loop and the variables belong to the thread that holds `turnLock`. Only the log's thread
 /// waits for that lock.
@@ -14,27 +16,51 @@ final class LoopRunner: @unchecked Sendable {
     private let inbox: LoopInbox
     private let isInline = Atomic<Bool>(false)
     private let turnLock = Monitor()
-    /// Set while the log's thread runs.
+    /// Set from ``open(_:)`` to ``close()``.
     private var loop: SessionLogLoop?
     /// Monotonic nanoseconds before which no inline turn runs.
     private var nextInlineTurn: Int64 = 0
+    /// Monotonic milliseconds at which a turn is due, where there is no thread.
+    private var nextTurn: Int64 = 0
 
     init(inbox: LoopInbox) { self.inbox = inbox }
 
+    func open(_ loop: SessionLogLoop) { turnLock.withLock { self.loop = loop } }
+
     /// The body of the log's thread. Returns when the inbox is closed.
-    func run(_ loop: SessionLogLoop) {
-        turnLock.withLock { self.loop = loop }
+    func run() {
         var wait: Int64 = 0
-        while inbox.wait(milliseconds: wait) {
-            wait = turnLock.withLock {
-                let (items, checksRole) = inbox.take()
-                handle(items, loop)
-                return loop.turn(checksRole: checksRole)
-            }
-        }
-        turnLock.withLock { self.loop = nil }
-        loop.stop()
+        while inbox.wait(milliseconds: wait) { wait = runTurn() }
+        close()
     }
+
+    func close() { turnLock.withLock { loop.take() }?.stop() }
+
+    /// - Returns: milliseconds after which the next turn is due.
+    private func runTurn() -> Int64 {
+        turnLock.withLock {
+            guard let loop else { return 0 }
+            let (items, checksRole) = inbox.take()
+            handle(items, loop)
+            return loop.turn(checksRole: checksRole)
+        }
+    }
+
+    // MARK: Without a thread
+
+    /// Runs the turns that are due, and the store's writer.
+    func runTurns(now: Int64) {
+        while loop != nil {
+            loop?.replica?.machine.store.log.runWriter()
+            guard inbox.hasWork || now >= nextTurn else { return }
+            nextTurn = now + runTurn()
+        }
+    }
+
+    /// - Returns: nil if the loop has ended.
+    func withLoop<Value>(_ body: (SessionLogLoop) -> Value) -> Value? { turnLock.withLock { loop.map(body) } }
+
+    // MARK: Inline turns
 
     /// Applies the waiting batches on the calling thread, if the log's thread sleeps.
     /// - Returns: false if something is left for the log's thread.

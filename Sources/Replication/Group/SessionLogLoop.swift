@@ -1,7 +1,6 @@
 import Buffers
 import Cluster
 import Consensus
-import Glibc
 import Logging
 import Sessions
 import Storage
@@ -32,12 +31,13 @@ final class SessionLogLoop {
 
     private var folder: SessionFolder { service.folder }
     private var logger: Logger { service.logger }
+    private var runtime: any Runtime { service.runtime }
 
     /// Opens the store, if there is one. Blocks.
     init(_ service: SessionService) throws(StorageError) {
         self.service = service
         waiter = LogWaiter { [inbox = service.inbox] in inbox.wake() }
-        catchUp = service.cluster.map { CatchUp(service.folder, mesh: $0.mesh, logger: service.logger) }
+        catchUp = service.cluster.map { CatchUp(service.folder, cluster: $0, logger: service.logger) }
         guard service.cluster == nil || folder.exists(folder.store) else { return }
         let machine = try openReplica().machine
         service.client.seed(machine.filters)
@@ -46,7 +46,7 @@ final class SessionLogLoop {
     /// Does what is due.
     /// - Returns: milliseconds for which the thread may sleep.
     func turn(checksRole: Bool) -> Int64 {
-        let now = MonotonicClock.milliseconds
+        let now = runtime.now
         if checksRole || now >= nextTick {
             nextTick = now + Self.tickInterval
             tick(now: now)
@@ -87,7 +87,7 @@ final class SessionLogLoop {
     /// - Returns: false once it does not lead, or no other core can.
     func resign() -> Bool {
         guard let group, let server, group.raft.status.state == .leader else { return false }
-        return group.resign(now: MonotonicClock.milliseconds) { server.report(of: $0)?.applied != nil }
+        return group.resign(now: runtime.now) { server.report(of: $0)?.applied != nil }
     }
 
     func stop() {
@@ -99,7 +99,7 @@ final class SessionLogLoop {
     // MARK: Roles
 
     private func tick(now: Int64) {
-        let view = service.cluster.map { ClusterView(of: $0.node) }
+        let view = service.cluster?.view
         let (wanted, claim) = view.map(SessionRole.decide) ?? (.lone, nil)
         if view?.id != self.view?.id { leaveRole() }
         self.view = view
@@ -149,7 +149,6 @@ final class SessionLogLoop {
     private func leaveRole() {
         endServer()
         catchUp?.cancel()
-        service.route(streamsTo: nil)
         group?.raft.stop()
         // What is committed belongs in the store, since another log may follow.
         while let log, let replica, replica.isCurrent, log.untakenBytes > 0, replica.isWritable {
@@ -199,27 +198,24 @@ final class SessionLogLoop {
     /// The other cores have left, or were lost and this one was recovered: its Raft log may be ahead of its store.
     private func applyRestOfRaftLog(_ replica: SessionReplica, _ view: ClusterView) throws {
         let configuration = DataGroup.configuration(id: view.id, name: view.name, directory: folder.raft(of: view.id))
-        guard try RaftDirectory.inspect(configuration).lastIndex > 0 else { return }
-        try RaftDirectory.recover(configuration, members: [ConsensusMember(id: view.id, name: view.name, role: .voter)])
         replica.restart()
         try replica.acceptDamage()
         let log = EntryLog(after: nil) {}
-        let raft = RaftNode(configuration, machine: log, log: logger) { _, _, connected in connected(nil) }
-        try raft.start()
+        guard let raft = try service.cluster?.startAlone(configuration, machine: log) else { return }
         defer { raft.stop() }
         // An entry of the new term commits all before it.
         let outcome = ProposalWait()
         while !outcome.isCommitted || log.untakenBytes > 0, replica.failure == nil, !replica.needsCopy {
             if let failure = raft.status.failure { throw ConsensusStartError(.unusable, failure) }
             outcome.propose(LogEntry.barrier(token: 0).encoded, to: raft)
-            if replica.advance(log) == nil { usleep(2000) }
+            if replica.advance(log) == nil { runtime.sleep(milliseconds: 2) }
         }
         guard replica.needsCopy else { return }
         logger.error("The only core's session store was not up to date. It continues with the sessions that it has.")
     }
 
     private func becomeMember(founds: Bool) throws {
-        guard let view, let mesh = service.cluster?.mesh else { return }
+        guard let view, let cluster = service.cluster else { return }
         let (replica, directory) = (try openReplica(), folder.raft(of: view.id))
         try setAsideFormerCluster(replica, id: view.id)
         if !founds, !folder.exists(directory) { try setAsideForImport(replica) }
@@ -229,14 +225,12 @@ final class SessionLogLoop {
         if founds { try replica.acceptDamage() }
         var configuration = DataGroup.configuration(id: view.id, name: view.name, directory: directory)
         configuration.bootstraps = founds
-        if let bytes = service.snapshotBytes, bytes < RaftConfiguration.defaultSnapshotBytes {
-            configuration.takeSnapshots(afterBytes: bytes)
-        }
         let inbox = service.inbox
         let log = EntryLog(after: nil) { inbox.wake() }
-        let group = try DataGroup(configuration, log: log, mesh: mesh, logger: logger) { inbox.wake(checksRole: true) }
+        let group = try DataGroup(configuration, log: log, cluster: cluster, logger: logger) {
+            inbox.wake(checksRole: true)
+        }
         (self.log, self.group) = (log, group)
-        service.route(streamsTo: group.raft)
     }
 
     private func becomeReplicant() throws(StorageError) {
@@ -288,7 +282,7 @@ final class SessionLogLoop {
         server = SessionServer(
             replica.machine, proposer: Proposer(log: log, raft: group?.raft), postbox: service,
             delegate: service.delegate,
-            consumer: service.consumer, logger: logger)
+            consumer: service.consumer, runtime: runtime, logger: logger)
     }
 
     private func endServer() {
@@ -315,7 +309,7 @@ private final class ProposalWait: Sendable {
 
     var isCommitted: Bool { state.withLock { $0.isCommitted } }
 
-    func propose(_ command: [UInt8], to raft: RaftNode) {
+    func propose(_ command: [UInt8], to raft: any Consensus) {
         guard state.withLock({ !$0.isCommitted && !exchange(&$0.isPending, with: true) }) else { return }
         raft.propose(command) { [self] result in state.withLock { $0 = (false, (try? result.get()) != nil) } }
     }

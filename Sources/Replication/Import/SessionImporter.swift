@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 import Logging
 package import Sessions
 package import Storage
@@ -21,7 +20,7 @@ package protocol ImportSource: Sendable {
     func delete() throws(StorageError)
 }
 
-/// Sends ``ImportSource``s to the log, on a thread that lives while there are any. An interrupted import is sent again
+/// Sends ``ImportSource``s to the log, in a background task that runs while there are any. An interrupted import is sent again
 /// from its start, and the machine skips the steps that it has. Thread-safe. [ADR-0033]
 package final class SessionImporter: Sendable {
     private static let batchBytes = 256 << 10
@@ -31,16 +30,21 @@ package final class SessionImporter: Sendable {
 
     private struct State {
         var sources: [any ImportSource] = []
-        var thread: NamedThread?
+        var task: (any BackgroundTask)?
         var isRunning = false
         var isStopped = false
     }
 
     private let client: SessionLogClient
+    private let runtime: any Runtime
     private let logger: Logger
     private let state = Mutex(State())
 
-    init(client: SessionLogClient, logger: Logger) { (self.client, self.logger) = (client, logger) }
+    init(client: SessionLogClient, runtime: any Runtime, logger: Logger) {
+        self.client = client
+        self.runtime = runtime
+        self.logger = logger
+    }
 
     /// Messages that wait for another node's upgrade, and the other sources that are not done.
     package var pending: [String] { state.withLock { $0.sources.map(\.name) } }
@@ -51,22 +55,16 @@ package final class SessionImporter: Sendable {
             state.sources.append(source)
             if source.blocksCluster { client.setReport { $0.isUpgrading = true } }
             guard !state.isRunning else { return }
-            state.thread?.join()
-            do throws(StorageError) {
-                state.thread = try NamedThread("session-import", orThrow: StorageError.noThread) { [self] in run() }
-                state.isRunning = true
-            } catch {
-                state.thread = nil
-                logger.error("Cannot import sessions.", metadata: ["error": "\(error)"])
-            }
+            state.isRunning = true
+            state.task = runtime.run("session-import") { [self] in run() }
         }
     }
 
     func stop() {
         state.withLock { state in
             state.isStopped = true
-            return state.thread.take()
-        }?.join()
+            return state.task.take()
+        }?.wait()
     }
 
     private var isStopped: Bool { state.withLock { $0.isStopped } }
@@ -77,7 +75,7 @@ package final class SessionImporter: Sendable {
             return state.isRunning ? state.sources : nil
         }) {
             guard let source = sources.first(where: isReady) else {
-                usleep(10_000)
+                runtime.sleep(milliseconds: 10)
                 continue
             }
             do throws(StorageError) { try send(source) } catch {
@@ -103,13 +101,13 @@ package final class SessionImporter: Sendable {
     /// - Throws: ``StorageError/backlog`` if the log was interrupted.
     private func send(_ source: any ImportSource) throws(StorageError) {
         let (id, generation, commands) = (try source.identify(), client.generation, OutputBuffer())
-        var (steps, loggedAt) = (UInt64(0), MonotonicClock.milliseconds)
+        var (steps, loggedAt) = (UInt64(0), runtime.now)
         func submit(leaving bytes: Int) throws(StorageError) {
             if !commands.isEmpty { client.submit(commands, completion: nil) }
             commands.removeAll()
             let end = client.nextBatch
             while !isStopped, !client.refusesWrites, client.unconfirmedBytes > bytes, client.confirmedBatch + 1 < end {
-                usleep(2000)
+                runtime.sleep(milliseconds: 2)
             }
             guard !isStopped, !client.refusesWrites, client.generation == generation else { throw .backlog }
         }
@@ -119,8 +117,8 @@ package final class SessionImporter: Sendable {
             command.append(to: commands)
             guard commands.count >= Self.batchBytes else { return }
             try submit(leaving: Self.maxUnconfirmedBytes)
-            guard MonotonicClock.milliseconds - loggedAt >= Self.progressInterval else { return }
-            loggedAt = MonotonicClock.milliseconds
+            guard runtime.now - loggedAt >= Self.progressInterval else { return }
+            loggedAt = runtime.now
             logger.warning(
                 "Importing sessions.", metadata: ["import.source": "\(source.name)", "import.records": "\(steps)"])
         }

@@ -15,12 +15,12 @@ final class Proposer {
     }
 
     private let log: EntryLog
-    private let raft: RaftNode?
+    private let raft: (any Consensus)?
     private let progress = Progress()
     /// Bounded by what the nodes may have unconfirmed.
     private var waiting: Deque<[UInt8]> = []
 
-    init(log: EntryLog, raft: RaftNode?) { (self.log, self.raft) = (log, raft) }
+    init(log: EntryLog, raft: (any Consensus)?) { (self.log, self.raft) = (log, raft) }
 
     var hasFailed: Bool { progress.hasFailed.load(ordering: .acquiring) }
     var isWaiting: Bool { !waiting.isEmpty }

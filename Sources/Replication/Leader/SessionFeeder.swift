@@ -16,6 +16,7 @@ final class SessionFeeder {
 
     private let machine: SessionMachine
     private let reader: StoreReader
+    private let time: any TimeSource
     private var scheduled: [SessionState] = []
     /// Messages for the sessions whose queue may overflow before the store has them, by queue and position.
     private var uncommitted: [[UInt64]: (note: QueueNote, body: [UInt8])] = [:]
@@ -30,8 +31,9 @@ final class SessionFeeder {
     /// Whether holders get the messages that full queues drop, or only their number.
     var sendsDropped = false
 
-    init(_ machine: SessionMachine) {
+    init(_ machine: SessionMachine, time: any TimeSource) {
         self.machine = machine
+        self.time = time
         reader = StoreReader(machine.store)
 
     }
@@ -163,7 +165,7 @@ final class SessionFeeder {
     }
 
     private func hasFailedForLong() -> Bool {
-        let now = MonotonicClock.milliseconds
+        let now = time.now
         failingSince = failingSince ?? now
         return now - (failingSince ?? now) >= Self.readTimeout
     }

@@ -20,7 +20,8 @@ final class SessionServer {
     private let consumer: (any SinkQueueConsumer)?
     private let logger: Logger
     private let updates: NodeUpdates
-    private let token = UInt64.random(in: .min ... .max)
+    private let time: any TimeSource
+    private let token: UInt64
     /// Set once the barrier has been applied.
     private(set) var term: UInt64?
     /// Greetings that are answered at the end of a round, and whether their registration has been proposed.
@@ -38,12 +39,14 @@ final class SessionServer {
 
     init(
         _ machine: SessionMachine, proposer: Proposer, postbox: any Postbox, delegate: any SessionLogDelegate,
-        consumer: (any SinkQueueConsumer)?, logger: Logger
+        consumer: (any SinkQueueConsumer)?, runtime: any Runtime, logger: Logger
     ) {
+        time = runtime
+        token = runtime.random()
         (self.machine, self.proposer, self.consumer, self.logger) = (machine, proposer, consumer, logger)
         self.postbox = postbox
         self.delegate = delegate
-        updates = NodeUpdates(machine, feeder: SessionFeeder(machine))
+        updates = NodeUpdates(machine, feeder: SessionFeeder(machine, time: runtime))
         updates.feeder.handleUnreadable = { [unowned self] in handleUnreadable($0, position: $1) }
         updates.isReachable = { [unowned postbox] run in
             postbox.peers.contains { $0.name.text == machine.nodes[run]?.registration.name }
@@ -97,7 +100,7 @@ final class SessionServer {
         held.removeAll { $0.endpoint == endpoint }
         for (run, node) in updates.nodes where node.endpoint == endpoint {
             updates.disconnect(run)
-            missingSince[run] = MonotonicClock.milliseconds - Self.greetingTimeout.down
+            missingSince[run] = time.now - Self.greetingTimeout.down
         }
     }
 

@@ -1,5 +1,3 @@
-import Cluster
-import Glibc
 import Logging
 import Storage
 
@@ -10,26 +8,22 @@ final class CatchUp {
     private static let retryInterval: Int64 = 300
 
     private let folder: SessionFolder
-    private let mesh: Mesh
+    private let cluster: any SessionCluster
     private let logger: Logger
-    private var download: (transfer: StoreTransfer, source: String)?
-    private var uploads: [StoreTransfer] = []
+    private var download: (transfer: any StoreTransfer, source: String)?
+    private var uploads: [any StoreTransfer] = []
     private var attempts = 0
     private var nextAttempt: Int64 = 0
 
-    init(_ folder: SessionFolder, mesh: Mesh, logger: Logger) {
-        (self.folder, self.mesh, self.logger) = (folder, mesh, logger)
+    init(_ folder: SessionFolder, cluster: any SessionCluster, logger: Logger) {
+        self.folder = folder
+        self.cluster = cluster
+        self.logger = logger
     }
 
-    /// Takes the descriptor over.
-    func serve(_ descriptor: Int32, from replica: SessionReplica?) {
-        guard let replica, replica.isCurrent, uploads.count < Self.maxUploads else {
-            close(descriptor)
-            return
-        }
-        let transfer = StoreTransfer()
-        transfer.send(StoreCopy(of: replica.machine.store), to: descriptor)
-        uploads.append(transfer)
+    func serve(_ request: any StoreRequest, from replica: SessionReplica?) {
+        guard let replica, replica.isCurrent, uploads.count < Self.maxUploads else { return request.refuse() }
+        uploads.append(request.send(StoreCopy(of: replica.machine.store)))
     }
 
     /// - Parameter sources: the other cores, the leader first.
@@ -55,17 +49,14 @@ final class CatchUp {
         }
         guard replica.needsCopy else { return attempts = 0 }
         guard now >= nextAttempt, !sources.isEmpty else { return }
-        let (transfer, source, directory) = (StoreTransfer(), sources[attempts % sources.count], folder.copy)
+        let source = sources[attempts % sources.count]
         if attempts == 0 {
             logger.notice("Copying the session store from another core.", metadata: ["cluster.node": "\(source)"])
         }
         (attempts, nextAttempt) = (attempts + 1, now + Self.retryInterval)
-        try folder.remove(directory)
-        try folder.make(directory)
-        download = (transfer, source)
-        mesh.openStream(to: 0, name: source, group: StoreTransfer.streamGroup) {
-            transfer.receive(from: $0, into: directory)
-        }
+        try folder.remove(folder.copy)
+        try folder.make(folder.copy)
+        download = (cluster.fetchStore(from: source, into: folder.copy), source)
     }
 
     func cancel() {

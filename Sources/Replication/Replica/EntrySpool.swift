@@ -8,28 +8,34 @@ import Storage
 final class EntrySpool {
     private let path: String
     private let descriptor: Int32
+    private let files: any FileOperations
     private var readOffset = 0
+    private var writeOffset = 0
     /// The sequence before the next entry to be read, and that of the last one written.
     private(set) var start: UInt64
     private(set) var end: UInt64
 
-    init(path: String, after sequence: UInt64) throws(StorageError) {
-        let descriptor = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw .failed(operation: "open", path: path, errno: errno) }
-        unlink(path)
-        (self.path, self.descriptor, start, end) = (path, descriptor, sequence, sequence)
+    init(path: String, files: any FileOperations, after sequence: UInt64) throws(StorageError) {
+        let descriptor = files.open(path, flags: O_RDWR | O_CREAT | O_TRUNC)
+        guard descriptor >= 0 else { throw .failed(operation: "open", path: path, errno: -descriptor) }
+        // A file that stays is emptied by the next spool.
+        _ = files.remove(path)
+        self.path = path
+        self.files = files
+        self.descriptor = descriptor
+        start = sequence
+        end = sequence
     }
 
-    deinit { close(descriptor) }
+    deinit { files.close(descriptor) }
 
     var isEmpty: Bool { start == end }
 
     func append(_ entries: [[UInt8]]) throws(StorageError) {
         let buffer = OutputBuffer()
         for entry in entries { buffer.append(counted: entry) }
-        guard withExtendedLifetime(buffer, { WholeFile.write(buffer.bytes, to: descriptor) }) else {
-            throw .failed(operation: "write", path: path, errno: errno)
-        }
+        try files.write(buffer.bytes, to: descriptor, at: writeOffset, path: path)
+        writeOffset += buffer.count
         end += UInt64(entries.count)
     }
 
@@ -47,8 +53,9 @@ final class EntrySpool {
 
     private func read(_ count: Int) throws(StorageError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
-        guard pread(descriptor, &bytes, count, off_t(readOffset)) == count else {
-            throw .failed(operation: "pread", path: path, errno: errno)
+        let result = bytes.withUnsafeMutableBytes { files.read(descriptor, into: $0, at: readOffset) }
+        guard result == count else {
+            throw .failed(operation: "pread", path: path, errno: result < 0 ? Int32(-result) : EIO)
         }
         readOffset += count
         return bytes

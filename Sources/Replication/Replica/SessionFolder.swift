@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 import Sessions
 import Storage
 
@@ -15,6 +14,9 @@ struct SessionFolder: Sendable {
     let files: any FileOperations
     /// For a lone node. A core's Raft log is always synced, and its store in the background.
     let durability: Durability
+    /// See ``LogOptions/hasThreads``.
+    let hasThreads: Bool
+    let runtime: any Runtime
 
     var store: String { path + "/store" }
     /// Exists while the store lacks records that the other cores have.
@@ -27,8 +29,8 @@ struct SessionFolder: Sendable {
 
     func raft(of id: UInt64) -> String { path + "/raft-" + String(id, radix: 16) }
     /// Random, since nodes that were cloned from one directory have the same lineage.
-    func makeImportPath() -> String { path + "/import-" + String(UInt64.random(in: 1 ... .max), radix: 16) }
-    func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+    func makeImportPath() -> String { path + "/import-" + String(runtime.random(), radix: 16) }
+    func exists(_ path: String) -> Bool { files.exists(path) }
 
     private func entries(withPrefix prefix: String) -> [String] {
         (files.list(path) ?? []).filter { $0.hasPrefix(prefix) }.sorted().map { path + "/" + $0 }
@@ -42,11 +44,12 @@ struct SessionFolder: Sendable {
         var options = StoreOptions(directory: directory)
         options.log.durability = durability
         options.log.hasAtomicCommits = true
+        options.log.hasThreads = hasThreads
         options.log.fit(diskBytes: files.diskBytes(path))
         options.log.onEvent = onEvent
         let (store, report) = try DurableStore.open(options, files: files)
         do throws(StorageError) {
-            return (try SessionMachine(store: store, lineage: .random(in: 1 ... .max)), report.findings)
+            return (try SessionMachine(store: store, lineage: runtime.random()), report.findings)
         } catch {
             store.close()
             throw error
@@ -79,9 +82,9 @@ struct SessionFolder: Sendable {
     }
 
     private func removeTree(_ path: String) throws(StorageError) {
-        guard unlink(path) != 0 else { return }
+        guard files.remove(path) != 0 else { return }
         for name in files.list(path) ?? [] where name != "." && name != ".." { try removeTree(path + "/" + name) }
-        guard rmdir(path) == 0 else { throw .failed(operation: "rmdir", path: path, errno: errno) }
+        try check(files.remove(path), "rmdir", path)
     }
 
     private func check(_ code: Int, _ operation: String, _ path: String) throws(StorageError) {

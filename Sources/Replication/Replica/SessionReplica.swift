@@ -1,5 +1,4 @@
 import Buffers
-import Dispatch
 import Logging
 import Sessions
 import Storage
@@ -34,7 +33,7 @@ final class SessionReplica {
     /// Nil until the log has been seen to continue the store, or not to.
     private var lineage: UInt64?
     private var syncedAt: Int64 = 0
-    private let syncs = DispatchGroup()
+    private var sync: (any BackgroundTask)?
 
     private let folder: SessionFolder
     private unowned let delegate: any SessionLogDelegate
@@ -73,7 +72,7 @@ final class SessionReplica {
 
     func close() {
         machine.store.close()
-        syncs.wait()
+        sync.take()?.wait()
     }
 
     /// The log is known to continue the store.
@@ -176,7 +175,7 @@ final class SessionReplica {
         _ entries: [[UInt8]], after: UInt64
     ) throws(StorageError) -> (after: UInt64, entries: [[UInt8]]) {
         if spool.map({ after > $0.end }) ?? true {
-            (spool, hasCopy) = (try EntrySpool(path: folder.spool, after: after), false)
+            (spool, hasCopy) = (try EntrySpool(path: folder.spool, files: folder.files, after: after), false)
         }
         guard let spool else { return (after, []) }
         try spool.append(Array(entries.dropFirst(Int(spool.end - after))))
@@ -213,12 +212,12 @@ final class SessionReplica {
     func syncIfDue(_ log: EntryLog, now: Int64) {
         let bytes = log.takenBytes
         guard isCurrent, bytes > 0, bytes >= Self.syncInterval.bytes || now - syncedAt >= Self.syncInterval.time,
-            syncs.wait(timeout: .now()) == .success
+            sync?.isFinished ?? true
         else { return }
         syncedAt = now
         let (wal, sequence, delegate) = (machine.store.log, machine.position.sequence, delegate)
         let target = wal.committed
-        DispatchQueue.global().async(group: syncs) {
+        sync = folder.runtime.run("session-sync") {
             // The stores report their own failures. The entries then stay in the Raft log.
             guard (try? wal.sync(through: target)) != nil, (try? delegate.syncRetained()) != nil else { return }
             log.release(through: sequence)

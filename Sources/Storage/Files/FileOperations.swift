@@ -18,7 +18,9 @@ package protocol FileOperations: Sendable {
     func truncate(_ descriptor: Int32, to size: Int) -> Int
     /// Takes room for `size` bytes on the disk.
     func allocate(_ descriptor: Int32, size: Int) -> Int
+    /// A file, or an empty directory.
     func remove(_ path: String) -> Int
+    func exists(_ path: String) -> Bool
     func rename(_ path: String, to newPath: String) -> Int
     func makeDirectory(_ path: String) -> Int
     /// Makes created, renamed and removed names last.
@@ -31,6 +33,25 @@ package protocol FileOperations: Sendable {
     func diskBytes(_ directory: String) -> Int
     /// Takes the directory for this process, until the descriptor is closed.
     func lock(_ descriptor: Int32) -> Int
+}
+
+extension FileOperations {
+    /// Writes all of the bytes.
+    /// - Parameter path: for the error.
+    package func write(
+        _ bytes: UnsafeRawBufferPointer, to descriptor: Int32, at offset: Int, path: String
+    ) throws(StorageError) {
+        var done = 0
+        while let start = bytes.baseAddress, done < bytes.count {
+            var vector = iovec(iov_base: UnsafeMutableRawPointer(mutating: start + done), iov_len: bytes.count - done)
+            let count = write(descriptor, &vector, count: 1, at: offset + done)
+            if count == -Int(EINTR) { continue }
+            guard count > 0 else {
+                throw .failed(operation: "write", path: path, errno: count < 0 ? Int32(-count) : EIO)
+            }
+            done += count
+        }
+    }
 }
 
 /// The kernel's file system.
@@ -64,7 +85,8 @@ package struct SystemFiles: FileOperations {
     package func sync(_ descriptor: Int32) -> Int { result(fdatasync(descriptor)) }
     package func truncate(_ descriptor: Int32, to size: Int) -> Int { result(ftruncate(descriptor, off_t(size))) }
     package func allocate(_ descriptor: Int32, size: Int) -> Int { -Int(posix_fallocate(descriptor, 0, off_t(size))) }
-    package func remove(_ path: String) -> Int { result(unlink(path)) }
+    package func remove(_ path: String) -> Int { result(Glibc.remove(path)) }
+    package func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
     package func rename(_ path: String, to newPath: String) -> Int { result(Glibc.rename(path, newPath)) }
 
     package func makeDirectory(_ path: String) -> Int {

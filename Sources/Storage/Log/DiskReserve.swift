@@ -12,6 +12,8 @@ struct DiskReserve {
     /// Half of the configured reserve: the size of the file, and the free space below which content is refused.
     private let half: Int
     private let checkEvery: Int
+    /// Milliseconds between checks of a full disk.
+    private let checkInterval: Int64
     private var descriptor: Int32 = -1
     private var isHeld = false
     private var writtenSinceCheck = 0
@@ -26,6 +28,7 @@ struct DiskReserve {
         self.files = files
         half = options.reserveBytes / 2
         checkEvery = max(1, half / 8)
+        checkInterval = options.hasThreads ? 50 : 0
     }
 
     mutating func prepare(log: SegmentLog) {
@@ -51,7 +54,7 @@ struct DiskReserve {
     /// Whether it is time to look at the disk again: a call each so many bytes, and while it is full.
     var isDue: Bool {
         guard half > 0 else { return false }
-        return writtenSinceCheck >= checkEvery || (isFull && MonotonicClock.milliseconds - checkedAt >= 50)
+        return writtenSinceCheck >= checkEvery || (isFull && MonotonicClock.milliseconds - checkedAt >= checkInterval)
     }
 
     mutating func check(log: SegmentLog) {

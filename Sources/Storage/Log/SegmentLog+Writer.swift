@@ -7,12 +7,26 @@ extension SegmentLog {
     private static let retryMilliseconds: Int64 = 100
 
     func writerLoop() {
-        while waitForWork() {
-            let code = writeWork()
-            let isDone = code == 0 || handle(code)
-            if isDone, needsSync { syncAll() }
-            release()
-            if !isDone { restBeforeRetry() }
+        while waitForWork() { if !runWriterPass() { restBeforeRetry() } }
+    }
+
+    /// Does the work of the role that the caller has taken, and releases it.
+    /// - Returns: false if a write has to be tried again.
+    func runWriterPass() -> Bool {
+        let code = writeWork()
+        let isDone = code == 0 || handle(code)
+        if isDone, needsSync { syncAll() }
+        release()
+        return isDone
+    }
+
+    /// Takes the role if there is something to do, without waiting.
+    func takeRoleIfDue() -> Bool {
+        monitor.withLock {
+            guard !isWriting, failure == nil, !pending.isEmpty || !work.isEmpty || syncTarget > synced || reserve.isFull
+            else { return false }
+            takeRole()
+            return true
         }
     }
 

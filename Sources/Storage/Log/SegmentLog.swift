@@ -108,6 +108,7 @@ package final class SegmentLog: @unchecked Sendable {
 
     func start() throws(StorageError) {
         reserve.prepare(log: self)
+        guard options.hasThreads else { return }
         thread = try NamedThread("log-writer", orThrow: StorageError.noThread) { self.writerLoop() }
     }
 
@@ -245,6 +246,7 @@ package final class SegmentLog: @unchecked Sendable {
     /// Waits until all up to `sequence` are on the disk, whatever the durability. For background threads.
     /// - Parameter isGivenUp: asked now and then, under the log's lock.
     package func sync(through sequence: UInt64, unless isGivenUp: () -> Bool = { false }) throws(StorageError) {
+        guard options.hasThreads else { return try catchUp(syncingThrough: sequence) }
         try monitor.withLock { () throws(StorageError) in
             blocked += 1
             defer { blocked -= 1 }
@@ -272,6 +274,7 @@ package final class SegmentLog: @unchecked Sendable {
             return running
         }
         running?.join()
+        if !options.hasThreads { runWriter() }
         reserve.close()
     }
 }

@@ -92,6 +92,7 @@ extension SegmentLog {
     /// The same, for a thread that others wait for.
     /// - Returns: false when it took too long, as it does while the disk is full.
     package func waitForWriter(milliseconds: Int) throws(StorageError) -> Bool {
+        if !options.hasThreads { try catchUp() }
         let deadline = MonotonicClock.milliseconds + Int64(milliseconds)
         return try monitor.withLock { () throws(StorageError) in
             let target = nextSequence - 1

@@ -80,7 +80,9 @@ package final class DurableStore: @unchecked Sendable {
         }
         let store = DurableStore(options: options, files: files, log: opened.log, index: index)
         store.snapshotSegment = start?.location.segment ?? 0
-        store.maintenance = try NamedThread("store-upkeep", orThrow: StorageError.noThread) { store.maintain() }
+        if options.log.hasThreads {
+            store.maintenance = try NamedThread("store-upkeep", orThrow: StorageError.noThread) { store.maintain() }
+        }
         return (store, report)
     }
 

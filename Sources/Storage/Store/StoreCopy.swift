@@ -47,7 +47,8 @@ package struct StoreCopy: Sendable {
     /// Writes and syncs a copy in an empty directory. Opening it checks the records. Blocks.
     /// - Parameter read: fills the whole buffer.
     package static func receive(
-        into directory: String, _ read: (UnsafeMutableRawBufferPointer) throws(StorageError) -> Void
+        into directory: String, files: any FileOperations = SystemFiles(),
+        _ read: (UnsafeMutableRawBufferPointer) throws(StorageError) -> Void
     ) throws(StorageError) {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: chunkBytes, alignment: 8)
         defer { buffer.deallocate() }
@@ -58,19 +59,18 @@ package struct StoreCopy: Sendable {
         for _ in 0..<(try number()) {
             let path = directory + "/" + LogFormat.fileName(UInt32(clamping: try number()))
             let size = try number()
-            let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            guard file >= 0 else { throw .failed(operation: "open", path: path, errno: errno) }
-            defer { close(file) }
+            let file = files.open(path, flags: O_WRONLY | O_CREAT | O_EXCL)
+            guard file >= 0 else { throw .failed(operation: "open", path: path, errno: -file) }
+            defer { files.close(file) }
             for offset in stride(from: 0, to: size, by: chunkBytes) {
                 let part = UnsafeMutableRawBufferPointer(rebasing: buffer.prefix(size - offset))
                 try read(part)
-                guard WholeFile.write(Bytes(part), to: file) else {
-                    throw .failed(operation: "write", path: path, errno: errno)
-                }
+                try files.write(Bytes(part), to: file, at: offset, path: path)
             }
-            guard fdatasync(file) == 0 else { throw .failed(operation: "fdatasync", path: path, errno: errno) }
+            let code = files.sync(file)
+            if code < 0 { throw .failed(operation: "fdatasync", path: path, errno: Int32(-code)) }
         }
-        let code = SystemFiles().syncDirectory(directory)
+        let code = files.syncDirectory(directory)
         if code < 0 { throw .failed(operation: "fsync", path: directory, errno: Int32(-code)) }
     }
 }

@@ -1,6 +1,5 @@
 import Buffers
 import Cluster
-import Glibc
 import Logging
 import Synchronization
 
@@ -63,7 +62,7 @@ extension NodeLinks {
     }
 
     private func tellRetained(to slot: Int) {
-        if let digest = services.retained.digest(wall: Self.wall) { _ = mesh.post(digest, to: slot, lane: .state) }
+        if let digest = services.retained.digest(wall: wall) { _ = mesh.post(digest, to: slot, lane: .state) }
     }
 
     func stateDown(_ peer: MeshPeer) {
@@ -127,11 +126,11 @@ extension NodeLinks {
         }
     }
 
-    /// Milliseconds since 1970, to the second.
-    static var wall: Int64 { Int64(time(nil)) * 1000 }
+    /// Milliseconds since 1970.
+    var wall: Int64 { services.runtime.read().wall }
 
     private func receivedDigest(_ bytes: Bytes, _ peer: MeshPeer) {
-        guard let buckets = services.retained.differences(from: bytes, wall: Self.wall) else {
+        guard let buckets = services.retained.differences(from: bytes, wall: wall) else {
             reject(peer)
             return
         }

@@ -64,7 +64,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     private var nextComparison: Int64 = 0
     private var nextRetainedRequest: Int64 = 0
     /// Between the wall clock and the monotonic one, in milliseconds, when they were looked at last.
-    private var clockOffset = NodeLinks.wall - MonotonicClock.milliseconds
+    private var clockOffset: Int64
     /// A node has gone down since retained topics were last compared with all nodes.
     private let hasLostPeer = Atomic<Bool>(false)
 
@@ -79,6 +79,8 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
         logger = services.logger
         self.highWaterMark = highWaterMark
         self.comparisonInterval = comparisonInterval
+        let time = services.runtime.read()
+        clockOffset = time.wall - time.now
         acknowledgements = .allocate(capacity: 64)
         for slot in 0..<64 { (acknowledgements + slot).initialize(to: Atomic(0)) }
         exclusives.hub = self
@@ -282,7 +284,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
 
     /// The others send what differs here.
     private func tellRetained() {
-        if let digest = services.retained.digest(wall: Self.wall) { _ = postToAll(digest) }
+        if let digest = services.retained.digest(wall: wall) { _ = postToAll(digest) }
     }
 
     /// A clock that is set by so much was wrong, or is now.
@@ -291,7 +293,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     /// When the clock has been set, as on a machine that starts without the time: what this node or others have refused by the clock of before
     /// is compared anew.
     private func lookAtClock(now: Int64) {
-        let offset = Self.wall - now
+        let offset = wall - now
         defer { clockOffset = offset }
         if abs(offset - clockOffset) > Self.clockStep { compareRetained() }
     }

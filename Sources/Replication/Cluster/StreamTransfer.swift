@@ -4,9 +4,7 @@ import Storage
 import Synchronization
 
 /// One copy of a store over a stream between two cores, on a thread of its own. Thread-safe.
-final class StoreTransfer: Sendable {
-    /// The mesh's number for these streams.
-    static let streamGroup: UInt64 = 2
+final class StreamTransfer: StoreTransfer {
     /// Milliseconds without progress after which the other core counts as gone.
     private static let timeout: Int64 = 15_000
 

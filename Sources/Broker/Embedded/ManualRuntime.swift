@@ -1,0 +1,59 @@
+package import Buffers
+
+/// A clock that its owner moves, seeded random numbers, and background tasks that run when the owner says so.
+///
+/// `@unchecked Sendable`: only the owner's thread uses it.
+package final class ManualRuntime: Runtime, @unchecked Sendable {
+    /// `@unchecked Sendable`: like its runtime.
+    private final class Task: BackgroundTask, @unchecked Sendable {
+        private var body: (@Sendable () -> Void)?
+        private(set) var isFinished = false
+
+        init(_ body: @escaping @Sendable () -> Void) { self.body = body }
+
+        /// A task that sleeps is further up the stack, so it can finish only after the caller has returned.
+        func wait() {
+            guard let body = body.take() else { return }
+            body()
+            isFinished = true
+        }
+    }
+
+    private static let uptimeAtStart: Int64 = 1_000_000
+    private static let wallAtStart: Int64 = 1_700_000_000_000
+
+    /// Milliseconds since the start.
+    package var elapsed: Int64 = 0
+    /// Milliseconds by which the wall clock was set.
+    package var wallOffset: Int64 = 0
+    /// Lets the rest of the world run, and moves the clock, while a task sleeps.
+    package var whileSleeping: (() -> Void)?
+    private var generator: SplitMix64
+    private var tasks: [Task] = []
+
+    package init(seed: UInt64) { generator = SplitMix64(seed: seed) }
+
+    package var now: Int64 { Self.uptimeAtStart + elapsed }
+
+    package func read() -> ClockReading {
+        ClockReading(
+            uptimeNanoseconds: now * 1_000_000, wallNanoseconds: (Self.wallAtStart + wallOffset + elapsed) * 1_000_000)
+    }
+
+    package func random() -> UInt64 { .random(in: 1 ... .max, using: &generator) }
+
+    package func sleep(milliseconds: Int64) {
+        let end = elapsed + milliseconds
+        guard let whileSleeping else { return elapsed = end }
+        while elapsed < end { whileSleeping() }
+    }
+
+    package func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask {
+        let task = Task(body)
+        tasks.append(task)
+        return task
+    }
+
+    /// Runs the tasks that have been started, in order.
+    package func runTasks() { while !tasks.isEmpty { tasks.removeFirst().wait() } }
+}

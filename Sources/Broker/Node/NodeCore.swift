@@ -1,0 +1,88 @@
+import Access
+import Buffers
+import Cluster
+import Logging
+import Storage
+
+/// A node without its threads, sockets and sinks. A ``BrokerNode`` adds those, and an ``EmbeddedBroker`` runs it in one thread.
+///
+/// `@unchecked Sendable`: the variables are set before the shards run, and the members are thread-safe.
+final class NodeCore: @unchecked Sendable {
+    let services: NodeServices
+    let alarms: AlarmTable
+    let persistence: PersistentNode
+    /// Nil for a node without a mesh.
+    private(set) var links: NodeLinks?
+    private var persistentShards: [PersistentShard] = []
+    private var linkedShards: [ShardLinks] = []
+
+    init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
+        services = NodeServices(options, access: access, runtime: runtime, logger: logger)
+        alarms = AlarmTable(options.alarm, logger: logger)
+        persistence = PersistentNode(services, options: options, alarms: alarms)
+    }
+
+    /// Exchanges routes, messages and retained topics with the nodes that the mesh reaches. Before ``makeShards(_:)``.
+    /// - Parameters:
+    ///   - highWaterMark: bytes towards one node at which publishers are paused.
+    ///   - comparisonInterval: milliseconds between comparisons of the routes' hashes.
+    func attach(mesh: any MeshLinks, highWaterMark: Int? = nil, comparisonInterval: Int64 = 30_000) {
+        let links = NodeLinks(
+            mesh: mesh, services: services, node: persistence,
+            highWaterMark: highWaterMark ?? type(of: mesh).highWaterMark, comparisonInterval: comparisonInterval)
+        self.links = links
+        persistence.isAccepting.store(false, ordering: .releasing)
+        services.router.links = links
+        services.router.exclusive.links = links.exclusives
+        services.retained.replicate(origin: withBytes(services.name) { topicHash($0) })
+        links.handleRouteHash()
+    }
+
+    func makeShards(_ options: NodeOptions) throws(RewriteError) -> [Shard] {
+        // Routes, outboxes and congestion name shards by the bits of one word.
+        let mailboxes = (0..<min(options.shards, 64)).map { _ in Mailbox() }
+        var shards: [Shard] = []
+        for index in mailboxes.indices {
+            let context = services.makeContext(index: index, of: mailboxes.count, settings: options.mqtt)
+            let side = persistence.service.map {
+                PersistentShard(context: context, node: persistence, client: $0.client)
+            }
+            let forwarding = links.map { ShardLinks(hub: $0, context: context) }
+            let shard = try Shard(
+                context: context, node: services, options: options, mailboxes: mailboxes, persistence: side,
+                forwarding: forwarding)
+            side?.connect(to: shard)
+            forwarding?.shard = shard
+            shards.append(shard)
+            if let side { persistentShards.append(side) }
+            if let forwarding { linkedShards.append(forwarding) }
+        }
+        Shard.connect(shards)
+        return shards
+    }
+
+    /// Opens the node's own WAL. Once the shards can be woken, and before they run. Blocks.
+    func openStorage(_ options: NodeOptions) throws(StorageError) {
+        links?.begin(linkedShards)
+        try persistence.open(persistentShards, storage: options.storage)
+    }
+
+    /// Starts to take part in the links and the session log, once the shards run. Blocks.
+    func connect(_ options: NodeOptions) throws(StorageError) {
+        links?.open()
+        try persistence.startSessionLog(settings: options.mqtt)
+    }
+
+    /// Call it twice a second, and ``timerTick(on:)`` after it.
+    func timerTick(now: Int64) {
+        persistence.timerTick(now: now)
+        links?.timerTick(now: now)
+    }
+
+    /// The periodic work that publishes or writes to the WAL. In a tick of the first shard.
+    static func timerTick(on shard: Shard) {
+        shard.retained.removeExpired()
+        shard.delayed.publishDue()
+        shard.retained.sweepTombstones()
+    }
+}
