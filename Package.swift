@@ -233,6 +233,14 @@ let package = Package(
         .target(
             name: "ClusterSimulation", dependencies: ["Cluster", "Buffers"], path: "Tests/ClusterSimulation",
             swiftSettings: unoptimised),
+        // Several embedded nodes in one thread, from a seed; `make simulate`.
+        .executableTarget(
+            name: "Simulation",
+            dependencies: [
+                "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Consensus", "Storage",
+                "MQTTCodec",
+                "ConfigSchema", "Buffers", log,
+            ], path: "Tests/Simulation", swiftSettings: unoptimised),
         .testTarget(
             name: "ClusterTests",
             dependencies: [

@@ -77,7 +77,8 @@ package final class SimulatedMesh: MeshLinks {
             var queue = side.lanes[lane] ?? SimulatedSide.Lane()
             queue.last += 1
             queue.unacknowledged.append((queue.last, bytes.count))
-            queue.lastDue = max(queue.lastDue, state.now + state.draw(network.delays))
+            queue.lastDue = max(queue.lastDue, state.now + state.draw(network.delays) + state.extraDelay)
+            queue.lastDue += bytes.count / state.bytesPerMillisecond
             side.lanes[lane] = queue
             state.links[pair]?.sides[name] = side
             let event = SimulationEvent.batch(

@@ -8,7 +8,7 @@ extension SimulatedNetwork {
     func carryOut(_ event: SimulationEvent, _ state: inout SimulationState) -> Callbacks {
         if let (pair, generation) = event.needs {
             guard let link = state.links[pair], link.generation == generation else { return [] }
-            if link.cutSince != nil {
+            if link.cutSince != nil, link.receiver == nil || link.receiver != event.receiver {
                 state.links[pair]?.held.append(event)
                 return []
             }
@@ -117,6 +117,7 @@ extension SimulatedNetwork {
     }
 
     func cut(_ pair: SimulatedPair, _ state: inout SimulationState, unnoticedBy still: NodeName? = nil) {
+        state.links[pair]?.receiver = nil
         guard state.links[pair, default: SimulatedLink()].cutSince == nil else { return }
         state.links[pair, default: SimulatedLink()].cutSince = state.now
         expire(pair, &state, unnoticedBy: still)

@@ -81,6 +81,23 @@ package final class SimulatedNetwork: Sendable {
         state.withLock { cut(SimulatedPair(NodeName(one), NodeName(other)), &$0) }
     }
 
+    /// Lets nothing through in one direction. Both ends give the link up after the failure time.
+    package func cut(from sender: String, to other: String) {
+        state.withLock { state in
+            let pair = SimulatedPair(NodeName(sender), NodeName(other))
+            guard state.links[pair]?.cutSince == nil else { return }
+            cut(pair, &state)
+            state.links[pair]?.receiver = NodeName(sender)
+        }
+    }
+
+    package func setExtraDelay(milliseconds: Int) { state.withLock { $0.extraDelay = milliseconds } }
+
+    /// Limits each lane of each link.
+    package func setBandwidth(bytesPerMillisecond: Int) {
+        state.withLock { $0.bytesPerMillisecond = bytesPerMillisecond }
+    }
+
     package func heal(_ one: String, _ other: String) {
         state.withLock { heal(SimulatedPair(NodeName(one), NodeName(other)), &$0) }
     }

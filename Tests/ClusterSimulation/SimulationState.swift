@@ -32,6 +32,8 @@ struct SimulatedSide {
 struct SimulatedLink {
     var generation: UInt64 = 0
     var cutSince: Int?
+    /// The end that still receives while the link is cut.
+    var receiver: NodeName?
     /// Deliveries that came due while the link was cut.
     var held: [SimulationEvent] = []
     var sides: [NodeName: SimulatedSide] = [:]
@@ -65,10 +67,22 @@ enum SimulationEvent: Sendable {
         case .connect, .expire, .timeout, .task: nil
         }
     }
+
+    /// Who gets a batch or an acknowledgement.
+    var receiver: NodeName? {
+        switch self {
+        case .batch(_, let name, _, _, _, _), .acknowledgement(_, let name, _, _, _): name
+        default: nil
+        }
+    }
 }
 
 struct SimulationState {
     var now = 0
+    /// Milliseconds that each batch takes longer.
+    var extraDelay = 0
+    /// Of each lane.
+    var bytesPerMillisecond = Int.max
     var incarnations: UInt64 = 0
     var nodes: [NodeName: SimulatedMesh] = [:]
     var links: [SimulatedPair: SimulatedLink] = [:]

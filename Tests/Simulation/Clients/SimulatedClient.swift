@@ -1,0 +1,151 @@
+import Broker
+import Buffers
+import ConfigSchema
+import Listeners
+import MQTTCodec
+
+private final class MemoryTransport: Transport {
+    let written = OutputBuffer()
+    private(set) var isReading = true
+    private(set) var isClosed = false
+
+    override func write(_ out: OutputBuffer) -> Bool {
+        guard !isClosed else { return false }
+        written.append(out.bytes)
+        out.removeAll()
+        return true
+    }
+
+    override func pauseReading() { isReading = false }
+    override func resumeReading() { isReading = true }
+    override func close() { isClosed = true }
+}
+
+/// An MQTT 5 client behind a load balancer without health checks: it connects to any node that listens, and again when
+/// its connection ends. Subclasses say what it does.
+class SimulatedClient {
+    private struct Link {
+        let node: SimulatedNode
+        let broker: EmbeddedBroker
+        let shard: Int
+        let transport: MemoryTransport
+        let connection: any TransportDelegate
+        let openedAt: Int64
+    }
+
+    /// Milliseconds after which it notices a frozen node, as by its keep alive.
+    private static let silenceTimeout: Int64 = 4000
+    private static let connectTimeout: Int64 = 15_000
+
+    let id: String
+    unowned let world: World
+    /// The only node that it connects to.
+    var pinnedNode: SimulatedNode?
+    /// It stays offline until then.
+    var nextAttempt: Int64 = 0
+    private(set) var isConnected = false
+    /// Seconds; 0 for a clean session.
+    private let expiry: UInt32
+    private var link: Link?
+    private let unsent = OutputBuffer()
+    private var aliveAt: Int64 = 0
+    /// Milliseconds of the wall clock at which it last had a working connection; nil before the first.
+    private var onlineAt: Int64?
+
+    init(_ id: String, expiry: UInt32, in world: World) {
+        self.id = id
+        self.expiry = expiry
+        self.world = world
+        world.clients.append(self)
+    }
+
+    var node: SimulatedNode? { link?.node }
+
+    /// - Parameter isPresent: the broker had the session.
+    func connected(isPresent: Bool) {}
+    func received(_ packet: Packet) {}
+    /// Called in each step while it is connected.
+    func act() {}
+
+    final func send(_ packet: Packet) { packet.encode(to: unsent, version: .v5) }
+
+    final func subscribe(to filters: [String], qos: QoS) {
+        let entries = filters.map { SubscribePacket.Entry(filter: $0, options: SubscriptionOptions(qos: qos)) }
+        send(.subscribe(SubscribePacket(packetIdentifier: 65_535, subscriptions: entries)))
+    }
+
+    /// Closes the connection without DISCONNECT.
+    final func disconnect(for milliseconds: Int64) {
+        nextAttempt = world.now + milliseconds
+        isConnected = false
+        unsent.removeAll()
+        guard let link = link.take() else { return }
+        world.trace(id, "is offline")
+        guard link.node.broker === link.broker else { return }
+        link.node.pendingEvents.append {
+            if !link.transport.isClosed { link.broker.tick(link.shard) { link.connection.peerEnded("tcp_closed") } }
+        }
+    }
+
+    final func step() {
+        if link == nil, world.now >= nextAttempt { connect() }
+        guard let link else { return }
+        read(link.transport.written)
+        guard self.link != nil else { return }
+        if link.node.isRunning { aliveAt = world.now }
+        let isTimedOut =
+            world.now - aliveAt > Self.silenceTimeout || !isConnected && world.now - link.openedAt > Self.connectTimeout
+        guard link.node.broker === link.broker, !link.transport.isClosed, !isTimedOut else {
+            return disconnect(for: world.draw(10...300))
+        }
+        if isConnected {
+            if link.node.isRunning { onlineAt = world.runtime.read().wall }
+            act()
+        }
+        guard self.link != nil, !unsent.isEmpty, link.node.isRunning, !link.node.isBusy, link.transport.isReading
+        else { return }
+        link.broker.tick(link.shard) { link.connection.receive(unsent.bytes) }
+        unsent.removeAll()
+    }
+
+    private func connect() {
+        let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter { $0.isListening && $0.isRunning && !$0.isBusy }
+        guard let node = world.pick(nodes), let broker = node.broker else { return nextAttempt = world.now + 100 }
+        let shard = world.draw(0...SimulatedNode.shards - 1)
+        let transport = MemoryTransport()
+        let listener = ListenerContext(
+            ListenerOptions(kind: .tcp, name: "simulated", host: "127.0.0.1", port: 0),
+            logger: world.logger(for: node.name))
+        link = Link(
+            node: node, broker: broker, shard: shard, transport: transport,
+            connection: broker.accept(transport, listener: listener, on: shard), openedAt: world.now)
+        aliveAt = world.now
+        var packet = ConnectPacket(version: .v5, clientID: id, cleanStart: expiry == 0, keepAlive: 0)
+        packet.properties.sessionExpiryInterval = expiry
+        send(.connect(packet))
+    }
+
+    private func read(_ input: OutputBuffer) {
+        do {
+            while link != nil, let header = try FrameHeader.read(input.bytes) {
+                let size = header.headerLength + header.remainingLength
+                let body = Bytes(rebasing: input.bytes[header.headerLength..<size])
+                let packet = try Packet.decode(header: header, body: body, version: .v5, from: .server)
+                input.consume(size)
+                world.note(UInt64(size))
+                if case .connack(let connack) = packet { handle(connack) } else { received(packet) }
+            }
+        } catch { world.fail("\(id) got a malformed packet: \(error)") }
+    }
+
+    private func handle(_ connack: ConnackPacket) {
+        let name = node?.name ?? ""
+        guard connack.reason == .success else { return world.trace(id, "is refused by \(name): \(connack.reason)") }
+        world.trace(id, "is connected to \(name)")
+        if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
+            world.fail("\(id) has lost its session, on \(name)")
+        }
+        isConnected = true
+        connected(isPresent: connack.sessionPresent)
+    }
+}
