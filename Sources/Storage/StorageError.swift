@@ -98,6 +98,8 @@ package enum StorageEvent: Sendable, Equatable {
     /// It works again.
     case shortageOver
     case found(Finding)
+    /// A read has failed. Reported for each attempt.
+    case unreadable(path: String, errno: Int32)
     case failed(StorageError)
 }
 

@@ -16,6 +16,12 @@ final class StorageAlarms: Sendable {
     /// From when it was found until the node starts again, or until an operator has seen it.
     static let damaged = "storage_damaged"
 
+    /// While reads fail.
+    static let unreadable = "storage_unreadable"
+
+    /// Timer ticks without a failed read after which its alarm ends. Readers retry more often.
+    private static let unreadableTicks = 6
+
     private struct Damage {
         /// The first ones.
         var places: [String] = []
@@ -27,19 +33,23 @@ final class StorageAlarms: Sendable {
     private let logger: Logger
     private let damage = Mutex(Damage())
 
-    /// How many of the node's stores find their disk full. They share one alarm.
-    private final class FullStores: Sendable {
-        let count = Atomic<Int>(0)
+    /// The node's stores share one alarm of each kind.
+    private final class Shared: Sendable {
+        let fullStores = Atomic<Int>(0)
+        /// Timer ticks until the alarm of failed reads ends.
+        let unreadableTicks = Mutex(0)
     }
 
-    private let fullStores: FullStores
+    private let shared: Shared
 
     /// - Parameter other: the alarms of the node's other store.
     init(_ alarms: AlarmTable, _ logger: Logger, beside other: StorageAlarms? = nil) {
-        (self.alarms, self.logger, fullStores) = (alarms, logger, other?.fullStores ?? FullStores())
+        self.alarms = alarms
+        self.logger = logger
+        shared = other?.shared ?? Shared()
     }
 
-    var isDiskFull: Bool { fullStores.count.load(ordering: .relaxed) > 0 }
+    var isDiskFull: Bool { shared.fullStores.load(ordering: .relaxed) > 0 }
 
     /// What the start found.
     func tell(_ findings: [Finding]) {
@@ -54,7 +64,7 @@ final class StorageAlarms: Sendable {
     func tell(_ event: StorageEvent) {
         switch event {
         case .diskFull(let free, let needed):
-            guard fullStores.count.add(1, ordering: .relaxed).oldValue == 0 else { return }
+            guard shared.fullStores.add(1, ordering: .relaxed).oldValue == 0 else { return }
             logger.error(
                 "The disk is full: messages that have to be stored are refused until there is room again.",
                 metadata: ["storage.free": "\(free)", "storage.needed": "\(needed)"])
@@ -64,7 +74,7 @@ final class StorageAlarms: Sendable {
                     "no room on the disk: new persistent sessions and messages that have to be stored are refused until \(needed) bytes are free"
             )
         case .diskRoom(let free):
-            guard fullStores.count.subtract(1, ordering: .relaxed).newValue == 0 else { return }
+            guard shared.fullStores.subtract(1, ordering: .relaxed).newValue == 0 else { return }
             logger.notice(
                 "The disk has room again: messages are stored.", metadata: ["storage.free": "\(free)"])
             alarms.deactivate(Self.full)
@@ -80,6 +90,7 @@ final class StorageAlarms: Sendable {
             logger.notice("The store can write again.")
             alarms.deactivate(Self.shortage)
         case .found(let finding): lost([finding])
+        case .unreadable(let path, let code): readFailed(path, reason: String(cString: strerror(code)))
         case .failed(let error):
             logger.critical(
                 "The disk has failed: nothing is stored or acknowledged until the node starts again.",
@@ -87,6 +98,24 @@ final class StorageAlarms: Sendable {
             alarms.activate(
                 Self.failed, details: ["reason": .text("\(error)")],
                 message: "nothing is stored or acknowledged until the node starts again: \(error)")
+        }
+    }
+
+    /// Call it twice a second, for one of the node's stores.
+    func timerTick() {
+        shared.unreadableTicks.withLock { ticks in
+            if ticks == 1 { alarms.deactivate(Self.unreadable) }
+            ticks = max(0, ticks - 1)
+        }
+    }
+
+    private func readFailed(_ path: String, reason: String) {
+        shared.unreadableTicks.withLock { ticks in
+            guard exchange(&ticks, with: Self.unreadableTicks) == 0 else { return }
+            alarms.activate(
+                Self.unreadable, details: ["file": .text(path), "reason": .text(reason)],
+                message: "cannot read \(path): \(reason). Its messages stay queued, and the read is retried."
+                    + " Next: check the disk")
         }
     }
 

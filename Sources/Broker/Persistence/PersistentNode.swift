@@ -94,6 +94,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     /// Call it twice a second.
     func timerTick(now: Int64) {
+        storageAlarms.wal.timerTick()
         guard let client = service?.client else { return }
         client.checkTimeouts()
         logAlarms.update(client.state, now: now)

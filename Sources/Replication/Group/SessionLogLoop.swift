@@ -38,6 +38,7 @@ final class SessionLogLoop {
         self.service = service
         waiter = LogWaiter { [inbox = service.inbox] in inbox.wake() }
         catchUp = service.cluster.map { CatchUp(service.folder, cluster: $0, logger: service.logger) }
+        try folder.recoverReplacement()
         guard service.cluster == nil || folder.exists(folder.store) else { return }
         let machine = try openReplica().machine
         service.client.seed(machine.filters)
@@ -246,7 +247,9 @@ final class SessionLogLoop {
     private func lead(_ group: DataGroup, _ replica: SessionReplica, _ view: ClusterView, now: Int64) {
         let status = group.raft.status
         if status.state != .leader || status.term != serverTerm || server?.hasFailed == true { endServer() }
-        if server?.hasOtherCopy ?? (status.state == .follower), replica.takeFoundLoss() { replica.markDamaged() }
+        if server?.hasOtherCopy ?? (status.state == .follower), replica.health.takeLoss() { replica.markDamaged() }
+        // Only the leader, so that one core keeps its store when reads fail on all.
+        if replica.health.isUnreadable(now: now), server?.hasCurrentCopy == true { replica.markDamaged() }
         do throws(StorageError) {
             let others = view.cores.filter { $0.id != view.id }.map(\.name)
             try catchUp?.advance(replica, sources: others.filter { $0 == status.leader } + others, now: now)

@@ -28,7 +28,12 @@ package final class SessionImporter: Sendable {
     /// Milliseconds between lines of progress.
     private static let progressInterval: Int64 = 5000
 
+    /// Milliseconds after which a source that could not be read is tried again.
+    private static let retryInterval: Int64 = 2000
+
     private struct State {
+        /// By name, the sources whose last attempt failed, and when they are tried again. They block nobody.
+        var retries: [String: Int64] = [:]
         var sources: [any ImportSource] = []
         var task: (any BackgroundTask)?
         var isRunning = false
@@ -78,23 +83,36 @@ package final class SessionImporter: Sendable {
                 runtime.sleep(milliseconds: 10)
                 continue
             }
-            do throws(StorageError) { try send(source) } catch {
-                // The log was interrupted, so the next attempt follows.
-                if error == .backlog { continue }
-                logger.error(
-                    "Cannot import sessions; the next start tries again.",
-                    metadata: ["import.source": "\(source.name)", "error": "\(error)"])
+            do throws(StorageError) {
+                try send(source)
+                finish(source, failure: nil)
+            } catch {
+                // Otherwise the log was interrupted, and the next attempt follows at once.
+                if error != .backlog { finish(source, failure: error) }
             }
-            state.withLock { state in
+        }
+    }
+
+    private func finish(_ source: any ImportSource, failure: StorageError?) {
+        state.withLock { state in
+            if let failure {
+                if state.retries.updateValue(runtime.now + Self.retryInterval, forKey: source.name) == nil {
+                    logger.error(
+                        "Cannot import sessions; trying again.",
+                        metadata: ["import.source": "\(source.name)", "error": "\(failure)"])
+                }
+            } else {
                 state.sources.removeAll { $0.name == source.name }
-                let isUpgrading = state.sources.contains { $0.blocksCluster }
-                client.setReport { $0.isUpgrading = isUpgrading }
+                state.retries[source.name] = nil
             }
+            let isUpgrading = state.sources.contains { $0.blocksCluster && state.retries[$0.name] == nil }
+            client.setReport { $0.isUpgrading = isUpgrading }
         }
     }
 
     private func isReady(_ source: any ImportSource) -> Bool {
         guard let announcement = client.served?.announcement, !client.refusesWrites else { return false }
+        guard state.withLock({ $0.retries[source.name] ?? .min }) <= runtime.now else { return false }
         return source.awaitedNode.map(announcement.upgraded.contains) ?? true
     }
 

@@ -11,8 +11,8 @@ final class SessionFeeder {
     /// A window of large messages ends at about this size.
     private static let maxWindowBytes = 8 << 20
 
-    /// Milliseconds for which a read is tried again, before its message counts as damaged.
-    private static let readTimeout: Int64 = 10_000
+    /// Milliseconds between attempts to read a queue whose last read failed.
+    private static let retryInterval: Int64 = 250
 
     private let machine: SessionMachine
     private let reader: StoreReader
@@ -21,11 +21,11 @@ final class SessionFeeder {
     /// Messages for the sessions whose queue may overflow before the store has them, by queue and position.
     private var uncommitted: [[UInt64]: (note: QueueNote, body: [UInt8])] = [:]
     private var lastCopy: (number: UInt64, body: [UInt8]) = (0, [])
-    /// Monotonic milliseconds since which reads have failed.
-    private var failingSince: Int64?
+    /// Sessions whose last read failed, and the monotonic milliseconds at which they are scheduled again.
+    private var unreadable: (sessions: [UInt64: SessionState], retryAt: Int64) = ([:], 0)
 
-    /// Gets the messages that the store cannot give back.
-    var handleUnreadable: (SessionState, _ position: UInt64) -> Void = { _, _ in }
+    /// Gets the messages whose checksum is wrong.
+    var handleDamaged: (SessionState, _ position: UInt64) -> Void = { _, _ in }
     /// False on a shard's thread, which must not wait for the disk.
     var mayRead = true
     /// Whether holders get the messages that full queues drop, or only their number.
@@ -54,8 +54,9 @@ final class SessionFeeder {
     }
 
     func cancel() {
-        for session in scheduled { session.feed = .init() }
+        for session in scheduled + unreadable.sessions.values { session.feed = .init() }
         scheduled = []
+        unreadable.sessions = [:]
     }
 
     // MARK: While entries are applied
@@ -124,6 +125,9 @@ final class SessionFeeder {
 
     func feedScheduled(_ nodes: [UInt64: NodeConnection]) {
         if !uncommitted.isEmpty { (uncommitted, lastCopy) = ([:], (0, [])) }
+        if !unreadable.sessions.isEmpty, time.now >= unreadable.retryAt {
+            for session in exchange(&unreadable.sessions, with: [:]).values { schedule(session) }
+        }
         scheduled.removeAll { session in
             // Otherwise its grant, or the node's welcome, schedules it again.
             if let node = nodes[session.run], session.epoch != 0, node.knows(session.epoch) {
@@ -152,22 +156,17 @@ final class SessionFeeder {
             return !isCut && bytes < Self.maxWindowBytes
         }
         switch outcome {
-        case .end, .more:
-            failingSince = nil
-            return !isCut
+        case .end, .more: return !isCut
         case .pending: return false
-        case .failed where !hasFailedForLong(): return false
-        case .damaged(let position), .failed(let position, _):
+        case .failed:
+            if unreadable.sessions.isEmpty { unreadable.retryAt = time.now + Self.retryInterval }
+            unreadable.sessions[session.id] = session
+            return true
+        case .damaged(let position):
             session.feed.next = position + 1
-            handleUnreadable(session, position)
+            handleDamaged(session, position)
             return false
         }
-    }
-
-    private func hasFailedForLong() -> Bool {
-        let now = time.now
-        failingSince = failingSince ?? now
-        return now - (failingSince ?? now) >= Self.readTimeout
     }
 
     private func feed(_ session: SessionState, position: UInt64, _ note: QueueNote, to node: NodeConnection) {

@@ -47,7 +47,7 @@ final class SessionServer {
         self.postbox = postbox
         self.delegate = delegate
         updates = NodeUpdates(machine, feeder: SessionFeeder(machine, time: runtime))
-        updates.feeder.handleUnreadable = { [unowned self] in handleUnreadable($0, position: $1) }
+        updates.feeder.handleDamaged = { [unowned self] in handleDamaged($0, position: $1) }
         updates.isReachable = { [unowned postbox] run in
             postbox.peers.contains { $0.name.text == machine.nodes[run]?.registration.name }
         }
@@ -74,6 +74,9 @@ final class SessionServer {
 
     /// Another core votes, and is not known to be copying.
     var hasOtherCopy: Bool { voters.count { report(of: $0).map { $0.applied != nil } ?? true } > 1 }
+
+    /// Another core votes, and has reported a current store.
+    var hasCurrentCopy: Bool { voters.count { report(of: $0)?.applied != nil } > 1 }
 
     // MARK: Messages
 
@@ -135,9 +138,9 @@ final class SessionServer {
         }
     }
 
-    private func handleUnreadable(_ session: SessionState, position: UInt64) {
+    private func handleDamaged(_ session: SessionState, position: UInt64) {
         if hasOtherCopy { return needsRepair = true }
-        logger.error("A queued message cannot be read from the disk, and is dropped.")
+        logger.error("A queued message is damaged on the disk, and is dropped.")
         proposer.propose(LogEntry.removeDamaged(epoch: session.epoch, position: position).encoded)
     }
 

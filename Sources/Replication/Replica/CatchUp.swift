@@ -6,6 +6,8 @@ final class CatchUp {
     private static let maxUploads = 4
     /// Milliseconds between attempts.
     private static let retryInterval: Int64 = 300
+    /// Milliseconds after a whole copy, before the next one.
+    private static let recopyInterval: Int64 = 1000
 
     private let folder: SessionFolder
     private let cluster: any SessionCluster
@@ -37,9 +39,11 @@ final class CatchUp {
             guard let outcome = transfer.outcome else { return }
             transfer.cancel()
             (download, nextAttempt) = (nil, now + Self.retryInterval)
-            switch outcome {
-            case .success: if replica.needsCopy { try replica.adoptCopy() }
-            case .failure(let error):
+            do throws(StorageError) {
+                try outcome.get()
+                nextAttempt = now + Self.recopyInterval
+                if replica.needsCopy { try replica.adoptCopy() }
+            } catch {
                 // Every core is asked in turn, so most attempts say nothing new.
                 logger.log(
                     level: attempts % 100 == 10 ? .warning : .debug, "Cannot copy the session store; trying again.",

@@ -7,6 +7,7 @@ import Storage
 ///     store/       the machine's store
 ///     raft-ID/     the Raft log of the member with that id
 ///     copy/        another core's store, while it arrives
+///     replaced/    this core's store, while the copy takes its place
 ///     import-ID/   a lone node's store, until the cluster that it joined has imported it
 ///     former/      the store of the last cluster that the node left
 struct SessionFolder: Sendable {
@@ -22,6 +23,7 @@ struct SessionFolder: Sendable {
     /// Exists while the store lacks records that the other cores have.
     var damageMarker: String { store + "/damaged" }
     var copy: String { path + "/copy" }
+    var replaced: String { path + "/replaced" }
     var former: String { path + "/former" }
     var spool: String { path + "/spool" }
     var imports: [String] { entries(withPrefix: "import-") }
@@ -58,6 +60,12 @@ struct SessionFolder: Sendable {
 
     func make(_ directory: String) throws(StorageError) {
         try check(files.makeDirectory(directory), "mkdir", directory)
+    }
+
+    /// Completes or undoes the replacement of the store that a crash has interrupted.
+    func recoverReplacement() throws(StorageError) {
+        guard exists(replaced) else { return }
+        if exists(store) { try remove(replaced) } else { try move(replaced, to: store) }
     }
 
     func markDamaged() throws(StorageError) {

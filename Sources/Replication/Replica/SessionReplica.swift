@@ -2,7 +2,6 @@ import Buffers
 import Logging
 import Sessions
 import Storage
-import Synchronization
 
 /// This node's machine and store: applies the committed entries, and replaces the store by another core's when the log
 /// does not continue it. Confined to the log's thread. [ADR-0032]
@@ -15,16 +14,12 @@ final class SessionReplica {
     /// Damaged copies in a row, after which the damage counts as the source's.
     private static let maxDamagedCopies = 3
 
-    private final class Flag: Sendable {
-        let value = Atomic<Bool>(false)
-    }
-
     private(set) var machine: SessionMachine
     /// Why it has stopped for good.
     private(set) var failure: String?
     /// The store has lost data.
     private var isDamaged = false
-    private let foundLoss = Flag()
+    let health = StoreHealth()
     private var damagedCopies = 0
     /// Set from when the store is found to be outdated until a copy has caught up.
     private var spool: EntrySpool?
@@ -45,18 +40,18 @@ final class SessionReplica {
     {
         (self.folder, self.waiter, self.logger) = (folder, waiter, logger)
         self.delegate = delegate
-        (machine, isDamaged) = try Self.open(folder, delegate, waiter, foundLoss)
+        (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
     }
 
     private static func open(
-        _ folder: SessionFolder, _ delegate: any SessionLogDelegate, _ waiter: LogWaiter, _ foundLoss: Flag
+        _ folder: SessionFolder, _ delegate: any SessionLogDelegate, _ waiter: LogWaiter, _ health: StoreHealth
     ) throws(StorageError) -> (SessionMachine, isDamaged: Bool) {
         let (machine, findings) = try folder.openMachine(at: folder.store, durability: folder.durability) {
             [unowned delegate] event in
-            if case .found(let finding) = event, finding.isLoss { foundLoss.value.store(true, ordering: .relaxed) }
+            health.record(event)
             delegate.report(event)
         }
-        foundLoss.value.store(false, ordering: .relaxed)
+        health.reset()
         delegate.report(findings)
         machine.mergeRetained = { [unowned delegate] in delegate.mergeRetained($0) }
         machine.store.log.register(waiter)
@@ -86,13 +81,10 @@ final class SessionReplica {
     /// Follows another log from here on.
     func restart() { (lineage, spool, hasCopy) = (nil, nil, false) }
 
-    /// Whether a reader or the compaction has found damage since the last call.
-    func takeFoundLoss() -> Bool { foundLoss.value.exchange(false, ordering: .relaxed) }
-
     /// Has the store replaced by another core's.
     func markDamaged() {
         guard isCurrent else { return }
-        logger.error("The session store is damaged. This core copies another core's.")
+        logger.error("The session store is damaged or unreadable. This core copies another core's.")
         (isDamaged, lineage) = (true, nil)
         do throws(StorageError) { try folder.markDamaged() } catch { fail("\(error)") }
     }
@@ -109,24 +101,36 @@ final class SessionReplica {
         try machine.store.log.sync(through: machine.commit())
     }
 
-    /// Moves the store away, and continues with the one at `replacement`, or with an empty one.
-    /// - Parameter place: nil deletes it.
-    func replaceStore(movingTo place: String?, by replacement: String? = nil) throws(StorageError) {
+    /// Moves the store away, and continues with an empty one.
+    func replaceStore(movingTo place: String) throws(StorageError) {
         close()
-        if let place { try folder.move(folder.store, to: place) } else { try folder.remove(folder.store) }
-        if let replacement { try folder.move(replacement, to: folder.store) }
-        (machine, isDamaged) = try Self.open(folder, delegate, waiter, foundLoss)
+        try folder.move(folder.store, to: place)
+        (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
     }
 
-    /// Continues with the store that has arrived in ``SessionFolder/copy``.
+    /// Continues with the store that has arrived in ``SessionFolder/copy``, if it is intact and the log continues it.
+    /// The own store is deleted only once the copy is open in its place.
     func adoptCopy() throws(StorageError) {
-        try replaceStore(movingTo: nil, by: folder.copy)
-        damagedCopies = isDamaged ? damagedCopies + 1 : 0
-        if damagedCopies >= Self.maxDamagedCopies {
+        guard let spool, let lineage else { return assertionFailure("Only an outdated replica fetches a copy.") }
+        let (copy, findings) = try folder.openMachine(at: folder.copy, durability: folder.durability) { _ in }
+        let position = copy.position
+        copy.store.close()
+        guard position.lineage == lineage, position.sequence >= spool.start else { return }
+        if findings.contains(where: \.isLoss) {
+            damagedCopies += 1
+            guard damagedCopies >= Self.maxDamagedCopies else { return }
             logger.error("The other cores' session stores are damaged too. This core continues with their sessions.")
-            try acceptDamage()
+            delegate.report(findings)
         }
-        guard let spool, let lineage else { return }
+        damagedCopies = 0
+        close()
+        do throws(StorageError) {
+            try folder.move(folder.store, to: folder.replaced)
+            try folder.move(folder.copy, to: folder.store)
+            (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
+            try acceptDamage()
+            try folder.remove(folder.replaced)
+        } catch { return fail("\(error)") }
         hasCopy = continues(lineage, after: spool.start)
     }
 

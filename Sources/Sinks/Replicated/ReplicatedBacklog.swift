@@ -16,7 +16,6 @@ final class ReplicatedBacklog {
     private let needsTarget: Bool
     private var term: Int?
     private var scanner: QueueScanner
-    private var runReader = RunReader()
     /// Rows that an earlier leader or worker has accepted are being scanned, and are not refused for lack of room.
     private var isCatchingUp = false
     /// Whether the next round is to scan on.
@@ -142,7 +141,7 @@ final class ReplicatedBacklog {
             let (reader, chunk) = (StoreReader(store), RecordChunk(capacity: run.bytes))
             for (source, positions) in run.places.ranges {
                 let index = source - StoredPlace.firstReplicated
-                let isRead = runReader.read(positions, of: scanner.sources[index].queue, with: reader) {
+                let isRead = RunReader.read(positions, of: scanner.sources[index].queue, with: reader) {
                     damaged.append(StoredPlace(source: source, position: $0))
                 } _: { message in
                     let place = StoredPlace(source: source, position: message.position)

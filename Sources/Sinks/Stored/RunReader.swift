@@ -2,15 +2,12 @@ import Buffers
 import Storage
 
 /// Reads stored rows back into chunks. Confined to the worker's thread.
-struct RunReader {
-    /// Since when the disk does not give what is asked for, in monotonic milliseconds.
-    private var failingSince: Int64?
-
+enum RunReader {
     /// - Parameters:
-    ///   - damaged: gets the position of each row that cannot be read.
+    ///   - damaged: gets the position of each row whose checksum is wrong.
     ///   - body: gets the others, in order.
-    /// - Returns: false if the disk does not give them at present.
-    mutating func read(
+    /// - Returns: false if they are not written yet, or a read failed. The caller tries again.
+    static func read(
         _ positions: Range<UInt64>, of queue: StoredQueue, with reader: StoreReader, damaged: (UInt64) -> Void,
         _ body: (StoredMessage) -> Void
     ) -> Bool {
@@ -19,27 +16,19 @@ struct RunReader {
             let outcome = reader.read(queue, from: next, limit: Int(positions.upperBound - next)) { message in
                 guard message.position < positions.upperBound else { return false }
                 body(message)
-                failingSince = nil
                 return true
             }
             switch outcome {
             case .end: return true
             case .more(let from): next = from
             case .pending(let position): return position >= positions.upperBound
-            case .failed where !hasFailedForLong(): return false
-            case .damaged(let position), .failed(let position, _):
+            case .failed: return false
+            case .damaged(let position):
                 if position < positions.upperBound { damaged(position) }
                 next = position + 1
             }
         }
         return true
-    }
-
-    /// The disk may come back; a row that it does not give for ten seconds counts as damaged.
-    private mutating func hasFailedForLong() -> Bool {
-        let since = failingSince ?? MonotonicClock.milliseconds
-        failingSince = since
-        return MonotonicClock.milliseconds - since > 10_000
     }
 }
 

@@ -11,7 +11,6 @@ final class StoredRecords {
     private var reader: StoreReader?
     /// By source and note: the use's number in the inbox.
     private var uses: [Int: [UInt32]] = [:]
-    private var runReader = RunReader()
 
     init(_ records: RecordStore, inbox: SinkInbox, needsTarget: Bool) {
         self.records = records
@@ -153,7 +152,7 @@ final class StoredRecords {
         let uses = uses(of: number)
         var damaged = StoredRanges()
         defer { remove(damaged) }
-        return runReader.read(positions, of: source.queue, with: reader) {
+        return RunReader.read(positions, of: source.queue, with: reader) {
             damaged.append(StoredPlace(source: number, position: $0))
         } _: { message in
             guard let start = message.body.baseAddress, message.body.count >= RecordHeader.size,

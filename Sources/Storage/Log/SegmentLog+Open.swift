@@ -132,7 +132,7 @@ private struct LogReader {
     /// A commit never spans segments, so only the newest can end inside one. Damage is left for the reading to report.
     private mutating func cutIncompleteCommit(_ file: inout File) throws(StorageError) {
         var end = LogFormat.headerBytes
-        let outcome = SegmentScanner.scan(
+        let outcome = try SegmentScanner.scan(
             file.segment, from: end, end: file.size, after: file.firstSequence - 1, isLast: true
         ) {
             if $0.type == LogFormat.commitType { end = $0.location.offset + $0.size }
@@ -196,7 +196,7 @@ private struct LogReader {
             }
             sequence = max(sequence, file.firstSequence - 1)
         }
-        let outcome = SegmentScanner.scan(
+        let outcome = try SegmentScanner.scan(
             segment, from: min(offset, file.size), end: file.size, after: sequence, isLast: isLast
         ) {
             visit($0)

@@ -28,11 +28,12 @@ struct SegmentScanner {
     ///   - sequence: of the record before.
     ///   - isLast: whether what is torn at the end is a torn tail rather than damage.
     ///   - body: returns false to end the scan.
+    /// - Throws: if the disk fails. That is not damage: a later read may work.
     /// - Returns: nothing invented: only records whose CRC, place and sequence are right go to `body`.
     static func scan(
         _ segment: Segment, from offset: Int, end: Int, after sequence: UInt64, isLast: Bool,
         _ body: (LogRecord) -> Bool
-    ) -> Outcome {
+    ) throws(StorageError) -> Outcome {
         var window = SegmentWindow(segment, end: end)
         defer { window.deallocate() }
         var outcome = Outcome(end: offset, sequence: sequence)
@@ -52,8 +53,10 @@ struct SegmentScanner {
                 if !outcome.isSealed, !body(record) { return outcome }
             } else {
                 let next = resynchronise(after: at, sequence: outcome.sequence, &window, segment, end: end)
+                let isTornTail = next == nil && isLast && isTorn(at: at, &window, end: end)
+                if let code = window.failure { throw .failed(operation: "pread", path: segment.path, errno: code) }
                 guard let next else {
-                    let kind = isLast && isTorn(at: at, &window, end: end) ? Finding.Kind.tornTail : .damaged
+                    let kind: Finding.Kind = isTornTail ? .tornTail : .damaged
                     outcome.findings.append(Finding(kind, file: segment.path, offset: at, length: end - at))
                     return outcome
                 }
@@ -114,8 +117,7 @@ struct SegmentScanner {
     /// Whether what lies from `offset` on is the beginning of a record whose rest was never written, or nothing but
     /// zeros (a file whose length reached the disk before its bytes).
     private static func isTorn(at offset: Int, _ window: inout SegmentWindow, end: Int) -> Bool {
-        guard window.failure == nil else { return false }
-        guard let head = window.bytes(at: offset, count: LogFormat.frameBytes) else { return window.failure == nil }
+        guard let head = window.bytes(at: offset, count: LogFormat.frameBytes) else { return true }
         let length = Int(head.raw(4, as: UInt32.self))
         if length <= LogFormat.maximumPayload, head.raw(8, as: UInt64.self) >> 56 != 0 {
             return LogFormat.frameSize(payload: length) > end - offset

@@ -26,6 +26,7 @@ extension DurableStore {
             try syncAll()
             return delete(segment)
         } catch {
+            if case .failed("pread", let path, let code) = error { reportUnreadable(path, errno: code) }
             return false
         }
     }
@@ -78,7 +79,7 @@ extension DurableStore {
 
         /// - Returns: whether nothing in the segment is needed any more.
         func run() throws(StorageError) -> Bool {
-            let outcome = SegmentScanner.scan(
+            let outcome = try SegmentScanner.scan(
                 segment, from: LogFormat.headerBytes, end: segment.sealedSize, after: 0, isLast: false
             ) { [self] record in
                 pieces.append(

@@ -56,6 +56,10 @@ extension DurableStore {
         }
     }
 
+    func reportUnreadable(_ path: String, errno code: Int32) {
+        log.options.onEvent(.unreadable(path: path, errno: code))
+    }
+
     /// For what is committed, or moved by compaction, and not written yet.
     private func awaitWritten(_ size: Int, at location: LogLocation, in segment: Segment) throws(StorageError) {
         if segment.written.load(ordering: .acquiring) < location.offset + size { try log.waitForWriter() }
@@ -68,7 +72,10 @@ extension DurableStore {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 8)
         defer { buffer.deallocate() }
         let count = segment.read(into: buffer, at: location.offset)
-        if count < 0 { throw .failed(operation: "pread", path: segment.path, errno: Int32(-count)) }
+        guard count >= 0 else {
+            reportUnreadable(segment.path, errno: Int32(-count))
+            throw .failed(operation: "pread", path: segment.path, errno: Int32(-count))
+        }
         let frame = Bytes(rebasing: buffer[..<count])
         if count == size, LogFormat.isIntact(frame, at: location, salt: segment.salt),
             frame.raw(8, as: UInt64.self) >> 56 == UInt64(type)

@@ -19,7 +19,7 @@ package enum ReadOutcome: Sendable, Equatable {
     case pending(at: UInt64)
     /// The message at this position is not what was written. It has been reported as an event; remove it to go on.
     case damaged(at: UInt64)
-    /// The disk does not give it.
+    /// The read failed, and has been reported as an event. The message is not lost: try again later.
     case failed(at: UInt64, errno: Int32)
 }
 
@@ -106,7 +106,10 @@ package final class StoreReader {
         let item = items[index]
         guard segment.written.load(ordering: .acquiring) >= item.end else { return .pending(at: item.position) }
         let code = load(index, of: segment)
-        if code < 0 { return .failed(at: item.position, errno: Int32(-code)) }
+        guard code >= 0 else {
+            store.reportUnreadable(segment.path, errno: Int32(-code))
+            return .failed(at: item.position, errno: Int32(-code))
+        }
         let start = item.start - window.lowerBound
         let bytes = Bytes(rebasing: buffer[start..<min(start + Int(item.entry.length), window.count)])
         guard let message = Self.message(item.entry, bytes, queue, item.position, segment) else {
