@@ -321,7 +321,10 @@ static int guard_send(
         fixed.install_snapshot.last_term = node->sent_term;
     }
     bool is_vote = message->type == RAFT_REQUEST_VOTE || message->type == RAFT_REQUEST_VOTE_RESULT;
-    int rv = is_vote ? send_vote(node, request, message, done) : node->original.send(io, request, &fixed, done);
+    bool is_paced = message->type == RAFT_APPEND_ENTRIES || message->type == RAFT_INSTALL_SNAPSHOT;
+    int rv = is_vote    ? send_vote(node, request, message, done)
+             : is_paced ? craft_send_paced(node, request, &fixed, done)
+                        : node->original.send(io, request, &fixed, done);
     if (rv != 0) done(request, rv);
     return 0;
 }

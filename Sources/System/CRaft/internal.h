@@ -23,6 +23,19 @@ struct craft_dial {
     struct craft_dial *next;
 };
 
+// A cluster has at most 64 nodes.
+enum { CRAFT_MAX_FOLLOWERS = 64 };
+
+// What a leader has sent to one member. See pacing.c.
+struct craft_follower {
+    raft_id id;
+    raft_term term;
+    raft_index sent_through;  // the last entry sent in `term`
+    uint64_t sent_at;         // of the loop's clock
+    unsigned queued;          // messages that the stream has not taken
+    bool has_snapshot;        // one of them is a snapshot
+};
+
 struct craft_node {
     craft_hooks hooks;
     uv_loop_t loop;
@@ -58,6 +71,8 @@ struct craft_node {
     uint64_t forgetful_since;       // of the loop's clock
     uint64_t forgetful_term;        // in which it answered so
 
+    struct craft_follower followers[CRAFT_MAX_FOLLOWERS];
+
     char *directory;
     uint64_t applied_index, applied_term;
     bool has_taken_part;
@@ -86,6 +101,8 @@ void craft_say(char error[CRAFT_ERROR_SIZE], const char *format, ...) __attribut
 uint32_t craft_library_crc(const uint8_t *bytes, size_t length, uint32_t crc);
 // guards.c
 void craft_guard_io(craft_node *node);
+// pacing.c: sends entries, a heartbeat or a snapshot. An error means that the message is dropped, and `done` is not called.
+int craft_send_paced(craft_node *node, struct raft_io_send *request, struct raft_message *message, raft_io_send_cb done);
 // statemachine.c
 void craft_set_machine(craft_node *node);
 // transport.c
