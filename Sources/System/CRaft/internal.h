@@ -31,6 +31,7 @@ struct craft_follower {
     raft_id id;
     raft_term term;
     raft_index sent_through;  // the last entry sent in `term`
+    raft_index asked_after;   // the entry before those that the library last wanted to send
     uint64_t sent_at;         // of the loop's clock
     unsigned queued;          // messages that the stream has not taken
     bool has_snapshot;        // one of them is a snapshot

@@ -41,6 +41,8 @@ static bool trim_entries(struct craft_follower *follower, struct raft_append_ent
     follower->term = args->term;
     if (args->n_entries == 0) return follower->queued < MAX_QUEUED;
 
+    bool is_step_back = args->prev_log_index < follower->asked_after;
+    follower->asked_after = args->prev_log_index;
     if (args->prev_log_index < follower->sent_through) {
         uint64_t repeated = follower->sent_through - args->prev_log_index;
         if (follower->queued == 0 && now - follower->sent_at >= REPEAT_MILLISECONDS) {
@@ -56,7 +58,9 @@ static bool trim_entries(struct craft_follower *follower, struct raft_append_ent
             follower->sent_through = args->prev_log_index + args->n_entries;
             return true;
         } else {
-            return false;
+            // The library looks for the end of a divergent log one entry at a time, and each step needs its answer.
+            args->n_entries = 1;
+            return is_step_back && follower->queued < MAX_QUEUED;
         }
     }
     follower->sent_through = args->prev_log_index + args->n_entries;
