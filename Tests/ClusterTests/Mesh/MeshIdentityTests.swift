@@ -51,6 +51,14 @@ import Testing
         } throws: { "\($0)".contains("chmod 600") }
     }
 
+    @Test func `The group's rights on a cookie file are removed`() throws {
+        let path = "\(folder.path)/cookie"
+        _ = try CookieFile.readOrMake(path)
+        chmod(path, 0o660)
+        #expect(try !CookieFile.readOrMake(path).isNew)
+        #expect(mode(path) == 0o600)
+    }
+
     @Test func `A certificate is made once, for the owner alone`() throws {
         let path = "\(folder.path)/cert.pem"
         let first = try MeshCertificate.readOrMake(path, name: NodeName("n1@h"))

@@ -12,7 +12,8 @@ package struct MeshFileError: Error, Sendable, Equatable, CustomStringConvertibl
 enum PrivateFile {
     static let largest = 1 << 20
 
-    /// Nil when there is none. Refuses one that others can read.
+    /// Nil if there is none. Refuses one that others can access. The group's rights, which Kubernetes adds for `fsGroup`,
+    /// are removed.
     static func read(_ path: String) throws(MeshFileError) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0 {
@@ -22,7 +23,8 @@ enum PrivateFile {
         defer { close(descriptor) }
         var info = stat()
         guard fstat(descriptor, &info) == 0 else { throw failure("read", path) }
-        guard info.st_mode & 0o077 == 0 else {
+        guard info.st_mode & 0o007 == 0, info.st_mode & 0o070 == 0 || fchmod(descriptor, info.st_mode & 0o700) == 0
+        else {
             throw MeshFileError("\(path) can be read by others than its owner: chmod 600 \(path)")
         }
         guard info.st_size <= largest else { throw MeshFileError("\(path) is larger than 1 MB") }
