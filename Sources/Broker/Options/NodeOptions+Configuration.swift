@@ -1,5 +1,4 @@
 package import ConfigSchema
-import Listeners
 import Storage
 
 extension NodeOptions {
@@ -26,7 +25,7 @@ extension NodeOptions {
     }
 
     /// Processors that this process may run on, or as much time of theirs as its container gets.
-    private static var cores: Int { min(32, max(1, ProcessorCount.available)) }
+    private static var cores: Int { min(32, ProcessLimits.current.processors) }
 
     /// What `getenv('X')` finds: `EMQXVAR_X`, then `SLUICEVAR_X`.
     package static func ruleEnvironment(_ environment: [String: String]) -> [String: String] {

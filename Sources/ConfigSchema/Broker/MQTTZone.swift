@@ -110,13 +110,15 @@ package struct MQTTZone: Sendable {
                 "max_mqueue_bytes", .byteSize, default: .megabytes(64), live: true, emqx: .absent,
                 doc: "Bytes queued for a client, whatever their number."
             ).bytes)
-        totalQueueBytes = mqtt.declare(
+        let totalQueueBytes = mqtt.declare(
             "max_total_mqueue_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.gigabytes(1)),
             live: true, emqx: .absent,
             doc:
                 "Messages that wait in memory for all clients together: QoS 0 for absent ones, and what is queued for sessions that end "
-                + "with their connection. What comes then takes the place of what its client has waited for longest; 0 is no bound."
+                + "with their connection. What comes then takes the place of what its client has waited for longest; 0 is no bound. "
+                + "At half of it, persistent sessions read ahead less. The default is at most a quarter of the cgroup's memory limit."
         ).bytes(or: .max)
+        self.totalQueueBytes = mqtt.memoryBound("max_total_mqueue_bytes", totalQueueBytes, oneIn: 4)
         queuesQoS0 = mqtt.declare(
             "mqueue_store_qos0", .bool, default: true, live: true, doc: "Whether QoS 0 is queued for absent clients.")
         maxSubscriptions = mqtt.declare(
@@ -178,11 +180,13 @@ package struct MQTTZone: Sendable {
             emqx: .other("retainer.backend.max_retained_messages"),
             doc: "Messages of further topics are delivered and not retained; 0 is no bound."
         ).count(or: 0)
-        retainedByteLimit = retainer.declare(
+        let retainedByteLimit = retainer.declare(
             "max_retained_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.gigabytes(1)),
             emqx: .absent,
-            doc: "Of all retained messages together, in memory; what goes beyond is delivered and not retained."
+            doc: "Of all retained messages together, in memory; what goes beyond is delivered and not retained. "
+                + "The default is at most a quarter of the cgroup's memory limit."
         ).bytes(or: 0)
+        self.retainedByteLimit = retainer.memoryBound("max_retained_bytes", retainedByteLimit, oneIn: 4)
         retainer.accept(
             UnsupportedField("allow_never_expire", accepts: "true"),
             UnsupportedField("msg_clear_interval", accepts: "0s"),

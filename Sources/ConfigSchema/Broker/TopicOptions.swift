@@ -22,10 +22,13 @@ package struct TopicOptions: Sendable {
             "max_delayed_messages", .intOrInfinity(zeroMeansInfinity: true), default: .at(100_000),
             doc: "Further ones are refused with 0x97; 0 is no bound."
         ).count(or: 0)
-        delayedByteLimit = delayed.declare(
+        let delayedByteLimit = delayed.declare(
             "max_delayed_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.megabytes(256)),
-            emqx: .absent, doc: "Of all delayed messages together; 0 is no bound."
+            emqx: .absent,
+            doc:
+                "Of all delayed messages together; 0 is no bound. The default is at most an eighth of the cgroup's memory limit."
         ).bytes(or: 0)
+        self.delayedByteLimit = delayed.memoryBound("max_delayed_bytes", delayedByteLimit, oneIn: 8)
 
         rewrites = root.list("rewrite", doc: "Other names for topics; the last rule that fits wins.") {
             RewriteOptions($0)

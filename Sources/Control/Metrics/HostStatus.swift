@@ -20,7 +20,7 @@ package struct HostStatus: ControlMessage {
     /// Counting the open files takes time for each connection.
     static var withoutOpenFiles: HostStatus {
         var status = HostStatus(residentMemory: residentPages.map { $0 * pageSize })
-        status.totalMemory = sysconf(Int32(_SC_PHYS_PAGES)) * pageSize
+        status.totalMemory = min(sysconf(Int32(_SC_PHYS_PAGES)) * pageSize, ProcessLimits.current.memory ?? .max)
         var usage = rusage()
         if getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage) == 0 {
             status.cpuSeconds = [usage.ru_utime, usage.ru_stime].reduce(0) {

@@ -1,5 +1,6 @@
 """Which thread works on a message that goes from one shard to another. Clients are dealt to the shards in turn."""
 
+import os
 import re
 import time
 from pathlib import Path
@@ -32,7 +33,7 @@ def sleeps(broker) -> list[int]:
             continue
         if found := re.match(r"Name:\s*shard-(\d+)", status):
             counts[int(found[1])] = int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", status, re.M)[1])
-    return [counts[0], counts[1]]
+    return [counts[shard] for shard in sorted(counts)]
 
 
 def wakes_both(broker, send, pause: float) -> bool:
@@ -104,3 +105,8 @@ def test_rows_that_a_stand_in_has_left_do_not_wait_for_the_sleeping_shards_timer
 
     repeat(deliver, 60, "rows")
     assert len(sink_lines(broker.folder, "delivered")) == 60
+
+
+def test_the_number_of_shards_follows_the_cpu_affinity(sluice):
+    broker = sluice(wrapper=["taskset", "-c", str(min(os.sched_getaffinity(0)))])
+    assert len(sleeps(broker)) == 1
