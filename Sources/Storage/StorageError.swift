@@ -101,6 +101,9 @@ package enum StorageEvent: Sendable, Equatable {
     /// A read has failed. Reported for each attempt.
     case unreadable(path: String, errno: Int32)
     case failed(StorageError)
+    /// The store was closed while its disk was full or during a shortage, which ends these.
+    /// - hasUnwritten: records that were not acknowledgeable are lost.
+    case closedWhileBlocked(hasUnwritten: Bool)
 }
 
 /// What must have happened to a record before its acknowledgement may leave.

@@ -75,6 +75,26 @@ import Testing
         return content
     }
 
+    @Test(arguments: [true, false]) func `Reads that fail while a store opens delete nothing`(clean: Bool) throws {
+        let original = try Self.make(clean: clean)
+        func read(failingFrom call: Int) throws -> (reads: Int, content: Content) {
+            let directory = original.copy()
+            let files = FaultyFiles()
+            files.failReads(from: call)
+            // It may open or not.
+            let opened = try? DurableStore.open(options(directory, segmentBytes: 16384), files: files)
+            let reads = files.reads
+            opened?.0.close()
+            let (store, report) = try DurableStore.open(options(directory, segmentBytes: 16384))
+            defer { store.close() }
+            #expect(!report.findings.contains { $0.isLoss }, "read \(call)")
+            return (reads, try Self.content(store))
+        }
+        let whole = try read(failingFrom: .max)
+        try #require(whole.reads > 0)
+        for call in 1...whole.reads { #expect(try read(failingFrom: call).content == whole.content, "read \(call)") }
+    }
+
     /// Everything in `found` must be in `whole`, in its order.
     private static func isPart(_ found: Content, of whole: Content) -> Bool {
         for (id, bodies) in found.queues {

@@ -77,6 +77,8 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
         var isDead = false
         var room: Int?
         var everyWriteIsShort = false
+        var reads = 0
+        var firstFailingRead = Int.max
         var log: [String] = []
     }
 
@@ -113,6 +115,8 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
             $0.fault = fault
         }
     }
+    var reads: Int { state.withLock { $0.reads } }
+    func failReads(from call: Int) { state.withLock { $0.firstFailingRead = call } }
     func kill() { state.withLock { $0.isDead = true } }
 
     private enum Step { case go, half, dead, error(Int32) }
@@ -181,7 +185,11 @@ final class FaultyFiles: FileOperations, @unchecked Sendable {
     }
 
     func read(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
-        system.read(descriptor, into: buffer, at: offset)
+        let fails = state.withLock { state in
+            state.reads += 1
+            return state.reads >= state.firstFailingRead
+        }
+        return fails ? -Int(EIO) : system.read(descriptor, into: buffer, at: offset)
     }
     func exists(_ path: String) -> Bool { system.exists(path) }
     func size(_ descriptor: Int32) -> Int { system.size(descriptor) }

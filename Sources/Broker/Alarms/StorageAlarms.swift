@@ -31,6 +31,7 @@ final class StorageAlarms: Sendable {
 
     private let alarms: AlarmTable
     private let logger: Logger
+    private let isFull = Atomic(false)
     private let damage = Mutex(Damage())
 
     /// The node's stores share one alarm of each kind.
@@ -64,7 +65,8 @@ final class StorageAlarms: Sendable {
     func tell(_ event: StorageEvent) {
         switch event {
         case .diskFull(let free, let needed):
-            guard shared.fullStores.add(1, ordering: .relaxed).oldValue == 0 else { return }
+            guard !isFull.exchange(true, ordering: .relaxed), shared.fullStores.add(1, ordering: .relaxed).oldValue == 0
+            else { return }
             logger.error(
                 "The disk is full: messages that have to be stored are refused until there is room again.",
                 metadata: ["storage.free": "\(free)", "storage.needed": "\(needed)"])
@@ -74,10 +76,15 @@ final class StorageAlarms: Sendable {
                     "no room on the disk: new persistent sessions and messages that have to be stored are refused until \(needed) bytes are free"
             )
         case .diskRoom(let free):
-            guard shared.fullStores.subtract(1, ordering: .relaxed).newValue == 0 else { return }
+            guard endFull() else { return }
             logger.notice(
                 "The disk has room again: messages are stored.", metadata: ["storage.free": "\(free)"])
-            alarms.deactivate(Self.full)
+        case .closedWhileBlocked(let hasUnwritten):
+            if hasUnwritten {
+                logger.error("A store was closed while it could not write. Its last records are dropped.")
+            }
+            _ = endFull()
+            alarms.deactivate(Self.shortage)
         case .shortage(let code):
             let reason = String(cString: strerror(code))
             logger.error(
@@ -99,6 +106,15 @@ final class StorageAlarms: Sendable {
                 Self.failed, details: ["reason": .text("\(error)")],
                 message: "nothing is stored or acknowledged until the node starts again: \(error)")
         }
+    }
+
+    /// - Returns: whether the alarm has ended.
+    private func endFull() -> Bool {
+        guard isFull.exchange(false, ordering: .relaxed),
+            shared.fullStores.subtract(1, ordering: .relaxed).newValue == 0
+        else { return false }
+        alarms.deactivate(Self.full)
+        return true
     }
 
     /// Call it twice a second, for one of the node's stores.

@@ -270,13 +270,13 @@ extension SegmentLog {
         }
         let hadBallast = reserve.exhausted(log: self)
         if !hadBallast, monitor.withLock({ isStopping }) {
-            fail("write", options.directory, code)
+            fail("write", options.directory, code, isReported: false)
             return true
         }
         return false
     }
 
-    func fail(_ operation: String, _ path: String, _ code: Int32) {
+    func fail(_ operation: String, _ path: String, _ code: Int32, isReported: Bool = true) {
         let error = StorageError.failed(operation: operation, path: path, errno: code)
         let isFirst = monitor.withLock { () -> Bool in
             guard failure == nil else { return false }
@@ -289,6 +289,6 @@ extension SegmentLog {
             monitor.wakeAll()
             return true
         }
-        if isFirst { options.onEvent(.failed(error)) }
+        if isFirst, isReported { options.onEvent(.failed(error)) }
     }
 }

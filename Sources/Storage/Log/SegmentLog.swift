@@ -265,8 +265,9 @@ package final class SegmentLog: @unchecked Sendable {
     /// Writes and syncs what was handed over, and ends the thread. A full disk does not hold it up: what cannot be
     /// written then is given up and was never acknowledgeable.
     package func close() {
+        var isFirst = false
         let running = monitor.withLock { () -> NamedThread? in
-            isStopping = true
+            isFirst = !exchange(&isStopping, with: true)
             syncTarget = nextSequence - 1
             monitor.wakeAll()
             let running = thread
@@ -275,6 +276,9 @@ package final class SegmentLog: @unchecked Sendable {
         }
         running?.join()
         if !options.hasThreads { runWriter() }
+        if isFirst, reserve.isFull || isShort {
+            options.onEvent(.closedWhileBlocked(hasUnwritten: admission.contains(.failed)))
+        }
         reserve.close()
     }
 }
