@@ -16,7 +16,7 @@ package struct Readiness {
     init(_ node: BrokerNode, _ rules: RuleDeployment, _ evacuation: Evacuation) {
         var problems: [String] = []
         if let reason = evacuation.status.unavailability { problems.append(reason) }
-        if !node.letsClientsIn { problems.append("it is starting, and waits for other nodes") }
+        if !node.conditions.state.isReady { problems.append("it is starting, and waits for other nodes") }
         if node.sessionLog?.client.state.contains(.upgrading) == true {
             problems.append("the sessions of the previous version are being imported")
         }

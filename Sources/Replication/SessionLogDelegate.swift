@@ -10,14 +10,23 @@ package protocol SessionLogDelegate: AnyObject, Sendable {
     /// A rule wants the messages that full queues drop.
     var wantsDroppedMessages: Bool { get }
 
+    /// The node has not received all retained messages since it joined or started.
+    var lacksRetained: Bool { get }
+    /// The messages in memory are near their limit.
+    var isMemoryFull: Bool { get }
+    /// Whether the shards need ``ShardEvent/members(group:_:)``. Constant.
+    var wantsGroupMembers: Bool { get }
+
     /// Passes encoded ``ShardEvent``s to a shard, in order. Calls come one at a time, like those of the next two.
     /// - Parameter isUrgent: false if they need not wake the shard.
     func deliver(_ events: Bytes, to shard: Int, isUrgent: Bool)
     func setFilters(_ changes: [(key: FilterKey, isPresent: Bool)])
     /// The node was fenced; precedes the shards' events.
     func dropDelayedMessages()
-    /// ``SessionLogClient/state`` has changed.
-    func stateChanged()
+    /// ``SessionLogClient/state`` has changed. Must not call the client, like the next.
+    func stateChanged(to state: SessionLogState)
+    /// The node is joining another cluster, or has left one.
+    func clusterChanged()
 
     /// Applies a committed change of the retained messages. On every core, on the log's thread.
     func mergeRetained(_ change: Bytes)

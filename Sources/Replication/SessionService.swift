@@ -54,6 +54,8 @@ package final class SessionService: @unchecked Sendable {
 
     /// Opens the store, and starts the thread. Blocks.
     package func start() throws(StorageError) {
+        // Before a client can ask whether the node is in its cluster.
+        if let cluster { clusterChanged(cluster.view, store: []) }
         runner.open(try SessionLogLoop(self))
         if folder.hasThreads { try startThread() }
         guard let cluster else { return }
@@ -142,11 +144,14 @@ package final class SessionService: @unchecked Sendable {
 
     // MARK: For the loop
 
-    func clusterChanged(_ view: ClusterView) {
-        var membership: SessionLogState = []
+    /// - Parameter store: the flags of this core's store.
+    func clusterChanged(_ view: ClusterView, store: SessionLogState) {
+        var membership = store
+        if view.isDiscovering { membership.insert(.discovering) }
+        if view.isJoining { membership.insert(.joining) }
         if view.memberCount > 1 { membership.insert(.hasPeers) }
         if view.cores.count > 1 { membership.insert(.replicated) }
-        client.setCluster(id: view.clusterID, membership)
+        client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)
     }
 
     /// The loop asks again for as long as it is needed.

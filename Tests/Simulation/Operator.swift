@@ -45,7 +45,7 @@ struct Operator {
 
     private func hasJoined(_ broker: EmbeddedBroker) -> Bool {
         guard let status = broker.sessionLog?.status() else { return false }
-        return status.leader != nil && (status.part == .none || status.voters.count >= cores.count)
+        return status.leader != nil && broker.state.isReady && broker.coresLackingRetained.isEmpty
     }
 
     /// `cluster leave --stop`.
@@ -67,7 +67,9 @@ struct Operator {
     }
 
     private func mayLeave(_ node: SimulatedNode) -> Bool {
-        guard node.isRunning, let status = node.broker?.sessionLog?.status() else { return false }
+        guard node.isRunning, let broker = node.broker, broker.coresLackingRetained.isEmpty,
+            let status = broker.sessionLog?.status()
+        else { return false }
         return node.role == .replicant || Set(cores.map(\.name)).isSubset(of: status.voters + [node.name])
     }
 

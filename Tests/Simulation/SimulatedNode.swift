@@ -47,7 +47,7 @@ final class SimulatedNode {
 
     var isRunning: Bool { broker != nil && !isFrozen }
     var isMember: Bool { membership.cluster === world.cluster && membership.target == nil }
-    var isReady: Bool { isListening }
+    var isReady: Bool { isListening && broker?.state.isReady == true }
 
     /// The time up to which the node knows the persistent sessions' filters. A node that reaches no quorum cannot tell
     /// whether there is one, and goes on by the filters that it has.
@@ -83,6 +83,7 @@ final class SimulatedNode {
     private func options(_ files: ProcessFiles) -> NodeOptions {
         var options = NodeOptions(version: "simulated", shards: Self.shards)
         options.name = name
+        options.isReplicant = role == .replicant
         options.mqtt.queueLimits.messages = 100_000
         options.storage = StorageOptions(directory: "/data/store")
         options.storage?.files = files
@@ -137,6 +138,8 @@ final class SimulatedNode {
         cluster?.step()
         if world.now % 100 == 0 { noteIsolation() }
         guard !isBusy else { return }
+        // As the alarm asks the operator to.
+        if broker.hasStorageFailed, disk.room == nil, !disk.failsReads { return kill(for: 1000) }
         isBusy = true
         defer { isBusy = false }
         for event in exchange(&pendingEvents, with: []) { event() }

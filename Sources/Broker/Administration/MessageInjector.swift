@@ -141,7 +141,9 @@ package struct MessageInjector: Sendable {
         let draft = prepared.draft
         let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
         guard route.rules == nil || draft.bypassesRules || !shard.rules.isCongested else { return nil }
-        if draft.qos > 0, shard.context.congestion.isStorageRefusing,
+        let congestion = shard.context.congestion
+        if congestion.isBroadcastBehind, withBytes(draft.topic, congestion.broadcastSessions) > 0 { return nil }
+        if draft.qos > 0, congestion.isStorageRefusing,
             shard.persistence?.refuses(
                 on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty,
                 beginsFlow: false) == true

@@ -5,6 +5,8 @@ package struct ClusterAlarms: Sendable {
     private static let downPrefix = "node_down:"
     private static let quorumAlarm = "cluster_no_quorum"
 
+    private static let splitAlarm = "cluster_split"
+
     private let table: AlarmTable
     private let node: String
 
@@ -12,6 +14,17 @@ package struct ClusterAlarms: Sendable {
     package init(_ table: AlarmTable, node: String) {
         self.table = table
         self.node = node
+    }
+
+    /// - Parameter others: the nodes that discovery has found in a second cluster of this name.
+    package func updateSplit(_ others: [String]) {
+        guard let first = others.first else { return _ = table.deactivate(Self.splitAlarm) }
+        table.activate(
+            Self.splitAlarm, details: ["node": .text(node), "other_nodes": .list(others)],
+            message:
+                "discovery finds a second cluster at \(first), whose clients and \(node)'s do not reach each other."
+                + " Next: choose the cluster whose sessions stay; on each node of the other: sluice ctl cluster leave,"
+                + " then sluice ctl cluster join <Node> and sluice ctl cluster discovery enable")
     }
 
     /// One call at a time.

@@ -6,7 +6,12 @@ import Topics
 
 /// Handles CONNECT up to authentication, PINGREQ and DISCONNECT. Confined to its shard.
 final class ConnectHandler {
+    /// Milliseconds for which a CONNECT waits for a node that is joining or syncing.
+    private static let maxWait: Int64 = 5000
+
     private let context: ShardContext
+    private let conditions: NodeConditions
+    private let scheduler: TaskScheduler
     private let redirector: Redirector
     private let authenticator: Authenticator
     private let enhancedAuthenticator: EnhancedAuthenticator
@@ -15,10 +20,13 @@ final class ConnectHandler {
     private var assignedClientIDs: UInt64 = 0
 
     init(
-        redirector: Redirector, authenticator: Authenticator, enhancedAuthenticator: EnhancedAuthenticator,
+        conditions: NodeConditions, scheduler: TaskScheduler, redirector: Redirector, authenticator: Authenticator,
+        enhancedAuthenticator: EnhancedAuthenticator,
         admission: Admission, events: ClientRuleEvents, context: ShardContext
     ) {
         self.context = context
+        self.conditions = conditions
+        self.scheduler = scheduler
         self.redirector = redirector
         self.authenticator = authenticator
         self.enhancedAuthenticator = enhancedAuthenticator
@@ -33,9 +41,18 @@ final class ConnectHandler {
         connection.terms.isBridge = packet.isBridge
         connection.terms.connectedAt = context.wall
         context.counters.connects.add(1)
+        admit(packet, from: connection, deadline: context.now + Self.maxWait)
+    }
+
+    private func admit(_ packet: ConnectPacket, from connection: Connection, deadline: Int64) {
         if let redirection = redirector.current {
             let reference = redirector.reference(of: redirection, for: connection)
             return admission.refuse(connection, redirection.reason, packet, reference: reference)
+        }
+        switch conditions.state.admission {
+        case .accept: break
+        case .wait where context.now < deadline: return postpone(packet, from: connection, deadline: deadline)
+        case .wait, .refuse: return connection.refuse(.serverUnavailable, packet)
         }
         var packet = packet
         if let refusal = refusal(of: &packet, from: connection) { return connection.refuse(refusal, packet) }
@@ -43,6 +60,20 @@ final class ConnectHandler {
             enhancedAuthenticator.begin(packet, method: method, for: connection)
         } else {
             authenticator.authenticate(packet, for: connection)
+        }
+    }
+
+    /// Before authentication, because the node may not have its cluster's users yet. Nothing is read meanwhile.
+    private func postpone(_ packet: ConnectPacket, from connection: Connection, deadline: Int64) {
+        if connection.state != .authenticating { connection.advance(to: .authenticating) }
+        scheduler.postpone { [unowned self] in
+            guard connection.state == .authenticating else { return }
+            guard conditions.state.admission != .wait || context.now >= deadline else {
+                return postpone(packet, from: connection, deadline: deadline)
+            }
+            connection.advance(to: .awaitingConnect)
+            admit(packet, from: connection, deadline: deadline)
+            connection.resumeInNextTick()
         }
     }
 

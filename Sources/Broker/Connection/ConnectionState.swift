@@ -1,7 +1,7 @@
 /// Where a connection is in its life.
 enum ConnectionState: UInt8 {
     case awaitingConnect
-    /// An authenticator is asked who the client is. Nothing is read.
+    /// An authenticator is asked who the client is, or the node is not ready to ask. Nothing is read.
     case authenticating
     /// The client has to answer a challenge with AUTH.
     case awaitingAuth
@@ -50,10 +50,14 @@ struct PauseReasons: OptionSet {
     static let fullSink = PauseReasons(rawValue: 1 << 5)
     /// The client does not read its responses.
     static let backlog = PauseReasons(rawValue: 1 << 6)
+    /// The current message is for many persistent sessions, and the session log is busy with earlier ones.
+    static let broadcast = PauseReasons(rawValue: 1 << 7)
 
     /// The current packet is parsed again when reading resumes.
     @inline(__always)
-    static var repeatsPacket: PauseReasons { PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue) }
+    static var repeatsPacket: PauseReasons {
+        PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue | broadcast.rawValue)
+    }
 
     /// Bytes that have been received are not parsed either. For the other reasons, they still are.
     @inline(__always)

@@ -1,3 +1,4 @@
+import Buffers
 import Listeners
 import MQTTCodec
 
@@ -14,6 +15,7 @@ final class FlowControl {
     private var paused: [Connection] = []
     /// Still paused, for a full sink.
     private var pausedBySinks: [Connection] = []
+    private var pausedByBroadcasts: [Connection] = []
     private var throttled: [Connection] = []
     /// Monotonic milliseconds at which the first throttled client may resume.
     private var throttledUntil: Int64 = 0
@@ -52,6 +54,19 @@ final class FlowControl {
             || route.storedQoS == nil && !congestion.lacksFilters && route.rules?.isStored != true && !isForGroup
     }
 
+    /// Pauses a publisher before a message that may be queued for many persistent sessions.
+    /// - Returns: false if the message is not one.
+    @inline(never)
+    func pauseIfBroadcast(_ connection: Connection, _ packet: PublishView, topic: Bytes, route: Route) -> Bool {
+        let isStored = route.hasStoredSubscribers(qos: packet.qos.rawValue, context.settings)
+        guard isStored && congestion.broadcastSessions(on: topic) > 0 || route.rules?.mayWait == true else {
+            return false
+        }
+        pausedByBroadcasts.append(connection)
+        connection.pause(for: .broadcast)
+        return true
+    }
+
     /// Pauses a client until its rate limit allows more.
     func throttle(_ connection: Connection) {
         guard !connection.pauseReasons.contains(.rateLimit), let limiter = connection.limiter else { return }
@@ -72,10 +87,11 @@ final class FlowControl {
     @inline(__always)
     func endTick() {
         if hasPaused { resumePaused() }
+        if !pausedByBroadcasts.isEmpty { resumeBroadcasters() }
         if !throttled.isEmpty { resumeThrottled() }
     }
 
-    func removeAll() { (paused, pausedBySinks, throttled) = ([], [], []) }
+    func removeAll() { (paused, pausedBySinks, pausedByBroadcasts, throttled) = ([], [], [], []) }
 
     private var hasPaused: Bool { !paused.isEmpty || !pausedBySinks.isEmpty }
 
@@ -102,6 +118,15 @@ final class FlowControl {
         }
         // Nothing else may wake the shard.
         if hasPaused { scheduler.wakeSoon() }
+    }
+
+    /// The log's confirmation wakes the shard. A publisher that pauses again goes to the end, so they take turns.
+    private func resumeBroadcasters() {
+        var waiting = exchange(&pausedByBroadcasts, with: [])[...]
+        while !congestion.isBroadcastBehind, let connection = waiting.popFirst() {
+            resume(connection, from: .broadcast)
+        }
+        pausedByBroadcasts.insert(contentsOf: waiting, at: 0)
     }
 
     private func resumeThrottled() {

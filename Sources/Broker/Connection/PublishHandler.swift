@@ -173,6 +173,11 @@ final class PublishHandler {
             let route = dueAt == nil ? cached?.takeUnretainedValue() : nil
             guard flow.hasRoom(for: packet, on: route) else { return flow.awaitRoom(connection) }
         }
+        if congestion.isBroadcastBehind, dueAt == nil {
+            let route = cached ?? routes.read(topic, hash: hash)
+            cached = route
+            if flow.pauseIfBroadcast(connection, packet, topic: topic, route: route.takeUnretainedValue()) { return }
+        }
         if rules.watchesAccess {
             let isPlain = authorizing.baseAddress == topic.baseAddress && authorizing.count == topic.count
             let route = isPlain ? cached.map { $0._withUnsafeGuaranteedRef { $0.number } } ?? 0 : 0

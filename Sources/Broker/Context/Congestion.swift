@@ -1,3 +1,6 @@
+import Buffers
+import Topics
+
 /// The destinations that cannot keep up with one shard's publishers. Each destination's owner writes its field, and the
 /// publish path only tests them. Confined to its shard.
 final class Congestion {
@@ -13,4 +16,15 @@ final class Congestion {
     var isStorageRefusing = false
     /// The filters of persistent sessions are not all known, so every QoS 1 or 2 message goes to the session log.
     var lacksFilters = false
+    /// The filters of many persistent sessions, each with their number; nil if there is none.
+    var broadcasts: TopicIndex<Int>?
+    /// The session log is busy with this shard's messages for those filters, so their publishers wait.
+    var isBroadcastBehind = false
+
+    /// For how many sessions a message is queued by those filters.
+    func broadcastSessions(on topic: Bytes) -> Int {
+        var sessions = 0
+        broadcasts?.match(topic) { sessions += $0.pointee }
+        return sessions
+    }
 }

@@ -1,4 +1,5 @@
 import Buffers
+import Sessions
 import Topics
 
 /// Gives each message of a shared subscription to one member: on this shard, another shard, or another node. Confined to
@@ -13,6 +14,8 @@ final class SharedGroupDispatcher {
     private let persistence: (any SessionPersistence)?
     private let forwarding: (any NodeForwarding)?
     private var sticky: [ObjectIdentifier: StickyChoice] = [:]
+    /// By group, the session log's candidates. Empty unless the strategy is fixed.
+    private var storedMembers: [[UInt8]: GroupMembers] = [:]
 
     init(
         router: Router, delivery: Delivery, drops: DropReporter, moves: MovingSessions, outboxes: Outboxes,
@@ -41,13 +44,36 @@ final class SharedGroupDispatcher {
         _ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes,
         passes: UInt8 = 0
     ) {
-        switch choose(in: group, topic: message.topic, client: client) {
+        var choice = choose(in: group, topic: message.topic, client: client)
+        if message.traits.qos == 0, !storedMembers.isEmpty, choice?.isStored == true {
+            choice = storedChoice(in: group, topic: message.topic, client: client) ?? choice
+        }
+        switch choice {
         case .member(let member): deliver(message, &publication, to: member, in: group)
         case .node(let slot, let isStored) where !isStored || message.traits.qos == 0:
-            forwarding?.forward(message, &publication, group: group.group, to: slot, passes: passes)
+            forwarding?.forward(
+                message, &publication, group: group.group, to: slot,
+                hop: GroupHop(passes: passes, isForStored: isStored))
         case nil where !group.hasStored || message.traits.qos == 0: drops.dropped(message, reason: .noSubscribers)
         case .node, nil: publishStored(message, &publication, in: group)
         }
+    }
+
+    /// - Parameter group: empty to forget all groups.
+    func setStoredMembers(_ members: GroupMembers, of group: Bytes) {
+        guard !group.isEmpty else { return storedMembers = [:] }
+        storedMembers[Array(group)] = members.isEmpty ? nil : members
+    }
+
+    /// The member that the session log would choose; nil if it is not known here.
+    private func storedChoice(in group: GroupSnapshot, topic: Bytes, client: Bytes) -> SharedChoice? {
+        guard let (choice, turn) = router.strategy.fixedChoice(topic: topic, client: client),
+            let chosen = storedMembers[group.group.name]?.choose(choice, turn: turn)
+        else { return nil }
+        guard chosen.node == context.nodeName else {
+            return group.remote.first { $0.name == chosen.node }.map { .node($0.slot, isStored: true) }
+        }
+        return group.members.first { $0.session.clientID.utf8.elementsEqual(chosen.clientID.utf8) }.map { .member($0) }
     }
 
     /// The session log chooses among the persistent members.
@@ -57,11 +83,16 @@ final class SharedGroupDispatcher {
 
     /// Delivers another node's message to a member on this node.
     /// - Returns: false if there is none.
-    func deliverToMember(_ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes)
-        -> Bool
-    {
+    func deliverToMember(
+        _ message: MessageView, _ publication: inout Publication, group: GroupSnapshot, client: Bytes, hop: GroupHop
+    ) -> Bool {
+        if hop.isForStored, case .member(let member) = storedChoice(in: group, topic: message.topic, client: client) {
+            deliver(message, &publication, to: member, in: group)
+            return true
+        }
         // The other node has given the persistent members their share.
-        let group = message.traits.qos > 0 && group.hasStored ? group.withoutStored : group
+        let isForLive = message.traits.qos > 0 || !hop.isForStored && storedMembers[group.group.name] != nil
+        let group = isForLive && group.hasStored ? group.withoutStored : group
         guard case .member(let member) = choose(in: group, topic: message.topic, client: client, isLocal: true) else {
             return false
         }

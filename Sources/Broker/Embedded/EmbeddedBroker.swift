@@ -62,6 +62,9 @@ package final class EmbeddedBroker {
 
     package var sessionCount: Int { core.services.registry.count }
     package var sessionLog: SessionService? { core.persistence.service }
+    package var state: NodeState { core.services.conditions.state }
+    package var hasStorageFailed: Bool { core.persistence.hasFailed }
+    package var coresLackingRetained: [String] { core.links?.retainedSync.coresLackingOurs ?? [] }
     package var alarms: AlarmTable { core.alarms }
 
     /// A counter by its metric name, summed over the shards.
@@ -70,7 +73,7 @@ package final class EmbeddedBroker {
     }
 
     /// Ends the start of a node in a cluster.
-    package func acceptClients() { core.persistence.isAccepting.store(true, ordering: .releasing) }
+    package func acceptClients() { core.services.conditions.set([.starting: false]) }
 
     /// Disconnects all clients, and refuses new ones until ``undrain()``.
     package func drain() {

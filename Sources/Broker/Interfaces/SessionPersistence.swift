@@ -20,6 +20,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
     /// Arranges for the WAL to wake the shard.
     func finishTick()
     func timerTick()
+    /// The shard has not run for long, so what it knows of the session log may be stale. At the start of a tick.
+    func resumeAfterStall()
     /// The shard's loop has ended.
     func close()
 
@@ -35,7 +37,7 @@ protocol SessionPersistence: OutputHolder, RowStore {
 
     // MARK: Sessions
 
-    /// False while a starting node waits for the other nodes.
+    /// See ``NodeState/admission``.
     var acceptsClients: Bool { get }
     /// Whether other nodes may have a client's session.
     var hasPeers: Bool { get }
@@ -62,6 +64,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
 
     /// Queues a message for the persistent sessions that subscribe to its topic, or for a persistent member of a group.
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect
+    /// Gives an offline session's queued messages of shared groups to the groups' online members, in later ticks.
+    func passOnSharedBacklog(of session: Session)
     /// Sends queued messages while the client has room.
     func sendQueued(of session: Session, to writer: PacketWriter)
     /// Takes a message of an earlier connection off the resend list, since the client has acknowledged it.

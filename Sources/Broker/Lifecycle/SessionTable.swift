@@ -24,6 +24,7 @@ final class SessionTable {
     private let drops: DropReporter
     private let moves: MovingSessions
     private let persistence: (any SessionPersistence)?
+    private let offlineMembers: OfflineMembers
     private var sessions: [ObjectIdentifier: Session] = [:]
     private var deadlines = Heap<Deadline>()
     /// The wall clock minus the monotonic clock at the last timer tick, in milliseconds.
@@ -43,6 +44,7 @@ final class SessionTable {
         self.drops = drops
         self.moves = moves
         self.persistence = persistence
+        offlineMembers = OfflineMembers(router: router, persistence: persistence, context: context)
         clockOffset = context.wall - context.now
     }
 
@@ -106,6 +108,7 @@ final class SessionTable {
     func beginExpiry(of session: Session) {
         if session.expiryInterval != .max { session.expiresAt = context.now + Int64(session.expiryInterval) * 1000 }
         schedule(session)
+        offlineMembers.add(session)
     }
 
     /// Continues the intervals of a session that the log has granted, from when its client left. A clock that was set never
@@ -118,7 +121,14 @@ final class SessionTable {
         }
         if let will = session.will { session.willAt = context.now + max(0, Int64(will.delay) * 1000 - offline) }
         schedule(session)
+        offlineMembers.add(session)
         if !isAwaited { expireDue() }
+    }
+
+    /// Call it twice a second.
+    func passOnSharedBacklogs() {
+        guard !context.isDraining, !context.congestion.isStorageRefusing else { return }
+        offlineMembers.timerTick(isOffline: { isOfflineHere($0) && !moves.isLeaving($0) }, passOn: passOn)
     }
 
     /// Publishes the wills and ends the sessions that are due.

@@ -1,7 +1,7 @@
 import Synchronization
 
 /// What messages take that wait in memory for clients, over all sessions: each message once, however many wait for it, and their places
-/// in the queues. Those of persistent sessions above QoS 0 wait on disk.
+/// in the queues. Those of persistent sessions above QoS 0 wait on disk, and count once they are fed.
 enum WaitingMemory {
     /// Of the process, as memory is.
     private static let total = Atomic<Int>(0)

@@ -20,8 +20,8 @@ extension BrokerNode {
         }
     }
 
-    /// Whether clients are let in: in a cluster only when the other nodes have been heard, or waited for.
-    package var letsClientsIn: Bool { persistence.acceptsClients }
+    /// The linked cores that have not confirmed that they store this node's retained messages; sorted.
+    package var coresLackingRetained: [String] { links?.retainedSync.coresLackingOurs ?? [] }
 
     /// Whether this node has reached another one since its start.
     package var hasMetOthers: Bool { links?.hasMetOthers.load(ordering: .relaxed) ?? false }

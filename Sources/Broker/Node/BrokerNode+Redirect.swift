@@ -41,9 +41,17 @@ extension BrokerNode {
         }.isEmpty
     }
 
-    /// Closes all listeners, so that who connects is refused by the system, or opens them again. Connections stay. From any thread,
-    /// once the node has started.
-    package func setListening(_ isListening: Bool) { acceptor?.setListening(isListening) }
+    /// Why all listeners are closed.
+    package enum Closure: Sendable { case drain, outsideCluster }
+
+    /// Closes all listeners, so that the system refuses connections, until no reason is left. Connections stay. From any
+    /// thread, once the node has started.
+    package func setListening(_ isListening: Bool, for reason: Closure) {
+        closures.withLock { reasons in
+            let isChanged = isListening ? reasons.remove(reason) != nil : reasons.insert(reason).inserted
+            if isChanged { acceptor?.setListening(reasons.isEmpty) }
+        }
+    }
 
     /// Clients that have had their CONNACK and are still here.
     package var connectedClients: Int {

@@ -36,6 +36,7 @@ package final class BrokerNode: @unchecked Sendable {
     private var housekeeper: Housekeeper?
     /// Settings that were changed since the start.
     let adoptedZone = Mutex<MQTTZone?>(nil)
+    let closures = Mutex<Set<Closure>>([])
     private let ruleSnapshot = Mutex(RuleSnapshot.empty)
 
     package init(_ options: NodeOptions, access: AccessControl? = nil, logger: Logger) {
@@ -47,6 +48,8 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     package var alarms: AlarmTable { core.alarms }
+    /// What the broker itself knows of the node's state.
+    package var conditions: NodeConditions { services.conditions }
     var services: NodeServices { core.services }
     var persistence: PersistentNode { core.persistence }
     /// Nil allows every client everything.
@@ -63,9 +66,7 @@ package final class BrokerNode: @unchecked Sendable {
     package var sessionLog: SessionService? { persistence.service }
 
     /// Whether the disk has failed, so that only a restart helps. Any thread, between start and stop.
-    package var hasStorageFailed: Bool {
-        persistence.store?.log.admission.contains(.failed) == true || sessionLog?.hasFailed == true
-    }
+    package var hasStorageFailed: Bool { persistence.hasFailed }
 
     /// Applies a zone that differs from the active one only in `live` keys. Values announced to a connected client stay
     /// valid for it. Any thread.
@@ -144,7 +145,7 @@ package final class BrokerNode: @unchecked Sendable {
 
     /// Lets clients in. Once, unless ``start(_:accepts:)`` has done it.
     package func accept() throws {
-        persistence.isAccepting.store(true, ordering: .releasing)
+        conditions.set([.starting: false])
         if let acceptor {
             threads.append(try NamedThread("acceptor", orThrow: TransportError.noThread) { acceptor.run() })
         }

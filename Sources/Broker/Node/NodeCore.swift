@@ -31,7 +31,8 @@ final class NodeCore: @unchecked Sendable {
             mesh: mesh, services: services, node: persistence,
             highWaterMark: highWaterMark ?? type(of: mesh).highWaterMark, comparisonInterval: comparisonInterval)
         self.links = links
-        persistence.isAccepting.store(false, ordering: .releasing)
+        persistence.retainedSync = links.retainedSync
+        services.conditions.set([.starting: true])
         services.router.links = links
         services.router.exclusive.links = links.exclusives
         services.retained.replicate(origin: withBytes(services.name) { topicHash($0) })

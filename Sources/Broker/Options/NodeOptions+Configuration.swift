@@ -6,6 +6,7 @@ extension NodeOptions {
     package init(_ configuration: BrokerConfiguration, version: String, environment: [String: String]) {
         self.init(version: version, shards: configuration.node.shards ?? Self.cores)
         name = configuration.node.name
+        isReplicant = configuration.node.role == .replicant
         wakeupWindow = configuration.node.wakeupWindow
         listeners = configuration.listeners
         mqtt = configuration.mqtt

@@ -5,6 +5,7 @@ package import Storage
 package struct NodeOptions: Sendable {
     package var name = BrokerConfiguration.defaults.node.name
     package var version: String
+    package var isReplicant = false
     /// Threads that carry connections; at most 64 are used.
     package var shards: Int
     package var wakeupWindow = Duration.zero

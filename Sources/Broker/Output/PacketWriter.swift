@@ -44,6 +44,8 @@ final class PacketWriter {
     private(set) var isHeld = false
     /// Held output depends on the session log, so all later output waits for the log too.
     private(set) var awaitsSessionLog = false
+    /// The session has subscribed, so output that waits for the log also waits until all nodes route the filter.
+    private(set) var awaitsRouting = false
     /// Held output acknowledged something that was not stored, so none of it is sent.
     private var isAbandoned = false
     /// Buffers that the holder has. Later output must follow them.
@@ -85,6 +87,11 @@ final class PacketWriter {
 
     @inline(__always)
     var hasRoom: Bool { backlog < highWaterMark }
+
+    /// A message that would exceed the high-water mark waits until the backlog is nearly written. It is copied for each
+    /// client, which for a large one and many slow clients is most of the node's memory.
+    @inline(__always)
+    func hasRoom(for bytes: Int) -> Bool { backlog + bytes <= highWaterMark || backlog < highWaterMark / 8 }
 
     var hasBuffer: Bool { output != nil }
 
@@ -287,7 +294,9 @@ final class PacketWriter {
     }
 
     /// What the output depends on is committed already.
-    func cancelHold() { (isHeld, awaitsSessionLog) = (false, false) }
+    func cancelHold() { (isHeld, awaitsSessionLog, awaitsRouting) = (false, false, false) }
+
+    func awaitRouting() { awaitsRouting = true }
 
     /// Closes the connection without sending held output.
     func abandonOutput() {
@@ -310,6 +319,7 @@ final class PacketWriter {
         guard !isAbandoned else { return abandonHeld(bytes) }
         assert(heldCount > 0, "A held buffer is returned once.")
         heldCount -= 1
+        if heldCount == 0, !isHeld { awaitsRouting = false }
         if let released {
             released.append(bytes.bytes)
             context.buffers.giveBack(bytes)

@@ -9,7 +9,7 @@ import Synchronization
 
 /// What a node stores: its own WAL, and its part in the session log, whose events it passes to the shards.
 ///
-/// `@unchecked Sendable`: `service`, `store`, `journaled` and the shards are set before the threads start; `inbox` belongs
+/// `@unchecked Sendable`: `service`, `store`, `journaled`, `retainedSync` and the shards are set before the threads start; `inbox` belongs
 /// to whoever holds the log client's lock; the rest is thread-safe.
 final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// Nil for a node that stores nothing.
@@ -17,8 +17,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private(set) var store: DurableStore?
     private(set) var journaled = RowJournal.Recovered()
     private(set) var shards: [PersistentShard] = []
-    /// In a cluster, false until the other nodes have been heard or waited for.
-    let isAccepting = Atomic<Bool>(true)
+    /// Nil for a node without a mesh.
+    var retainedSync: RetainedSync?
     /// A retained message of another node could not be stored here.
     let missesRetained = Atomic<Bool>(false)
 
@@ -28,9 +28,13 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private var mailboxes: [Mailbox] = []
     private let inbox = Outbox()
     private let hasDropListeners = Atomic<Bool>(false)
+    private let memoryLimit: Atomic<Int>
+    private let isReplicant: Bool
 
     init(_ services: NodeServices, options: NodeOptions, alarms: AlarmTable) {
         self.services = services
+        memoryLimit = Atomic(options.mqtt.totalQueueBytes)
+        isReplicant = options.isReplicant
         logAlarms = SessionLogAlarms(alarms, node: services.name)
         let wal = StorageAlarms(alarms, services.logger)
         storageAlarms = (wal, StorageAlarms(alarms, services.logger, beside: wal))
@@ -49,7 +53,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     var access: AccessControl? { services.access }
     /// One of the node's two stores has found the disk full.
     var isDiskFull: Bool { storageAlarms.wal.isDiskFull }
-    var acceptsClients: Bool { isAccepting.load(ordering: .acquiring) }
+    var acceptsClients: Bool { services.conditions.state.admission == .accept }
     var sinkConsumer: (any SinkQueueConsumer)? {
         get { service?.consumer }
         set { service?.consumer = newValue }
@@ -73,6 +77,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
+        if isReplicant, try RetainedTables.dropOutdated(from: store, now: now) { retainedSync?.requireSync() }
         try RetainedTables.restore(services.retained, from: store, now: now, logger: services.logger)
     }
 
@@ -100,6 +105,20 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         logAlarms.update(client.state, now: now)
     }
 
+    /// Only a restart ends it.
+    var hasFailed: Bool { store?.log.admission.contains(.failed) == true || service?.hasFailed == true }
+
+    func setMemoryLimit(_ bytes: Int) { memoryLimit.store(bytes, ordering: .relaxed) }
+
+    /// A replicant notes when it last had its cluster's retained messages.
+    /// - Parameter wall: nil if it is in no cluster.
+    func recordRetainedSync(at wall: Int64?) {
+        guard isReplicant, let store else { return }
+        do throws(StorageError) { try RetainedTables.recordSync(at: wall, in: store) } catch {
+            services.logger.warning("Cannot store the time of the last retained sync.", metadata: ["error": "\(error)"])
+        }
+    }
+
     /// Each shard says in every tick whether its rules want dropped messages.
     @inline(__always)
     func noteDropListeners(_ areThere: Bool) {
@@ -112,6 +131,10 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
 
     var shardCount: Int { mailboxes.count }
     var backlog: Int { mailboxes.reduce(0) { max($0, $1.backlog.load(ordering: .relaxed)) } }
+    var lacksRetained: Bool { retainedSync?.isComplete == false || missesRetained.load(ordering: .relaxed) }
+    /// At half the limit, so that fed messages do not displace those that are only in memory.
+    var isMemoryFull: Bool { WaitingMemory.bytes > memoryLimit.load(ordering: .relaxed) / 2 }
+    var wantsGroupMembers: Bool { router.strategy.isFixed }
     var wantsDroppedMessages: Bool { hasDropListeners.load(ordering: .relaxed) }
 
     func deliver(_ events: Bytes, to shard: Int, isUrgent: Bool) {
@@ -125,7 +148,17 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     }
 
     func dropDelayedMessages() { delayed.removeAll() }
-    func stateChanged() { for mailbox in mailboxes { mailbox.wake() } }
+    func stateChanged(to state: SessionLogState) {
+        retainedSync?.setServed(state.contains(.served))
+        services.conditions.set([
+            .discovering: state.contains(.discovering), .joining: state.contains(.joining),
+            .cutOff: state.contains(.cutOff), .importing: state.contains(.upgrading),
+            .catchingUp: state.contains(.catchingUp), .noQuorum: state.contains(.unavailable),
+        ])
+        for mailbox in mailboxes { mailbox.wake() }
+    }
+
+    func clusterChanged() { retainedSync?.requireSync() }
 
     func mergeRetained(_ change: Bytes) {
         let tables = store.map { RetainedTables(batch: $0.makeBatch()) }

@@ -15,12 +15,16 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     unowned(unsafe) let node: PersistentNode
     let writer: CommandWriter
     let holds = OutputHolds()
+    let largeMessages = LargeMessages()
     /// The owner. Set before the first tick by ``connect(to:)``, like the next ones.
     private(set) unowned(unsafe) var core: Shard!
     private(set) var sender: SessionSender!
     private(set) var requests: SessionRequests!
     private(set) var holder: SessionHolder!
     private(set) var drain: QueueDrain!
+    private(set) var relay: QueueRelay!
+    private(set) var sharedBacklogs: SharedBacklogMover!
+    private var leaderLoss: LeaderLoss!
     /// Nil with `durability: none`.
     var local: LocalWrites?
 
@@ -41,7 +45,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         sender = SessionSender(
             writer: writer, delivery: shard.delivery, drops: shard.drops, rules: shard.rules, context: context)
         requests = SessionRequests(writer: writer, registry: node.registry, shard: shard)
-        holder = SessionHolder(writer: writer, requests: requests, sender: sender, node: node, shard: shard)
+        relay = QueueRelay(client: writer.client, delivery: shard.delivery, context: context)
+        holder = SessionHolder(
+            writer: writer, requests: requests, sender: sender, relay: relay, node: node, shard: shard)
+        sharedBacklogs = SharedBacklogMover(side: self)
+        leaderLoss = LeaderLoss(holder: holder, shard: shard)
         drain = QueueDrain(writer: writer, router: node.router, shard: shard)
     }
 
@@ -96,11 +104,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func finishTick() {
         if exchange(&hasInlineTurn, with: false) { node.service?.endInlineTurn() }
         holds.endTick()
-        let (state, congestion) = (state, context.congestion)
-        congestion.isLogBehind =
-            local?.store.log.isBehind == true || !state.isDisjoint(with: [.behind, .upgrading]) && !state.refusesWrites
-        congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
-        congestion.lacksFilters = state.contains(.lacksFilters)
+        let state = state
+        updateCongestion(state)
         node.noteDropListeners(core.rules.wantsDeliveryDropped)
         if writer.hasDeferred { core.scheduler.wakeSoon() }
         if let local, let awaited = holds.awaitedSequence(above: local.store.acknowledgeable) {
@@ -118,9 +123,30 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         }
     }
 
+    private func updateCongestion(_ state: SessionLogState) {
+        let congestion = context.congestion
+        congestion.isLogBehind =
+            local?.store.log.isBehind == true || state.contains(.unverified)
+            || !state.isDisjoint(with: [.behind, .lacksFilters]) && !state.refusesWrites
+        congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
+        congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
+        congestion.lacksFilters = state.contains(.lacksFilters)
+    }
+
     func timerTick() {
         holder.registerSessions()
+        leaderLoss.timerTick(state)
         drain.timerTick()
+        relay.timerTick()
+        sharedBacklogs.timerTick()
+        largeMessages.sweep()
+        if let broadcasts = writer.client.broadcasts { writer.broadcasts.adopt(broadcasts) }
+        node.setMemoryLimit(context.settings.totalQueueBytes)
+    }
+
+    func resumeAfterStall() {
+        writer.client.checkTimeouts()
+        updateCongestion(state)
     }
 
     func close() {
@@ -130,7 +156,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         requests.removeAll()
         holder.removeAll()
         // It retains the shard's components, which retain this object.
-        (sender, requests, holder, drain) = (nil, nil, nil, nil)
+        (sender, requests, holder, drain, relay, sharedBacklogs, leaderLoss) = (nil, nil, nil, nil, nil, nil, nil)
     }
 
     // MARK: Waiting for commits
@@ -224,6 +250,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
             return false
         }
         append(for: session) { .subscribe(epoch: $0, StoredSubscription(subscription)) }
+        session.writer?.awaitRouting()
+        holds.hasSubscribed = true
         return true
     }
 
@@ -239,6 +267,10 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     // MARK: Messages of persistent sessions
 
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect { writer.publish(message, group: group) }
+
+    func passOnSharedBacklog(of session: Session) {
+        if let held = HeldSession.of(session) { sharedBacklogs.begin(session, held) }
+    }
 
     func sendQueued(of session: Session, to writer: PacketWriter) {
         if let held = HeldSession.of(session) { sender.sendQueued(of: session, held, to: writer) }

@@ -51,6 +51,13 @@ enum SharedChoice {
     case member(Subscription)
     /// - isStored: the place is a persistent member's, so a QoS 1 or 2 message goes to the session log instead.
     case node(Int, isStored: Bool)
+
+    var isStored: Bool {
+        switch self {
+        case .member(let member): member.isStored
+        case .node(_, let isStored): isStored
+        }
+    }
 }
 
 /// The choice that a group stays with.
@@ -111,6 +118,7 @@ struct GroupSnapshot {
     }
 
     var isEmpty: Bool { members.isEmpty && remote.isEmpty }
+    var hasOnlineMember: Bool { members.contains(where: \.session.isOnline) || remote.contains { $0.online > 0 } }
 
     /// Who gets this message: a member that is connected, here or elsewhere, else one whose session keeps messages.
     func choose(

@@ -11,6 +11,7 @@ final class NodeServices: @unchecked Sendable {
     let retained: RetainedStore
     let delayed: DelayedStore
     let redirector = Redirector()
+    let conditions = NodeConditions()
     let wakeTimer = WakeTimer()
     /// The state of rule functions.
     let ruleStore = KeyValueStore()

@@ -13,6 +13,8 @@ import RuleEngine
 final class Shard: @unchecked Sendable {
     /// Timer ticks between sweeps of the route cache and the sticky choices.
     private static let sweepInterval = 10
+    /// Milliseconds between two ticks that mean that the process was frozen.
+    private static let stallTime: Int64 = 1500
 
     let context: ShardContext
     let mailbox: Mailbox
@@ -119,7 +121,8 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, context: context)
         handlers = PacketHandlers(
             connects: ConnectHandler(
-                redirector: node.redirector, authenticator: authenticator,
+                conditions: node.conditions, scheduler: scheduler, redirector: node.redirector,
+                authenticator: authenticator,
                 enhancedAuthenticator: enhancedAuthenticator, admission: admission, events: ruleEvents,
                 context: context),
             authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: admission,
@@ -178,7 +181,9 @@ final class Shard: @unchecked Sendable {
     @inline(__always)
     func beginTick() {
         context.confineToCurrentThread()
+        let previous = context.now
         readClock()
+        if context.now - previous > Self.stallTime { persistence?.resumeAfterStall() }
     }
 
     @inline(__always)
@@ -232,6 +237,7 @@ final class Shard: @unchecked Sendable {
         handlers.connections.checkDeadlines()
         sessions.followClock()
         sessions.expireDue()
+        sessions.passOnSharedBacklogs()
         persistence?.timerTick()
         ticksUntilSweep -= 1
         if ticksUntilSweep <= 0 {

@@ -90,12 +90,10 @@ final class RetainedStore: Sendable {
     }
 
     /// A deletion from an earlier life of the node, which other nodes may not have heard of.
-    /// - Returns: false when the topic has a message again, or nobody could ask for it any more.
-    func restoreDeletion(of topic: Bytes, stamp: RetainedStamp, wall: Int64) -> Bool {
+    /// - Returns: false when the topic has a message again, or the node has no mesh.
+    func restoreDeletion(of topic: Bytes, stamp: RetainedStamp) -> Bool {
         state.withLock { state in
-            guard state.replica != nil, Self.find(topic, in: state.root) == nil,
-                HybridClock.wall(of: stamp.time) > wall - RetainedReplica.tombstoneLife
-            else { return false }
+            guard state.replica != nil, Self.find(topic, in: state.root) == nil else { return false }
             state.replica?.restore(topic, stamp: stamp, isDeleted: true)
             return true
         }
@@ -157,7 +155,13 @@ final class RetainedStore: Sendable {
 
     /// From now on topics have stamps. Before anything is stored.
     /// - Parameter origin: this node's number in them.
-    func replicate(origin: UInt64) { state.withLock { $0.replica = RetainedReplica(origin: origin) } }
+    func replicate(origin: UInt64) {
+        state.withLock { $0.replica = RetainedReplica(origin: origin) }
+        noteSynced(at: 0)
+    }
+
+    /// See ``RetainedReplica/syncedAt``.
+    func noteSynced(at wall: Int64) { state.withLock { $0.replica?.syncedAt = wall } }
 
     /// What a node says of itself stays there.
     private static func isLocal(_ topic: Bytes) -> Bool { topic.starts(with: "$SYS/".utf8) }

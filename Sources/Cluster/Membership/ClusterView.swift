@@ -8,6 +8,10 @@ package struct ClusterView: Equatable, Sendable {
     /// 0 for a node that has founded or joined nothing.
     package var clusterID: UInt64 = 0
     /// The node is not joining or leaving.
+    /// It is on its own, and waits until it finds its cluster or may found one.
+    package var isDiscovering = false
+    /// It is joining a cluster whose rules, users and settings it has not applied yet.
+    package var isJoining = false
     package var isSettled = false
     /// It has applied what the cluster had committed at its start.
     package var isCurrent = false

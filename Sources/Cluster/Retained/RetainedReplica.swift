@@ -8,7 +8,7 @@ import DequeModule
 /// differ. Applying is idempotent and in any order comes to the same. A value: guarded with the messages themselves.
 package struct RetainedReplica {
     package static let bucketCount = 1024
-    /// Milliseconds that a tombstone is kept: a node that was cut off for longer may bring a deleted topic back.
+    /// Milliseconds by which ``syncedAt`` must be later than a tombstone before that is forgotten.
     package static let tombstoneLife: Int64 = 24 * 3600 * 1000
     /// Stamps that are further ahead of this node's clock are refused: one clock that is wrong by years would win for years.
     package static let largestLead: Int64 = 24 * 3600 * 1000
@@ -26,6 +26,8 @@ package struct RetainedReplica {
         var isQueued = false
     }
 
+    /// Milliseconds since 1970 at which all members were last known to have this node's deletions.
+    package var syncedAt = Int64.max
     private var clock = HybridClock()
     /// Whether another node's clock said the same when it was heard last. Without that a stamp that is far ahead may as well be right.
     package private(set) var isClockConfirmed = false
@@ -103,7 +105,7 @@ package struct RetainedReplica {
                 _ = first.topic.withUnsafeBytes { write($0, isDeleted: true, wall: wall) }
                 continue
             }
-            let isOld = HybridClock.wall(of: entry.stamp.time) < wall - Self.tombstoneLife
+            let isOld = HybridClock.wall(of: entry.stamp.time) < min(wall, syncedAt) - Self.tombstoneLife
             guard isOld || tombstoneCount > mostTombstones || tombstoneBytes > mostTombstoneBytes else { break }
             tombstones.removeFirst()
             first.topic.withUnsafeBytes { remove($0) }
@@ -118,7 +120,7 @@ package struct RetainedReplica {
     /// - Parameter wall: milliseconds since 1970.
     package mutating func admit(_ topic: Bytes, stamp: RetainedStamp, isDeleted: Bool, wall: Int64) -> Admission {
         let time = HybridClock.wall(of: stamp.time)
-        guard time <= wall + Self.largestLead, !(isDeleted && time < wall - Self.tombstoneLife) else { return .refused }
+        guard time <= wall + Self.largestLead else { return .refused }
         if let entry = self[topic], entry.stamp >= stamp, !isAhead(entry.stamp, wall) { return .older }
         clock.observe(stamp.time)
         put(topic, Entry(stamp: stamp, isDeleted: isDeleted))

@@ -11,6 +11,19 @@ package enum StateBatch: UInt8, Sendable {
     case retainedEntries = 7
     /// Asks for a ``retainedDigest``.
     case retainedDigestRequest = 9
+    /// Precedes a link's first digest. Version 0.2 sends neither this nor the next two.
+    case retainedHello = 10
+    /// The sender has sent all that differed from the receiver's digest.
+    case retainedEnd = 11
+    /// Answers ``retainedEnd``: the entries before it are stored.
+    case retainedStored = 12
+
+    /// A batch that has nothing but its kind.
+    package var signal: OutputBuffer {
+        let batch = OutputBuffer(capacity: 16)
+        batch.append(rawValue)
+        return batch
+    }
 
     /// - Returns: nil for a kind that this version does not know, which is to be ignored.
     package init?(of bytes: Bytes) {

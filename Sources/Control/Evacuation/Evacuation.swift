@@ -107,7 +107,7 @@ package final class Evacuation: Sendable {
             return (order, state.number)
         }
         node.redirection = Redirection(to: nil, isPermanent: order.isPermanent)
-        node.setListening(false)
+        node.setListening(false, for: .drain)
         return (order, number)
     }
 
@@ -155,7 +155,7 @@ package final class Evacuation: Sendable {
                 state.number += 1
                 state.hasLeft = hasLeft
                 node.redirection = nil
-                node.setListening(true)
+                node.setListening(true, for: .drain)
             }
             return state.order != nil || state.hasLeft
         }
@@ -240,7 +240,7 @@ package final class Evacuation: Sendable {
                 state.phase = .evictingClients
             }
             node.redirection = isAlone ? nil : Redirection(references: found.references, isPermanent: order.isPermanent)
-            node.setListening(isAlone || !order.closesListeners)
+            node.setListening(isAlone || !order.closesListeners, for: .drain)
         }
     }
 

@@ -41,8 +41,10 @@ struct BatchStream {
     mutating func rewind() { (sentCount, sentBytes) = (0, 0) }
 
     mutating func confirm(through number: UInt64, _ body: (Batch) -> Void) {
+        defer { assert(sentCount <= batches.count && sentBytes <= bytes, "Sent batches are a prefix of the stream.") }
         while confirmed < number, let batch = batches.popFirst() {
             if sentCount > 0 { (sentCount, sentBytes) = (sentCount - 1, sentBytes - batch.commands.count) }
+            assert(batch.number == confirmed + 1, "Batches are confirmed in order.")
             confirmed = batch.number
             bytes -= batch.commands.count
             body(batch)

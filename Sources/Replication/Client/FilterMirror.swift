@@ -22,9 +22,12 @@ struct FilterMirror {
     }
 
     mutating func replace(with all: [FilterKey]) -> [Change] {
-        digest = digest ?? 0
+        digest = digest ?? keys.reduce(0) { $0 ^ $1.digest }
         return apply(all.map { ($0, true) } + keys.subtracting(all).map { ($0, false) })
     }
+
+    /// The filters count as incomplete until a leader has replaced them.
+    mutating func invalidate() { digest = nil }
 
     private mutating func apply(_ changes: [Change]) -> [Change] {
         changes.filter { key, isPresent in

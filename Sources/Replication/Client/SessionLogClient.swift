@@ -1,5 +1,5 @@
 package import Buffers
-import Sessions
+package import Sessions
 package import Storage
 import Synchronization
 
@@ -15,7 +15,7 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Milliseconds without a leader, or without a confirmation, after which the log counts as unavailable.
     package static let timeout: Int64 = 5000
     /// Milliseconds of silence after which a leader does not count as serving, and any other may be followed.
-    private static let leaderTimeout: Int64 = 1500
+    package static let leaderTimeout: Int64 = 1500
     private static let highWaterMark = 16 << 20
 
     private struct Leader {
@@ -31,7 +31,7 @@ package final class SessionLogClient: @unchecked Sendable {
 
     private let runtime: any Runtime
     private let lock = Monitor()
-    private let flags = Atomic<UInt16>(SessionLogState.lacksFilters.rawValue)
+    private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
     private var registration: Registration
     private var isRegistered = false
     private var isGranted = false
@@ -42,8 +42,15 @@ package final class SessionLogClient: @unchecked Sendable {
     private var stream = BatchStream()
     private var filters = FilterMirror()
     private var report = NodeReport()
-    private var clusterID: UInt64 = 0
+    /// Nil until the node knows its cluster, and for a node without one.
+    private var clusterID: UInt64?
+    private var members = 1
+    /// The flags that the log's thread decides.
     private var membership: SessionLogState = []
+    /// Set while the node has peers and is not served.
+    private var probe: LeaderProbe?
+    /// Monotonic milliseconds of the last change.
+    private var checkedAt: Int64
     /// Monotonic milliseconds at which the node was last served with no batch waiting, or had one confirmed.
     private var progressAt: Int64
     private var wal: (log: SegmentLog, waiter: LogWaiter)?
@@ -53,6 +60,7 @@ package final class SessionLogClient: @unchecked Sendable {
         self.runtime = runtime
         registration = Registration(run: runtime.random(), name: name)
         progressAt = runtime.now
+        checkedAt = progressAt
     }
 
     /// One atomic load.
@@ -72,6 +80,11 @@ package final class SessionLogClient: @unchecked Sendable {
     var served: (leader: Endpoint, announcement: Announcement)? {
         lock.withLock { leader.flatMap { $0.isServing ? ($0.endpoint, $0.announcement) : nil } }
     }
+
+    /// The nodes in the cluster, with this one.
+    package var memberCount: Int { lock.withLock { members } }
+    /// As the leader has last announced them; nil without one.
+    package var broadcasts: [Broadcast]? { lock.withLock { leader?.announcement.broadcasts } }
 
     /// Lets batches wait for the node's own WAL. Before the first one.
     package func follow(wal log: SegmentLog) {
@@ -126,6 +139,22 @@ package final class SessionLogClient: @unchecked Sendable {
         return wal.log.acknowledgeable >= sequence
     }
 
+    /// - Returns: false if no leader would pass it on.
+    package func send(_ relay: Relay) -> Bool { sendExtended(MessageKind.relay.message(relay.append)) }
+
+    /// - Returns: false if no leader would answer it.
+    package func send(_ request: UnsentRequest) -> Bool {
+        sendExtended(MessageKind.unsentRequest.message(request.append))
+    }
+
+    private func sendExtended(_ message: OutputBuffer) -> Bool {
+        lock.withLock {
+            guard let leader, leader.isServing, leader.announcement.isExtended else { return false }
+            postbox.send(message, to: leader.endpoint)
+            return true
+        }
+    }
+
     /// Waits until all batches are confirmed, for as long as a leader serves the node.
     package func flush(milliseconds: Int64) {
         let deadline = runtime.now + milliseconds
@@ -136,10 +165,17 @@ package final class SessionLogClient: @unchecked Sendable {
 
     // MARK: What the node knows of itself
 
-    func setCluster(id: UInt64, _ membership: SessionLogState) {
+    func setCluster(id: UInt64, memberCount: Int, _ membership: SessionLogState) {
         change { _ in
-            if id != clusterID, leader?.endpoint != .local { leader = nil }
-            (clusterID, self.membership) = (id, membership)
+            if let clusterID, id != clusterID {
+                leader = nil
+                // They are those of another cluster's sessions.
+                filters.invalidate()
+                delegate.clusterChanged()
+            }
+            clusterID = id
+            members = memberCount
+            self.membership = membership
         }
     }
 
@@ -166,6 +202,10 @@ package final class SessionLogClient: @unchecked Sendable {
                 done += stream.takeCompletions().map { ($0, false) }
                 restart()
             case .update where endpoint == leader?.endpoint: apply(&input, &done)
+            case .probe:
+                let isServed = isServed(now: runtime.now)
+                postbox.send(MessageKind.probeAnswer.message { $0.append(flag: isServed) }, to: endpoint)
+            case .probeAnswer: probe?.record(isServed: input.flag(), from: endpoint, now: runtime.now)
             default: break
             }
         }
@@ -245,6 +285,7 @@ package final class SessionLogClient: @unchecked Sendable {
         if header.isWelcome {
             isRegistered = true
             leader?.isServing = true
+            if leader?.announcement.isExtended == false { resetExtendedEvents() }
             for shard in 0..<delegate.shardCount { deliver(.welcomed, to: shard) }
             stream.rewind()
         }
@@ -252,6 +293,14 @@ package final class SessionLogClient: @unchecked Sendable {
         guard header.filterVersion != report.filterVersion || header.isWelcome else { return }
         report.filterVersion = header.filterVersion
         sendReport()
+    }
+
+    /// A leader of version 0.2 does not update what a later one has said.
+    private func resetExtendedEvents() {
+        for shard in 0..<delegate.shardCount {
+            deliver(.unrouted(fromBatch: .max), to: shard)
+            deliver(.members(group: Bytes(start: nil, count: 0), GroupMembers()), to: shard)
+        }
     }
 
     private func deliver(_ event: ShardEvent, to shard: Int) {
@@ -266,22 +315,55 @@ package final class SessionLogClient: @unchecked Sendable {
     private func change(_ body: (_ done: inout [(Completion, Bool)]) -> Void) {
         var done: [(Completion, Bool)] = []
         lock.withLock {
+            let (now, before, reported) = (runtime.now, state, report)
+            // The process was frozen. The leader may have fenced it, and what it has sent meanwhile is stale.
+            if case let pause = now - exchange(&checkedAt, with: now), pause > Self.leaderTimeout,
+                before.contains(.hasPeers)
+            {
+                leader = nil
+                if !before.contains(.unavailable) { progressAt = min(now, progressAt + pause) }
+            }
+            report.lacksRetained = delegate.lacksRetained
+            report.isMemoryFull = delegate.isMemoryFull
+            report.wantsGroupMembers = delegate.wantsGroupMembers
             body(&done)
-            let wasUnavailable = state.contains(.unavailable)
-            publishState(now: runtime.now)
+            if (report.lacksRetained, report.isMemoryFull) != (reported.lacksRetained, reported.isMemoryFull) {
+                sendReport()
+            }
+            probePeers(now: now)
+            publishState(now: now)
+            // The leader has fenced this node, and cannot tell it.
+            if state.contains(.cutOff), isRegistered { restart() }
+            let wasUnavailable = before.contains(.unavailable)
             if !wasUnavailable, state.contains(.unavailable) { done += stream.takeCompletions().map { ($0, false) } }
         }
         for (completion, isCommitted) in done { completion(isCommitted) }
     }
 
+    private func isServed(now: Int64) -> Bool {
+        leader.map { $0.isServing && now - $0.heardAt < Self.leaderTimeout } ?? false
+    }
+
+    private var peers: [Endpoint] { postbox.peers.map { .peer(slot: $0.slot) } }
+
+    private func probePeers(now: Int64) {
+        guard membership.contains(.hasPeers), !isServed(now: now) else { return probe = nil }
+        probe = probe ?? LeaderProbe(now: now)
+        guard probe?.isDue(now: now) == true else { return }
+        for peer in peers { postbox.send(MessageKind.probe.message { _ in }, to: peer) }
+    }
+
     /// - Parameter now: nil keeps what depends on the time.
     private func publishState(now: Int64?) {
-        var next = membership.union(state.intersection([.served, .unavailable]))
+        var next = membership.union(state.intersection([.served, .unavailable, .unverified, .cutOff]))
         if let now {
             next = membership
-            if let leader, leader.isServing, now - leader.heardAt < Self.leaderTimeout { next.insert(.served) }
+            if isServed(now: now) { next.insert(.served) }
             if next.contains(.served), stream.isEmpty { progressAt = now }
             if now - progressAt > Self.timeout { next.insert(.unavailable) }
+            if let probe, probe.isUnverified(peers: peers, now: now) {
+                next.insert(next.contains(.unavailable) && probe.isCutOff(now: now) ? .cutOff : .unverified)
+            }
         }
         if leader?.announcement.isDiskFull == true { next.insert(.diskFull) }
         if report.isUpgrading || leader?.announcement.isUpgrading == true {
@@ -290,9 +372,11 @@ package final class SessionLogClient: @unchecked Sendable {
         if let leader, leader.announcement.voters.count < 2, membership.contains(.replicated) {
             next.insert(.singleCopy)
         }
-        if filters.digest == nil { next.insert(.lacksFilters) }
+        if filters.digest == nil || !next.isDisjoint(with: [.unverified, .cutOff]) { next.insert(.lacksFilters) }
         if stream.bytes > Self.highWaterMark { next.insert(.behind) }
         if stream.bytes > 4 * Self.highWaterMark { next.insert(.overfull) }
-        if flags.exchange(next.rawValue, ordering: .acquiringAndReleasing) != next.rawValue { delegate.stateChanged() }
+        if flags.exchange(next.rawValue, ordering: .acquiringAndReleasing) != next.rawValue {
+            delegate.stateChanged(to: next)
+        }
     }
 }

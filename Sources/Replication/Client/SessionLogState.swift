@@ -1,7 +1,7 @@
 /// What a node can do with the session log at the moment.
 package struct SessionLogState: OptionSet, Sendable {
-    package let rawValue: UInt16
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
+    package let rawValue: UInt32
+    package init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// A leader serves this node.
     package static let served = SessionLogState(rawValue: 1 << 0)
@@ -12,7 +12,7 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let behind = SessionLogState(rawValue: 1 << 3)
     /// Even messages of the broker itself are refused.
     package static let overfull = SessionLogState(rawValue: 1 << 4)
-    /// The node does not know all filters of persistent sessions, so every QoS 1 or 2 message goes to the log.
+    /// The node does not know all filters of persistent sessions, so QoS 1 and 2 messages wait or go to the log.
     package static let lacksFilters = SessionLogState(rawValue: 1 << 5)
     /// Sessions of an earlier version are being imported. Persistent clients and their publishers wait.
     package static let upgrading = SessionLogState(rawValue: 1 << 6)
@@ -23,6 +23,17 @@ package struct SessionLogState: OptionSet, Sendable {
 
     /// The cluster has two or more cores, but only one of them votes in the log, so only its disk has the sessions.
     package static let singleCopy = SessionLogState(rawValue: 1 << 9)
+    /// No leader serves this node, and one may serve others, so its filters may be outdated. Publishers wait.
+    package static let unverified = SessionLogState(rawValue: 1 << 10)
+    /// The log is unavailable here, although it serves other nodes.
+    package static let cutOff = SessionLogState(rawValue: 1 << 11)
+    /// See ``ClusterView/isDiscovering``, like the next.
+    package static let discovering = SessionLogState(rawValue: 1 << 12)
+    package static let joining = SessionLogState(rawValue: 1 << 13)
+    /// This core's store has not caught up with the leader's since it started or was copied, or the core does not vote yet.
+    package static let catchingUp = SessionLogState(rawValue: 1 << 14)
+    /// This core's store is more than ``LagMeter/alarmDelay`` behind the leader's.
+    package static let lagging = SessionLogState(rawValue: 1 << 15)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
 }

@@ -53,7 +53,7 @@ final class DataGroup {
             \.name)
     }
 
-    /// Makes one step towards the cluster's cores. A new core votes once its store has caught up.
+    /// Makes one step towards the cluster's cores. A new core votes once it has the sessions and the retained messages.
     func reconcile(with cores: [ConsensusMember], isCurrent: (_ name: String) -> Bool) {
         let members = raft.status.members
         if let gone = members.first(where: { member in !cores.contains { $0.id == member.id } }) {

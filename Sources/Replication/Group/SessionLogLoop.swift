@@ -27,6 +27,7 @@ final class SessionLogLoop {
     private var serverTerm: UInt64 = 0
     /// Why the role cannot be taken up, and when it is tried again.
     private(set) var problem: (reason: String, retryAt: Int64)?
+    private var lag = LagMeter()
     private let waiter: LogWaiter
 
     private var folder: SessionFolder { service.folder }
@@ -104,7 +105,7 @@ final class SessionLogLoop {
         let (wanted, claim) = view.map(SessionRole.decide) ?? (.lone, nil)
         if view?.id != self.view?.id { leaveRole() }
         self.view = view
-        if let view { service.clusterChanged(view) }
+        if let view { service.clusterChanged(view, store: measureLag(view, now: now)) }
         if let claim, let view { service.proposeFounder(claim, replacing: view.founder) }
         if !wanted.continues(role), now >= problem?.retryAt ?? 0 { take(wanted, now: now) }
         guard let replica else { return service.client.setReport { $0.applied = nil } }
@@ -124,6 +125,15 @@ final class SessionLogLoop {
             report.applied = replica.isCurrent ? replica.machine.position.sequence : nil
             report.isDiskFull = replica.machine.store.log.admission.contains(.diskFull)
         }
+    }
+
+    private func measureLag(_ view: ClusterView, now: Int64) -> SessionLogState {
+        guard view.role == .core, view.cores.count > 1 else { return [] }
+        let announcement = service.client.served?.announcement
+        let applied = replica.flatMap { $0.isCurrent ? $0.machine.position.sequence : nil }
+        let state = lag.update(applied: applied, announced: announcement?.sequence, now: now)
+        let shouldVote = view.cores.contains { $0.id == view.id && $0.role == .voter }
+        return shouldVote && announcement?.voters.contains(view.name) == false ? state.union(.catchingUp) : state
     }
 
     private func take(_ wanted: SessionRole, now: Int64) {
@@ -160,7 +170,10 @@ final class SessionLogLoop {
     }
 
     private func openReplica() throws(StorageError) -> SessionReplica {
-        if let replica { return replica }
+        if let replica {
+            try replica.reopen()
+            return replica
+        }
         let opened = try SessionReplica(folder, delegate: service.delegate, waiter: waiter, logger: logger)
         replica = opened
         return opened
@@ -217,6 +230,7 @@ final class SessionLogLoop {
 
     private func becomeMember(founds: Bool) throws {
         guard let view, let cluster = service.cluster else { return }
+        assert(group == nil && log == nil, "A core leaves its previous role first.")
         let (replica, directory) = (try openReplica(), folder.raft(of: view.id))
         try setAsideFormerCluster(replica, id: view.id)
         if !founds, !folder.exists(directory) { try setAsideForImport(replica) }
@@ -274,7 +288,11 @@ final class SessionLogLoop {
         server.voters = group.voters(among: view.cores)
         guard server.term != nil else { return }
         if view.founder == view.id { return service.proposeFounder(MetaState.sessionsFounded, replacing: view.id) }
-        if view.isCurrent { group.reconcile(with: view.cores) { server.report(of: $0)?.applied != nil } }
+        if view.isCurrent {
+            group.reconcile(with: view.cores) {
+                server.report(of: $0).map { $0.applied != nil && !$0.lacksRetained } ?? false
+            }
+        }
         if !replica.machine.store.log.admission.isDisjoint(with: .diskFull) {
             group.resign(now: now) { server.report(of: $0).map { $0.applied != nil && !$0.isDiskFull } ?? false }
         }
@@ -282,6 +300,7 @@ final class SessionLogLoop {
 
     private func beginServer() {
         guard let replica, let log, replica.failure == nil else { return }
+        assert(server == nil && replica.isCurrent, "One server at a time runs, on a current store.")
         server = SessionServer(
             replica.machine, proposer: Proposer(log: log, raft: group?.raft), postbox: service,
             delegate: service.delegate,

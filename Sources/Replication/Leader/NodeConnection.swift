@@ -17,6 +17,9 @@ final class NodeConnection {
         var isUrgent = false
     }
 
+    /// Bytes on their way to the node, above which relayed messages are dropped.
+    private static let maxRelayBacklog = 64 << 20
+
     let endpoint: Endpoint
     let registration: Registration
     /// See ``Hello/attempt``.
@@ -25,7 +28,7 @@ final class NodeConnection {
     /// In the order of their epochs.
     var grants: Deque<Grant> = []
     var lastGrant: UInt64
-    /// Batches that subscribed to new filters. Each is confirmed when all nodes route by that version of the filters.
+    /// Batches that subscribed to new filters. Their SUBACKs wait until all nodes route by that version of the filters.
     var barriers: Deque<(batch: UInt64, filterVersion: UInt64)> = []
     /// Bytes on their way to the node at the start of the round.
     var backlog = 0
@@ -35,6 +38,8 @@ final class NodeConnection {
     private var sections: [UInt8: Section] = [:]
     private var lastSection: (shard: UInt8, section: Section)?
     private var bytes = 0
+    /// The last ``ShardEvent/unrouted(fromBatch:)``.
+    private var sentUnrouted: UInt64?
     private var sent: (confirmed: UInt64, filterVersion: UInt64, lastGrant: UInt64)?
 
     init(_ hello: Hello, at endpoint: Endpoint, applied: UInt64) {
@@ -45,6 +50,9 @@ final class NodeConnection {
 
     /// Messages and grants wait until the node has caught up.
     var isCongested: Bool { backlog + bytes > 4 << 20 }
+
+    /// A session's window ends with the message that reaches this size.
+    var maxWindowBytes: Int { report.isMemoryFull ? 16 << 10 : 8 << 20 }
 
     /// Whether the node has been told of that epoch, or will be before anything that is added from here on.
     func knows(_ epoch: UInt64) -> Bool { epoch <= lastGrant }
@@ -61,6 +69,16 @@ final class NodeConnection {
         guard number == 0 || number != section.bodyNumber else { return }
         section.bodyNumber = number
         add(.body(body), to: section, isUrgent: true)
+    }
+
+    /// Adds another node's messages, unless this one cannot take them.
+    func add(_ relay: Relay) -> Bool {
+        guard report.isExtended, backlog + bytes < Self.maxRelayBacklog else { return false }
+        let section = section(relay.target.shard)
+        section.bodyNumber = 0
+        section.events.append(relay.events)
+        bytes += relay.events.count
+        return true
     }
 
     private func add(_ event: ShardEvent, to section: Section, isUrgent: Bool) {
@@ -81,7 +99,12 @@ final class NodeConnection {
     /// - Parameter allFilters: the encoded changes list all filters.
     /// - Returns: nil if the node has nothing to hear.
     func takeUpdate(term: UInt64, filterVersion: UInt64, filters: Bytes, allFilters: Bool = false) -> OutputBuffer? {
-        let confirmed = barriers.first.map { $0.batch - 1 } ?? applied
+        let unrouted = barriers.first?.batch ?? .max
+        if report.isExtended, exchange(&sentUnrouted, with: unrouted) != unrouted {
+            add(.unrouted(fromBatch: unrouted), for: ShardEvent.allShards)
+        }
+        // Version 0.2 has one number for both, so all its acknowledgements wait.
+        let confirmed = report.isExtended ? applied : min(applied, unrouted - 1)
         if let sent, sent == (confirmed, filterVersion, lastGrant), bytes == 0 { return nil }
         let header = UpdateHeader(
             term: term, generation: registration.generation, isWelcome: sent == nil, replacesFilters: allFilters,

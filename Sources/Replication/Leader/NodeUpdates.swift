@@ -5,6 +5,9 @@ import Storage
 
 /// Turns what the machine does into updates for the nodes that the leader serves. Confined to the log's thread.
 final class NodeUpdates: SessionObserver {
+    /// Milliseconds for which a fenced node may still take itself to be served, and route by its old filters.
+    private static let fencedLease = SessionLogClient.leaderTimeout + 100
+
     let feeder: SessionFeeder
     /// By run.
     private(set) var nodes: [UInt64: NodeConnection] = [:]
@@ -21,22 +24,36 @@ final class NodeUpdates: SessionObserver {
     private var routedVersion: UInt64 = 0
     /// The version that the subscriptions of the batch that is being applied need; 0 if all nodes route them.
     private var awaitedVersion: UInt64 = 0
+    /// Monotonic milliseconds until which no version counts as routed by all.
+    private var leaseEnd = Int64.min
+    private var groupMembers = GroupMemberFeed()
+    private var unsent: UnsentReader
+    private let time: any TimeSource
     private var sinkRows: [(queue: StoredQueue, positions: Range<UInt64>)] = []
 
-    init(_ machine: SessionMachine, feeder: SessionFeeder) { (self.machine, self.feeder) = (machine, feeder) }
+    init(_ machine: SessionMachine, time: any TimeSource) {
+        self.machine = machine
+        self.time = time
+        feeder = SessionFeeder(machine, time: time)
+        unsent = UnsentReader(machine)
+    }
 
     // MARK: Nodes
 
     /// Serves a registered node: it gets again all that it may have missed. Between rounds only.
     /// - Returns: its first update.
-    func welcome(_ hello: Hello, at endpoint: Endpoint, _ state: NodeState) -> OutputBuffer? {
+    func welcome(_ hello: Hello, at endpoint: Endpoint, _ state: NodeRecord) -> OutputBuffer? {
+        assert(filterChanges.isEmpty, "A node is welcomed between rounds.")
         let run = hello.registration.run
         let node = NodeConnection(hello, at: endpoint, applied: state.registration.confirmed)
         nodes[run] = node
-        // Batches that an earlier leader did not confirm may have added filters.
-        if node.applied > hello.registration.confirmed {
+        // SUBACKs may still wait for filters that were added under an earlier leader.
+        if node.report.isExtended {
+            node.barriers.append((1, filterVersion))
+        } else if node.applied > hello.registration.confirmed {
             node.barriers.append((hello.registration.confirmed + 1, filterVersion))
         }
+        groupMembers.welcome(node)
         var grants: [NodeConnection.Grant] = machine.delayed.compactMap { key, delayed in
             delayed.run == run && delayed.epoch > hello.lastGrant ? .init(epoch: delayed.epoch, delayedKey: key) : nil
         }
@@ -60,6 +77,13 @@ final class NodeUpdates: SessionObserver {
 
     func disconnect(_ run: UInt64) { nodes[run] = nil }
 
+    func relay(_ relay: Relay, from source: NodeConnection) {
+        guard nodes[relay.target.run]?.add(relay) != true else { return }
+        source.add(.discarded(count: relay.count, reason: relay.dropReason), for: relay.sourceShard)
+    }
+
+    func add(_ request: UnsentRequest) { unsent.add(request) }
+
     /// Follows the store's commit.
     /// - Returns: the sinks' new rows.
     func endRound(term: UInt64, send: (OutputBuffer, Endpoint) -> Void) -> [(
@@ -67,6 +91,8 @@ final class NodeUpdates: SessionObserver {
     )] {
         for node in nodes.values { feeder.sendGrants(to: node) }
         feeder.feedScheduled(nodes)
+        if feeder.mayRead { unsent.answer(nodes, now: time.now) }
+        groupMembers.update(nodes.values, from: machine)
         if !filterChanges.isEmpty { filterVersion += 1 }
         if !unroutedFilters.isEmpty, case let version = lowestVersion(), version > routedVersion {
             (routedVersion, unroutedFilters) = (version, unroutedFilters.filter { $0.value > version })
@@ -85,7 +111,8 @@ final class NodeUpdates: SessionObserver {
 
     /// The version of the filters that every node has, unless it is fenced.
     private func lowestVersion(except own: UInt64? = nil) -> UInt64 {
-        machine.nodes.lazy.filter { $0.key != own && !$0.value.isFenced }
+        guard time.now >= leaseEnd else { return 0 }
+        return machine.nodes.lazy.filter { $0.key != own && !$0.value.isFenced }
             .map { self.nodes[$0.key]?.report.filterVersion ?? 0 }.min() ?? filterVersion
     }
 
@@ -100,9 +127,11 @@ final class NodeUpdates: SessionObserver {
 
     func changed(node run: UInt64) {
         defer { awaitedVersion = 0 }
+        if machine.nodes[run]?.isFenced == true { leaseEnd = time.now + Self.fencedLease }
         guard let state = machine.nodes[run], !state.isFenced, let node = nodes[run],
             node.registration.generation == state.registration.generation
         else { return hasMembershipChanged = true }
+        assert(state.registration.confirmed >= node.applied, "A node's batches are applied in order.")
         node.applied = state.registration.confirmed
         if awaitedVersion != 0 { node.barriers.append((node.applied, awaitedVersion)) }
     }

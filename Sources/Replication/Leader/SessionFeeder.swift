@@ -8,9 +8,6 @@ final class SessionFeeder {
     /// Bytes on their way to a node, above which its dropped messages are only counted.
     private static let maxDroppedBacklog = 16 << 20
 
-    /// A window of large messages ends at about this size.
-    private static let maxWindowBytes = 8 << 20
-
     /// Milliseconds between attempts to read a queue whose last read failed.
     private static let retryInterval: Int64 = 250
 
@@ -67,7 +64,8 @@ final class SessionFeeder {
     ) {
         let count = session.queue.count
         let isNext = count == 1 || session.queue[count - 2].position < session.feed.next
-        if isNext, session.status.isOnline, count <= session.status.window, session.queue.bytes <= Self.maxWindowBytes,
+        if isNext, session.status.isOnline, count <= session.status.window,
+            count == 1 || session.queue.bytes <= node.maxWindowBytes,
             session.endReason == nil, !node.isCongested, node.knows(session.epoch)
         {
             node.add(body: body, number: bodyNumber, for: session.status.shard)
@@ -144,8 +142,8 @@ final class SessionFeeder {
     private func fillWindow(of session: SessionState, on node: NodeConnection) -> Bool {
         let fed = session.queue.count(below: session.feed.next)
         guard fed < session.windowCount, let stored = session.stored else { return true }
-        var bytes = session.queue.bytes > Self.maxWindowBytes ? session.queue.bytes(ofFirst: fed) : 0
-        guard bytes < Self.maxWindowBytes else { return true }
+        var bytes = session.queue.bytes > node.maxWindowBytes ? session.queue.bytes(ofFirst: fed) : 0
+        guard bytes < node.maxWindowBytes else { return true }
         guard mayRead, !node.isCongested else { return false }
         var isCut = false
         let outcome = reader.read(stored, from: session.feed.next, limit: session.windowCount - fed) { message in
@@ -153,7 +151,7 @@ final class SessionFeeder {
             feed(session, position: message.position, QueueNote(rawValue: message.note), to: node)
             bytes += message.body.count
             isCut = node.isCongested
-            return !isCut && bytes < Self.maxWindowBytes
+            return !isCut && bytes < node.maxWindowBytes
         }
         switch outcome {
         case .end, .more: return !isCut
@@ -171,6 +169,7 @@ final class SessionFeeder {
 
     private func feed(_ session: SessionState, position: UInt64, _ note: QueueNote, to node: NodeConnection) {
         let status = session.status
+        assert(node.knows(session.epoch), "A holder gets a session before its messages.")
         session.feed.next = position + 1
         guard let reason = session.endReason else {
             return node.add(

@@ -13,6 +13,9 @@ final class SessionServer {
     /// Milliseconds in which a registered node has to greet a new leader, if its link is up or if it is down.
     private static let greetingTimeout: (up: Int64, down: Int64) = (3000, 1000)
 
+    /// Of the filters in an announcement.
+    private static let maxBroadcastBytes = 72 << 10
+
     private let machine: SessionMachine
     private let proposer: Proposer
     private unowned let postbox: any Postbox
@@ -46,7 +49,7 @@ final class SessionServer {
         (self.machine, self.proposer, self.consumer, self.logger) = (machine, proposer, consumer, logger)
         self.postbox = postbox
         self.delegate = delegate
-        updates = NodeUpdates(machine, feeder: SessionFeeder(machine, time: runtime))
+        updates = NodeUpdates(machine, time: runtime)
         updates.feeder.handleDamaged = { [unowned self] in handleDamaged($0, position: $1) }
         updates.isReachable = { [unowned postbox] run in
             postbox.peers.contains { $0.name.text == machine.nodes[run]?.registration.name }
@@ -95,7 +98,13 @@ final class SessionServer {
             return greetings[endpoint] = (hello, false)
         }
         guard let node = updates.nodes.values.first(where: { $0.endpoint == endpoint }) else { return }
-        if kind == .batch { proposer.propose(Array(body)) } else { node.report = NodeReport(&input) }
+        switch kind {
+        case .batch: proposer.propose(Array(body))
+        case .report: node.report = NodeReport(&input)
+        case .relay: updates.relay(Relay(&input), from: node)
+        case .unsentRequest: updates.add(UnsentRequest(&input))
+        default: assertionFailure("Only messages for the leader reach the server.")
+        }
     }
 
     func linkDown(_ endpoint: Endpoint) {
@@ -200,10 +209,19 @@ final class SessionServer {
             clusterID: clusterID, term: term, sequence: machine.position.sequence, isDiskFull: isDiskFull,
             isUpgrading: isUpgrading,
             upgraded: updates.nodes.values.filter { !$0.report.isUpgrading }.map(\.registration.name),
-            voters: voters)
+            voters: voters, broadcasts: largestBroadcasts)
         announced = (announcement, now)
         for endpoint in [.local] + postbox.peers.map({ Endpoint.peer(slot: $0.slot) }) {
             postbox.send(MessageKind.announcement.message(announcement.append), to: endpoint)
+        }
+    }
+
+    private var largestBroadcasts: [Broadcast] {
+        var room = Self.maxBroadcastBytes
+        return machine.broadcasts.sorted { ($0.sessions, $0.filter) > ($1.sessions, $1.filter) }.filter { broadcast in
+            guard broadcast.filter.utf8.count + 8 <= room else { return false }
+            room -= broadcast.filter.utf8.count + 8
+            return true
         }
     }
 

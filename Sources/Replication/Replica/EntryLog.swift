@@ -134,6 +134,7 @@ final class EntryLog: StateMachine {
             while state.start < sequence, state.taken.count > 0, let entry = state.entries.popFirst() {
                 state.start += 1
                 state.bytes -= entry.count
+                assert(state.taken.bytes >= entry.count, "Only taken entries are released.")
                 state.taken = (state.taken.count - 1, state.taken.bytes - entry.count)
             }
         }

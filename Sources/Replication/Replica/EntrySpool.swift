@@ -58,6 +58,7 @@ final class EntrySpool {
             throw .failed(operation: "pread", path: path, errno: result < 0 ? Int32(-result) : EIO)
         }
         readOffset += count
+        assert(readOffset <= writeOffset, "The spool is read no further than it is written.")
         return bytes
     }
 }

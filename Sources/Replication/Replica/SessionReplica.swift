@@ -19,6 +19,7 @@ final class SessionReplica {
     private(set) var failure: String?
     /// The store has lost data.
     private var isDamaged = false
+    private var isClosed = false
     let health = StoreHealth()
     private var damagedCopies = 0
     /// Set from when the store is found to be outdated until a copy has caught up.
@@ -66,8 +67,16 @@ final class SessionReplica {
     }
 
     func close() {
+        guard !exchange(&isClosed, with: true) else { return }
         machine.store.close()
         sync.take()?.wait()
+    }
+
+    /// Opens the store that has taken the place of a closed one. After a failure it can be called again.
+    func reopen() throws(StorageError) {
+        guard isClosed else { return }
+        (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
+        isClosed = false
     }
 
     /// The log is known to continue the store.
@@ -105,7 +114,7 @@ final class SessionReplica {
     func replaceStore(movingTo place: String) throws(StorageError) {
         close()
         try folder.move(folder.store, to: place)
-        (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
+        try reopen()
     }
 
     /// Continues with the store that has arrived in ``SessionFolder/copy``, if it is intact and the log continues it.
@@ -124,13 +133,15 @@ final class SessionReplica {
         }
         damagedCopies = 0
         close()
+        // If a read fails, the replica stays outdated and fetches another copy.
+        isDamaged = true
         do throws(StorageError) {
             try folder.move(folder.store, to: folder.replaced)
             try folder.move(folder.copy, to: folder.store)
-            (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
-            try acceptDamage()
-            try folder.remove(folder.replaced)
         } catch { return fail("\(error)") }
+        try reopen()
+        try folder.remove(folder.replaced)
+        try acceptDamage()
         hasCopy = continues(lineage, after: spool.start)
     }
 
@@ -182,6 +193,7 @@ final class SessionReplica {
             (spool, hasCopy) = (try EntrySpool(path: folder.spool, files: folder.files, after: after), false)
         }
         guard let spool else { return (after, []) }
+        assert(after <= spool.end, "The entries continue the spool without a gap.")
         try spool.append(Array(entries.dropFirst(Int(spool.end - after))))
         guard hasCopy else { return (after, []) }
         let next = (spool.start, try spool.take(maxBytes: 4 * Self.roundBytes))
@@ -194,6 +206,8 @@ final class SessionReplica {
 
     private func apply(_ entries: [[UInt8]], after: UInt64) throws(SessionMachine.Failure) -> UInt64? {
         let (before, oversized) = (machine.position.sequence, machine.oversizedCommands)
+        assert(entries.isEmpty || after <= before, "The entries continue the store without a gap.")
+        assert(entries.isEmpty || !isDamaged, "A damaged store applies nothing.")
         for (index, entry) in entries.enumerated() {
             try entry.withUnsafeBytes { bytes in
                 Result { () throws(SessionMachine.Failure) in

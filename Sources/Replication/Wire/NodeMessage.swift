@@ -2,17 +2,27 @@ import Buffers
 import Sessions
 
 /// What a node and the leader send each other on the lane `replication`. The first byte is the kind.
+///
+/// Version 0.2 ignores unknown kinds and trailing fields, but not unknown ``ShardEvent``s. `isExtended` in reports and
+/// announcements tells the later versions from it.
 enum MessageKind: UInt8 {
     // To the leader.
     case hello = 1
     case report = 2
     /// A ``LogEntry/batch(run:number:commands:)`` follows.
     case batch = 3
+    case relay = 4
+    case unsentRequest = 5
     // From the leader.
     case announcement = 16
     /// The generation that was fenced follows.
     case fenced = 17
     case update = 18
+    // Between any two nodes.
+    /// Asks whether a leader serves the receiver.
+    case probe = 19
+    /// A flag follows.
+    case probeAnswer = 20
 
     var isForLeader: Bool { rawValue < Self.announcement.rawValue }
 
@@ -68,13 +78,22 @@ struct NodeReport: Equatable {
     var isDiskFull = false
     /// It is importing the sessions of an earlier version.
     var isUpgrading = false
+    /// It reads the events that version 0.2 does not, and has reported the following fields.
+    var isExtended = true
+    /// It has not received all retained messages since it joined or started.
+    var lacksRetained = false
+    /// Its messages in memory are near their limit, so its sessions get small windows.
+    var isMemoryFull = false
+    /// Its strategy for shared groups needs ``ShardEvent/members(group:_:)``.
+    var wantsGroupMembers = false
 
     func append(to buffer: OutputBuffer) {
         buffer.append(littleEndian: filterVersion)
         buffer.append(flag: applied != nil)
         if let applied { buffer.append(littleEndian: applied) }
-        buffer.append(flag: isDiskFull)
-        buffer.append(flag: isUpgrading)
+        for flag in [isDiskFull, isUpgrading, lacksRetained, isMemoryFull, wantsGroupMembers] {
+            buffer.append(flag: flag)
+        }
     }
 }
 
@@ -83,6 +102,11 @@ extension NodeReport {
         self.init(
             filterVersion: input.integer(), applied: input.flag() ? input.integer() : nil, isDiskFull: input.flag(),
             isUpgrading: input.flag())
+        isExtended = !input.isAtEnd
+        guard isExtended else { return }
+        lacksRetained = input.flag()
+        isMemoryFull = input.flag()
+        wantsGroupMembers = input.flag()
     }
 }
 
@@ -100,12 +124,19 @@ struct Announcement: Equatable {
     var upgraded: [String]
     /// The cores that vote.
     var voters: [String]
+    var broadcasts: [Broadcast] = []
+    /// The leader handles the messages that version 0.2 does not.
+    var isExtended = true
 
     func append(to buffer: OutputBuffer) {
         for number in [clusterID, term, sequence] { buffer.append(littleEndian: number) }
         buffer.append(flag: isDiskFull)
         buffer.append(flag: isUpgrading)
         for names in [upgraded, voters] { buffer.append(list: names) { buffer.append(counted: $0) } }
+        buffer.append(list: broadcasts) { broadcast in
+            buffer.append(counted: broadcast.filter)
+            buffer.append(littleEndian: UInt32(clamping: broadcast.sessions))
+        }
     }
 }
 
@@ -114,6 +145,9 @@ extension Announcement {
         self.init(
             clusterID: input.integer(), term: input.integer(), sequence: input.integer(), isDiskFull: input.flag(),
             isUpgrading: input.flag(), upgraded: input.list { $0.text() }, voters: input.list { $0.text() })
+        isExtended = !input.isAtEnd
+        guard isExtended else { return }
+        broadcasts = input.list { Broadcast(filter: $0.text(), sessions: Int($0.integer(UInt32.self))) }
     }
 }
 

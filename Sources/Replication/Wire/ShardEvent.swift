@@ -23,6 +23,18 @@ package enum ShardEvent {
     /// - unfed: queued messages that the holder has not been fed. The other two are increments.
     case counts(epoch: UInt64, unfed: UInt32, enqueued: UInt32, dropped: UInt32)
     case discarded(count: UInt32, reason: UInt8)
+    // The next five are only for nodes whose report is extended.
+    /// Some node may not route yet by the subscriptions in this node's batches from that one on; `.max` if all do.
+    case unrouted(fromBatch: UInt64)
+    /// A group's persistent members have changed. An empty name stands for all groups.
+    case members(group: Bytes, GroupMembers)
+    /// A QoS 0 message of a session that is about to be granted.
+    case relayed(client: Bytes, QueueNote)
+    /// A message for an ``UnsentRequest``.
+    case unsent(epoch: UInt64, token: UInt64, position: UInt64, QueueNote)
+    /// Ends the answer to an ``UnsentRequest``.
+    /// - next: where the next request begins; `.max` at the queue's end.
+    case unsentEnd(epoch: UInt64, token: UInt64, next: UInt64)
     /// The node's batches up to this one are committed. Added by the node itself, like the next two.
     case confirmed(UInt64)
     /// A leader has begun to serve the node. Refusals of the previous one may be lost.
@@ -33,7 +45,7 @@ package enum ShardEvent {
     /// In the place of a shard's number.
     static let allShards = UInt8.max
 
-    func append(to buffer: OutputBuffer) {
+    package func append(to buffer: OutputBuffer) {
         func begin(_ kind: UInt8, _ number: UInt64) {
             buffer.append(kind)
             buffer.append(littleEndian: number)
@@ -87,6 +99,22 @@ package enum ShardEvent {
             buffer.append(12 as UInt8)
             buffer.append(littleEndian: count)
             buffer.append(reason)
+        case .unrouted(let batch): begin(16, batch)
+        case .members(let group, let members):
+            begin(17, bytes: group)
+            members.append(to: buffer)
+        case .relayed(let client, let note):
+            begin(18, bytes: client)
+            buffer.append(littleEndian: note.rawValue)
+        case .unsent(let epoch, let token, let position, let note):
+            begin(19, epoch)
+            buffer.append(littleEndian: token)
+            buffer.append(littleEndian: position)
+            buffer.append(littleEndian: note.rawValue)
+        case .unsentEnd(let epoch, let token, let next):
+            begin(20, epoch)
+            buffer.append(littleEndian: token)
+            buffer.append(littleEndian: next)
         case .confirmed(let number): begin(13, number)
         case .welcomed: buffer.append(15 as UInt8)
         case .fenced: buffer.append(14 as UInt8)
@@ -124,6 +152,14 @@ package enum ShardEvent {
         case 13: self = .confirmed(input.integer())
         case 15: self = .welcomed
         case 14: self = .fenced
+        case 16: self = .unrouted(fromBatch: input.integer())
+        case 17: self = .members(group: input.counted(), GroupMembers(&input))
+        case 18: self = .relayed(client: input.counted(), QueueNote(rawValue: input.integer()))
+        case 19:
+            self = .unsent(
+                epoch: input.integer(), token: input.integer(), position: input.integer(),
+                QueueNote(rawValue: input.integer()))
+        case 20: self = .unsentEnd(epoch: input.integer(), token: input.integer(), next: input.integer())
         default: return nil
         }
         if input.hasFailed { return nil }

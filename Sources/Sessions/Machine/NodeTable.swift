@@ -11,7 +11,7 @@ struct NodeTable {
         let known = state.nodes[registration.run]
         if let known, known.registration.generation > registration.generation { return }
         if let known, !known.isFenced, known.registration.generation == registration.generation { return }
-        var node = NodeState(registration: registration, registeredAt: state.position.sequence)
+        var node = NodeRecord(registration: registration, registeredAt: state.position.sequence)
         node.registration.confirmed = max(registration.confirmed, known?.registration.confirmed ?? 0)
         let earlier = state.nodes.filter { $0.value.registration.name == registration.name }.keys.sorted()
         for run in earlier { remove(run) }

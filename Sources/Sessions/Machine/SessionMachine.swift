@@ -39,7 +39,7 @@ package final class SessionMachine {
     package var store: DurableStore { state.store }
     package var position: MachinePosition { state.position }
     package var lastEpoch: UInt64 { state.lastEpoch }
-    package var nodes: [UInt64: NodeState] { state.nodes }
+    package var nodes: [UInt64: NodeRecord] { state.nodes }
     /// In no order, and with those that have ended and are being drained.
     package var sessions: some Collection<SessionState> { state.sessionsByEpoch.values }
     package var delayed: [[UInt8]: DelayedState] { state.delayed }
@@ -47,6 +47,18 @@ package final class SessionMachine {
     /// The exclusive or of the filters' digests.
     package var filterDigest: UInt64 { state.subscriptions.digest }
 
+    /// In no order.
+    package var broadcasts: [Broadcast] { state.subscriptions.broadcasts }
+    /// Rises when ``groupMembers`` may have changed.
+    package var groupVersion: UInt64 { state.subscriptions.groupVersion }
+    /// By `group/filter`. Takes time in proportion to the members of all groups.
+    package var groupMembers: [[UInt8]: GroupMembers] {
+        state.subscriptions.candidates.mapValues { GroupMembers($0, nodes: state.nodes) }
+    }
+    /// The online persistent members of the session's shared groups.
+    package func onlinePeers(of session: SessionState) -> [SessionState] {
+        state.subscriptions.onlinePeers(of: session)
+    }
     package func session(epoch: UInt64) -> SessionState? { state.sessionsByEpoch[epoch] }
 
     /// Commands that were skipped because no record of the store can hold them.

@@ -67,6 +67,7 @@ struct SessionTable {
         (session.status.shard, session.status.connection) = (holder.shard, 0)
         (state.sessionsByEpoch[session.epoch], state.sessionsByID[session.id]) = (session, session)
         try state.save(session)
+        state.subscriptions.noteConnectionChange(of: session)
         state.observer?.granted(session)
     }
 
@@ -79,6 +80,7 @@ struct SessionTable {
         try state.save(session)
         if before.connection != status.connection || before.isOnline != status.isOnline || before.shard != status.shard
         {
+            state.subscriptions.noteConnectionChange(of: session)
             state.observer?.reconnected(session)
         }
     }

@@ -43,7 +43,7 @@ final class MachineState {
     /// Numbers sessions and queues.
     var lastID: UInt64 = 0
     var lastRelease: UInt64 = 0
-    var nodes: [UInt64: NodeState] = [:]
+    var nodes: [UInt64: NodeRecord] = [:]
     var sessionsByID: [UInt64: SessionState] = [:]
     var sessionsByEpoch: [UInt64: SessionState] = [:]
     /// Without those that have ended.
@@ -137,7 +137,7 @@ final class MachineState {
     }
 }
 
-extension NodeState {
+extension NodeRecord {
     init(_ input: inout StoredReader) {
         self.init(registration: Registration(&input), isFenced: input.flag())
         registeredAt = input.integer()

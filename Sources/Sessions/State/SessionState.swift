@@ -33,6 +33,8 @@ package final class SessionState {
     var record: [UInt8] = []
     var origin: UInt64 = 0
     var subscriptions: [[UInt8]: StoredSubscription] = [:]
+    /// How many of them are to shared groups.
+    var sharedSubscriptions = 0
     /// Packet identifier → order of its PUBREC.
     var released: [UInt16: UInt64] = [:]
     var flows: Set<UInt16> = []
@@ -66,7 +68,7 @@ package final class SessionState {
 }
 
 /// A node as the machine knows it.
-package struct NodeState: Sendable {
+package struct NodeRecord: Sendable {
     /// Its `confirmed` is the last batch that was applied.
     package internal(set) var registration: Registration
     package internal(set) var isFenced = false

@@ -45,7 +45,7 @@ struct StateLoader {
         guard format == MachineState.format else {
             throw .unsupportedFormat(path: state.store.log.options.directory, version: UInt32(format))
         }
-        try Self.read(.nodes, of: state) { run, _, input in state.nodes[run] = NodeState(&input) }
+        try Self.read(.nodes, of: state) { run, _, input in state.nodes[run] = NodeRecord(&input) }
         try Self.read(.delayed, of: state) { _, key, input in
             let delayed = DelayedState(run: input.integer(), epoch: input.integer(), value: Array(input.rest))
             state.delayed[key] = delayed

@@ -74,6 +74,10 @@ final class SubscriptionIndex {
     private(set) var filters: [FilterKey: Int] = [:]
     /// The exclusive or of the filters' digests.
     private(set) var digest: UInt64 = 0
+    /// The filters outside groups that have at least ``Broadcast/minSessions``.
+    private var broadcastFilters: Set<FilterKey> = []
+    /// Rises when a group's members change, or the connection or holder of one.
+    private(set) var groupVersion: UInt64 = 0
 
     /// - Returns: the filter, if no session had it.
     func add(_ subscription: StoredSubscription, of session: SessionState) -> FilterKey? {
@@ -90,6 +94,7 @@ final class SubscriptionIndex {
             groups[name, default: []].insert((member, subscription.filter), at: (before ?? -1) + 1)
         }
         filters[key, default: 0] += 1
+        noteChange(of: key, in: session, by: 1)
         guard filters[key] == 1 else { return nil }
         digest ^= key.digest
         return key
@@ -109,10 +114,42 @@ final class SubscriptionIndex {
             if groups[name]?.isEmpty == true { groups[name] = nil }
         }
         filters[key, default: 1] -= 1
+        noteChange(of: key, in: session, by: -1)
         guard filters[key] == 0 else { return nil }
         filters[key] = nil
         digest ^= key.digest
         return key
+    }
+
+    private func noteChange(of key: FilterKey, in session: SessionState, by change: Int) {
+        if !key.group.isEmpty {
+            session.sharedSubscriptions += change
+            groupVersion += 1
+        } else if filters[key] ?? 0 >= Broadcast.minSessions {
+            broadcastFilters.insert(key)
+        } else if !broadcastFilters.isEmpty {
+            broadcastFilters.remove(key)
+        }
+    }
+
+    func noteConnectionChange(of session: SessionState) { if session.sharedSubscriptions > 0 { groupVersion += 1 } }
+
+    var broadcasts: [Broadcast] {
+        broadcastFilters.filter { $0.qos > 0 }.map { Broadcast(filter: $0.filter, sessions: filters[$0] ?? 0) }
+    }
+
+    /// By group, the members among which ``choose(_:from:)`` decides, in its order.
+    var candidates: [[UInt8]: [SessionState]] {
+        groups.mapValues { members in
+            let sessions = members.filter { $0.member.qos > 0 }.map(\.member.session)
+            return sessions.contains(where: \.status.isOnline) ? sessions.filter(\.status.isOnline) : sessions
+        }
+    }
+
+    /// The online members of the session's groups.
+    func onlinePeers(of session: SessionState) -> [SessionState] {
+        session.subscriptions.values.flatMap { groups[Self.name(of: FilterKey($0))] ?? [] }.map(\.member.session)
+            .filter(\.status.isOnline)
     }
 
     private static func name(of key: FilterKey) -> [UInt8] { Array("\(key.group)/\(key.filter)".utf8) }

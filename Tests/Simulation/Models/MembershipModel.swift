@@ -69,6 +69,8 @@ final class MembershipModel {
         var view = ClusterView(id: id, name: node.name, role: node.role)
         view.clusterID = cluster?.id ?? 0
         view.isSettled = target == nil
+        view.isDiscovering = discoveryAt != nil && target == nil
+        view.isJoining = target != nil
         view.isCurrent = isCurrent && node.role == .core
         view.isLeader = isLeader
         view.cores = known.cores.map { ConsensusMember(id: $0.id, name: $0.name, role: .voter) }

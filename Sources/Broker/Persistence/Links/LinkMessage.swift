@@ -32,7 +32,7 @@ struct LinkMessage {
     var username: Bytes?
     /// The shared group that a member is to be chosen of, as ``SharedGroup/name``; empty for all who subscribe.
     var group: Bytes
-    /// How many nodes have passed it on since a member was first chosen.
+    /// An encoded ``GroupHop``.
     var passes: UInt8
 
     /// Without publisher. Computed: an optional of a struct with an unowned reference that is nil reads as nil.

@@ -56,17 +56,19 @@ struct LinkReceiver {
     /// Another node has left the choice of a group's member to this one.
     private func deliverToGroup(_ view: MessageView, of message: LinkMessage, route: Route) {
         var publication = Publication()
+        let hop = GroupHop(encoded: message.passes)
         let group = route.groups.first { $0.group.name.withUnsafeBytes { compareBytes($0, message.group) == 0 } }
-        if let group, shard.groups.deliverToMember(view, &publication, group: group, client: message.clientID) {
+        if let group, shard.groups.deliverToMember(view, &publication, group: group, client: message.clientID, hop: hop)
+        {
             return
         }
         // The last member here has left meanwhile.
-        guard message.passes < Self.maxPasses, let group else {
+        guard hop.passes < Self.maxPasses, let group else {
             return shard.drops.dropped(view, reason: .noSubscribers)
         }
         shard.counters.messagesRedispatched.add(1)
         shard.groups.deliverToGroup(
-            view, &publication, group: group, client: message.clientID, passes: message.passes + 1)
+            view, &publication, group: group, client: message.clientID, passes: hop.passes + 1)
     }
 
     func receiveRetained(_ bytes: Bytes) {

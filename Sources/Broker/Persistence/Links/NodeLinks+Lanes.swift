@@ -52,6 +52,8 @@ extension NodeLinks {
         up.bitwiseOr(1 << UInt64(peer.slot), ordering: .acquiringAndReleasing)
         hasMetOthers.store(true, ordering: .relaxed)
         router.setReachable(peer.slot, true)
+        retainedSync.linkUp(peer)
+        _ = mesh.post(StateBatch.retainedHello.signal, to: slot, lane: .state)
         tellState(to: slot)
     }
 
@@ -71,6 +73,7 @@ extension NodeLinks {
         // At once for all routes; the entries are taken out afterwards.
         router.setReachable(peer.slot, false)
         endFollowing(peer.slot)
+        retainedSync.linkDown(peer)
         compareRetained(afterLossOf: peer.slot)
         guard var gone = peers[peer.slot] else { return }
         peers[peer.slot] = nil
@@ -90,7 +93,14 @@ extension NodeLinks {
                 reject(peer)
                 return
             }
+            if retainedSync.awaitsSilence(of: peer), !RetainedBatch.isLive(bytes) {
+                retainedSync.received(.retainedEntries, from: peer)
+            }
             deliver(bytes, lane: .state, from: peer.slot, to: peer.slot % shards.count)
+        case .retainedHello: retainedSync.received(.retainedHello, from: peer)
+        case .retainedStored: retainedSync.received(.retainedStored, from: peer)
+        // By way of the shard that stores the entries before it.
+        case .retainedEnd: shards[peer.slot % shards.count].execute { $0.hub.confirmRetained(of: peer, on: $0.shard) }
         case nil: break
         }
     }
@@ -139,9 +149,21 @@ extension NodeLinks {
                 "The clocks of this node and another one are more than a day apart: until they are set right, retained messages do not reach both.",
                 metadata: ["peer.name": "\(peer.name)"])
         }
-        guard !buckets.isEmpty else { return }
+        retainedSync.received(.retainedDigest, from: peer)
         let slot = peer.slot
         shards[slot % shards.count].execute { $0.add(ShardLinks.Replay(slot: slot, buckets: buckets)) }
+    }
+
+    private func confirmRetained(of peer: MeshPeer, on shard: Shard) {
+        // Refused entries are requested again, and another marker follows them.
+        let hasAll = !node.missesRetained.load(ordering: .relaxed)
+        retainedSync.receivedEnd(from: peer, hasAll: hasAll)
+        guard hasAll else { return }
+        let confirm: (Bool) -> Void = { [mesh] isStored in
+            guard isStored else { return }
+            _ = mesh.post(StateBatch.retainedStored.signal, to: peer.slot, lane: .state, association: peer.association)
+        }
+        if let persistence = shard.persistence { persistence.whenCommitted(confirm) } else { confirm(true) }
     }
 
     /// What came from the node in that slot is not what it should be. Any thread.

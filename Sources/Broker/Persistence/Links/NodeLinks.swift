@@ -28,6 +28,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
 
     let mesh: any MeshLinks
     let exclusives: ExclusiveLinks
+    let retainedSync: RetainedSync
     let services: NodeServices
     unowned(unsafe) let node: PersistentNode
     let router: Router
@@ -63,6 +64,8 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     /// The housekeeper's thread.
     private var nextComparison: Int64 = 0
     private var nextRetainedRequest: Int64 = 0
+    /// Whether the node had peers when the time of its sync was last recorded, and when that is due again.
+    private var syncRecord: (hasPeers: Bool, dueAt: Int64)?
     /// Between the wall clock and the monotonic one, in milliseconds, when they were looked at last.
     private var clockOffset: Int64
     /// A node has gone down since retained topics were last compared with all nodes.
@@ -73,6 +76,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     ) {
         self.mesh = mesh
         exclusives = ExclusiveLinks(mesh: mesh, services: services)
+        retainedSync = RetainedSync(conditions: services.conditions, time: services.runtime)
         self.services = services
         self.node = node
         router = node.router
@@ -263,6 +267,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
         if node.missesRetained.load(ordering: .relaxed), now >= nextRetainedRequest { requestRetained(now: now) }
         if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) { compareRetained() }
         lookAtClock(now: now)
+        noteRetainedSync(now: now)
         exclusives.timerTick(now: now)
         guard now >= nextComparison else { return }
         nextComparison = now + comparisonInterval
@@ -276,7 +281,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
 
     /// Retained messages of other nodes could not be stored here: once they can be, the others send again where this node differs.
     private func requestRetained(now: Int64) {
-        guard node.store?.log.admission.isEmpty ?? true else { return }
+        guard node.store?.log.admission.isEmpty ?? true, retainedSync.beginRequest() else { return }
         node.missesRetained.store(false, ordering: .relaxed)
         nextRetainedRequest = now + Self.retainedRequestInterval
         tellRetained()
@@ -285,6 +290,17 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     /// The others send what differs here.
     private func tellRetained() {
         if let digest = services.retained.digest(wall: wall) { _ = postToAll(digest) }
+    }
+
+    private func noteRetainedSync(now: Int64) {
+        retainedSync.timerTick()
+        guard let client = node.service?.client else { return services.retained.noteSynced(at: wall) }
+        guard client.state.contains(.served), retainedSync.isComplete else { return }
+        let others = client.memberCount - 1
+        if retainedSync.syncedPeers >= others { services.retained.noteSynced(at: wall) }
+        guard syncRecord.map({ $0.hasPeers != (others > 0) || now >= $0.dueAt }) ?? true else { return }
+        syncRecord = (others > 0, now + RetainedTables.syncRecordInterval)
+        node.recordRetainedSync(at: others > 0 ? wall : nil)
     }
 
     /// A clock that is set by so much was wrong, or is now.
@@ -308,9 +324,7 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     /// Exchanges digests with all nodes; both sides then send the buckets that differ.
     private func compareRetained() {
         tellRetained()
-        let request = OutputBuffer(capacity: 16)
-        request.append(StateBatch.retainedDigestRequest.rawValue)
-        _ = postToAll(request)
+        _ = postToAll(StateBatch.retainedDigestRequest.signal)
     }
 
     /// - Parameter buckets: what is left to be sent.

@@ -99,12 +99,12 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     }
 
     func forward(
-        _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, passes: UInt8
+        _ message: MessageView, _ publication: inout Publication, group: SharedGroup, to slot: Int, hop: GroupHop
     ) {
         // It is remembered until the node has had it.
         if message.traits.qos == 1 { unnumbered.append((slot, publication.copy(of: message), group.number)) }
         let isFull = write(to: slot) { outbox in
-            group.name.withUnsafeBytes { LinkMessage.append(message, group: $0, passes: passes, to: outbox) }
+            group.name.withUnsafeBytes { LinkMessage.append(message, group: $0, passes: hop.encoded, to: outbox) }
         }
         if isFull { post(slot) }
     }
@@ -287,7 +287,8 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
                 replays[index].buckets == nil
                 ? hub.postRouteChunk(to: slot)
                 : hub.postRetainedChunk(to: slot, &replays[index].buckets, wall: context.wall)
-            if isDone { replays.remove(at: index) }
+            guard isDone, replays.remove(at: index).buckets != nil else { continue }
+            _ = hub.mesh.post(StateBatch.retainedEnd.signal, to: slot, lane: .state, association: associations[slot])
         }
         guard !replays.isEmpty else { return }
         if isWaiting { shard.scheduler.wakeSoon() } else { shard.execute { _ in } }

@@ -12,6 +12,7 @@ final class CommandWriter {
 
     let commands = OutputBuffer(capacity: 4096)
     let client: SessionLogClient
+    let broadcasts: BroadcastPacer
     /// The number of the shard's last batch.
     private(set) var lastBatch: UInt64 = 0
     /// See ``Publish/epoch``.
@@ -30,7 +31,10 @@ final class CommandWriter {
     private var deferredSince: Int64 = 0
 
     init(client: SessionLogClient, strategy: SharedStrategy, context: ShardContext) {
-        (self.client, self.strategy, self.context) = (client, strategy, context)
+        self.client = client
+        self.strategy = strategy
+        self.context = context
+        broadcasts = BroadcastPacer(context: context)
     }
 
     var hasDeferred: Bool { acknowledgedCount > 0 }
@@ -109,6 +113,7 @@ final class CommandWriter {
             }
         } else {
             append(.publish(publish))
+            broadcasts.countMessage(on: message.topic)
         }
         return [.written, .logged]
     }
@@ -120,16 +125,11 @@ final class CommandWriter {
     }
 
     private func choice(in group: SharedGroup, for message: MessageView) -> (Publish.Choice, UInt32) {
-        // The high half of a hash, since the choice of this place has used its remainder.
-        switch strategy {
-        case .sticky: (.sticky, 0)
-        case .random: (.byTurn, .random(in: 0 ... .max, using: &context.random))
-        case .local: (.local, .random(in: 0 ... .max, using: &context.random))
-        case .hashTopic: (.byTurn, UInt32(topicHash(message.topic) >> 32))
-        case .hashClientID: (.byTurn, UInt32(topicHash(message.publisherName) >> 32))
-        case .roundRobin, .roundRobinPerGroup:
-            (.byTurn, UInt32(truncatingIfNeeded: group.nextStored.wrappingAdd(1, ordering: .relaxed).oldValue))
+        if let fixed = strategy.fixedChoice(topic: message.topic, client: message.publisherName) { return fixed }
+        guard strategy == .random || strategy == .local else {
+            return (.byTurn, UInt32(truncatingIfNeeded: group.nextStored.wrappingAdd(1, ordering: .relaxed).oldValue))
         }
+        return (strategy == .local ? .local : .byTurn, .random(in: 0 ... .max, using: &context.random))
     }
 
     /// - Parameter walSequence: of the shard's last commit to the node's own WAL.
@@ -138,5 +138,6 @@ final class CommandWriter {
         lastBatch = client.submit(commands, from: context.index, after: followsWAL ? walSequence : 0)
         commands.removeAll()
         followsWAL = false
+        broadcasts.didSubmit(batch: lastBatch)
     }
 }

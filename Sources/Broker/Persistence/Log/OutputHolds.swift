@@ -17,41 +17,59 @@ final class OutputHolds {
 
     private var local: Deque<Hold> = []
     private var logged: Deque<Hold> = []
+    /// Subscriptions, which also wait until all nodes route them. A silent node delays these, and no others.
+    private var routed: Deque<Hold> = []
     /// The shard's batches up to this one are committed.
     var confirmedBatch: UInt64 = 0
+    /// See ``ShardEvent/unrouted(fromBatch:)``.
+    var firstUnroutedBatch = UInt64.max
     /// All that is held in this tick waits for the session log, because rows of the tick's messages are in it.
     var awaitsSessionLog = false
+    /// A persistent session has subscribed in this tick.
+    var hasSubscribed = false
     /// Rows of this tick's messages were not stored, so nothing that is held in it may be acknowledged.
     var isTickRefused = false
 
+    private var routedBatch: UInt64 { min(confirmedBatch, max(1, firstUnroutedBatch) - 1) }
+
     /// The lowest sequence number of the WAL that something waits for.
     func awaitedSequence(above acknowledgeable: UInt64) -> UInt64? {
-        let firsts = (local.first?.walSequence ?? 0, logged.first?.walSequence ?? 0)
-        let (low, high) = (min(firsts.0, firsts.1), max(firsts.0, firsts.1))
-        return low > acknowledgeable ? low : high > acknowledgeable ? high : nil
+        func awaited(_ holds: Deque<Hold>) -> UInt64? {
+            holds.first.flatMap { $0.walSequence > acknowledgeable ? $0.walSequence : nil }
+        }
+        let (first, second, third) = (awaited(local), awaited(logged), awaited(routed))
+        return (first ?? second ?? third).map { min($0, second ?? .max, third ?? .max) }
     }
 
     /// - Parameter isLost: the session log is unavailable.
     func isReleasable(acknowledgeable: UInt64, isLost: Bool) -> Bool {
-        if let first = local.first, first.walSequence <= acknowledgeable { return true }
-        return logged.first.map { $0.walSequence <= acknowledgeable && ($0.batch <= confirmedBatch || isLost) } ?? false
+        func isDue(_ holds: Deque<Hold>, through batch: UInt64) -> Bool {
+            holds.first.map { $0.walSequence <= acknowledgeable && ($0.batch <= batch || isLost) } ?? false
+        }
+        return isDue(local, through: .max) || isDue(logged, through: confirmedBatch)
+            || isDue(routed, through: routedBatch)
     }
 
-    func endTick() { (awaitsSessionLog, isTickRefused) = (false, false) }
+    func endTick() { (awaitsSessionLog, hasSubscribed, isTickRefused) = (false, false, false) }
 
     /// Takes the output of a writer that is flushed after the shard's writes were committed.
     /// - Returns: false if it may be sent at once.
     func holdBack(_ writer: PacketWriter, wal: (sequence: UInt64, acknowledgeable: UInt64), batch: UInt64) -> Bool {
         if writer.isHeld, awaitsSessionLog { writer.hold(forSessionLog: true) }
         let isRefused = writer.isHeld && isTickRefused
-        let needsLog = writer.awaitsSessionLog && (batch > confirmedBatch || writer.heldCount > 0)
+        let released = writer.awaitsRouting ? routedBatch : confirmedBatch
+        let needsLog = writer.awaitsSessionLog && (batch > released || writer.heldCount > 0)
         guard isRefused || needsLog || writer.heldCount > 0 || wal.sequence > wal.acknowledgeable else {
             writer.cancelHold()
             return false
         }
         guard let output = writer.takeHeldOutput() else { return true }
         let hold = Hold(walSequence: wal.sequence, batch: batch, subject: .output(writer, output))
-        if isRefused { finish(hold, false) } else if needsLog { logged.append(hold) } else { local.append(hold) }
+        if isRefused {
+            finish(hold, false)
+        } else {
+            append(hold, needsLog: needsLog, needsRouting: writer.awaitsRouting)
+        }
         return true
     }
 
@@ -60,11 +78,13 @@ final class OutputHolds {
         let hold = Hold(walSequence: walSequence, batch: batch ?? 0, subject: .completion(completion))
         if isTickRefused {
             finish(hold, false)
-        } else if batch != nil {
-            logged.append(hold)
         } else {
-            local.append(hold)
+            append(hold, needsLog: batch != nil, needsRouting: hasSubscribed)
         }
+    }
+
+    private func append(_ hold: Hold, needsLog: Bool, needsRouting: Bool) {
+        if !needsLog { local.append(hold) } else if needsRouting { routed.append(hold) } else { logged.append(hold) }
     }
 
     /// - Parameters:
@@ -75,11 +95,18 @@ final class OutputHolds {
             local.removeFirst()
             finish(first, first.walSequence <= acknowledgeable)
         }
-        while let first = logged.first {
-            let (isWritten, isConfirmed) = (first.walSequence <= acknowledgeable, first.batch <= confirmedBatch)
-            guard isWritten && isConfirmed || !isWritten && hasWALFailed || !isConfirmed && isLogLost else { return }
-            logged.removeFirst()
-            finish(first, isWritten && isConfirmed)
+        /// Nil while it has to wait.
+        func outcome(of hold: Hold, through batch: UInt64) -> Bool? {
+            let (isWritten, isConfirmed) = (hold.walSequence <= acknowledgeable, hold.batch <= batch)
+            if isWritten, isConfirmed { return true }
+            return !isWritten && hasWALFailed || !isConfirmed && isLogLost ? false : nil
+        }
+        // In this order, because a writer's earlier output may be in an earlier queue.
+        while let isCommitted = logged.first.flatMap({ outcome(of: $0, through: confirmedBatch) }) {
+            finish(logged.removeFirst(), isCommitted)
+        }
+        while let isCommitted = routed.first.flatMap({ outcome(of: $0, through: routedBatch) }) {
+            finish(routed.removeFirst(), isCommitted)
         }
     }
 
@@ -90,9 +117,10 @@ final class OutputHolds {
         let holds = exchange(&logged, with: [])
         logged = holds.filter { $0.batch <= confirmedBatch }
         for hold in holds where hold.batch > confirmedBatch { finish(hold, false) }
+        for hold in exchange(&routed, with: []) { finish(hold, false) }
     }
 
-    func removeAll() { (local, logged) = ([], []) }
+    func removeAll() { (local, logged, routed) = ([], [], []) }
 
     private func finish(_ hold: Hold, _ isCommitted: Bool) {
         switch hold.subject {

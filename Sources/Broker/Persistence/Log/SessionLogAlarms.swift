@@ -27,6 +27,11 @@ final class SessionLogAlarms: Sendable {
             message: "only one core votes in the session log, so acknowledged messages are on its disk alone."
                 + " Next: keep that core running; sluice ctl cluster status shows whether the others are copying or have failed"
         ),
+        Condition(
+            name: "session_log_lagging", flag: .lagging, delay: 0,
+            message: "this core's session store is more than 10 seconds behind the leader's."
+                + " Next: stop no other core; check this one's disk, CPU and network; sluice ctl cluster status shows the lag"
+        ),
     ])
 
     init(_ alarms: AlarmTable, node: String) { (self.alarms, self.node) = (alarms, node) }

@@ -7,11 +7,23 @@ struct FedMessage {
     let target: QueueTarget?
 
     /// - Returns: nil if the bytes are no message.
-    init?(_ body: Bytes, _ note: QueueNote, withPublisher: Bool) {
+    init?(_ body: Bytes, _ note: QueueNote, withPublisher: Bool, sharing large: LargeMessages) {
         var input = StoredReader(body)
         target = note.isExtended ? QueueTarget(&input) : nil
         guard !input.hasFailed, let decoded = StoredMessageCodec.decode(input.rest) else { return nil }
-        message = withPublisher || target != nil ? decoded.makeMessage() : Message.make(copying: decoded.view)
+        let needsPublisher = withPublisher || target != nil
+        message = large.message(like: decoded.view, needsPublisher: needsPublisher) {
+            needsPublisher ? decoded.makeMessage() : Message.make(copying: decoded.view)
+        }
+        message.countAsWaiting()
+    }
+
+    /// Appends a message as the leader would feed it.
+    static func encode(_ queued: QueuedMessage, to body: OutputBuffer) -> QueueNote {
+        let target = QueueTarget(identifiers: [queued.identifiers.first] + (queued.identifiers.others ?? []))
+        if !target.fitsNote { target.append(to: body) }
+        withExtendedLifetime(queued.message) { StoredMessageCodec.append(queued.message.view, to: body) }
+        return QueueNote(qos: queued.qos, isRetained: queued.isRetained, target: target, size: body.count)
     }
 
     func queued(_ note: QueueNote) -> QueuedMessage {

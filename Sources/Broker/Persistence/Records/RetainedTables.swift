@@ -12,6 +12,11 @@ struct RetainedTables {
     /// Topic → stamp of a deletion that other nodes may not have heard of.
     private static let tombstones: UInt32 = 7
 
+    /// One entry: when a replicant last had its cluster's retained messages.
+    private static let syncTime: UInt32 = 11
+    /// Milliseconds between two updates of that entry.
+    static let syncRecordInterval: Int64 = 600_000
+
     let batch: StoreBatch
 
     /// What a node says of itself is not stored.
@@ -40,6 +45,41 @@ struct RetainedTables {
 
     func deleteTombstone(_ topic: Bytes) { batch.delete(topic, in: Self.tombstones) }
 
+    /// - Parameter wall: nil deletes the entry.
+    static func recordSync(at wall: Int64?, in store: DurableStore) throws(StorageError) {
+        let (batch, key) = (store.makeBatch(), OutputBuffer())
+        key.append(0 as UInt8)
+        defer { withExtendedLifetime(key) {} }
+        if let wall {
+            try batch.putState(key.bytes, in: syncTime) { $0.append(littleEndian: wall) }
+        } else {
+            batch.delete(key.bytes, in: syncTime)
+        }
+        try store.commit(batch)
+    }
+
+    /// A stopped replicant is not a member, so the cluster forgets deletions without it. After that long it deletes the
+    /// messages that it had from the cluster, and gets the current ones again. Blocks.
+    /// - Returns: whether it did.
+    static func dropOutdated(from store: DurableStore, now: Int64) throws(StorageError) -> Bool {
+        var syncedAt: Int64?
+        try store.forEach(inTable: syncTime) { _, value in
+            syncedAt = value.withUnsafeBytes { bytes in
+                var reader = StoredReader(bytes)
+                return reader.integer(Int64.self)
+            }
+        }
+        guard let syncedAt, now - syncedAt > RetainedReplica.tombstoneLife else { return false }
+        let batch = store.makeBatch()
+        try store.forEach(inTable: messages) { topic, value in
+            let receivedAt = value.withUnsafeBytes { StoredMessageCodec.decode($0)?.traits.receivedAt ?? 0 }
+            guard receivedAt <= syncedAt + syncRecordInterval else { return }
+            topic.withUnsafeBytes { batch.delete($0, in: messages) }
+        }
+        try store.commit(batch)
+        return true
+    }
+
     /// Fills the retained store at the start, and deletes what has expired. Blocks.
     static func restore(_ retained: RetainedStore, from store: DurableStore, now: Int64, logger: Logger)
         throws(StorageError)
@@ -64,7 +104,7 @@ struct RetainedTables {
                 return RetainedStamp(time: reader.integer(), origin: reader.integer())
             }
             topic.withUnsafeBytes {
-                if !retained.restoreDeletion(of: $0, stamp: stamp, wall: now) { batch.delete($0, in: tombstones) }
+                if !retained.restoreDeletion(of: $0, stamp: stamp) { batch.delete($0, in: tombstones) }
             }
         }
         try store.commit(batch)

@@ -22,7 +22,9 @@ struct EventDispatcher {
     private init(side: PersistentShard) { self.side = side }
 
     private mutating func message(_ note: QueueNote) -> FedMessage? {
-        if decoded == nil { decoded = FedMessage(body, note, withPublisher: side.core.rules.needsPublisher) }
+        if decoded == nil {
+            decoded = FedMessage(body, note, withPublisher: side.core.rules.needsPublisher, sharing: side.largeMessages)
+        }
         return decoded
     }
 
@@ -46,7 +48,18 @@ struct EventDispatcher {
             session.statistics.enqueued += Int(enqueued)
             session.statistics.countDropped(.queueFull, Int(dropped))
             if session.retainedBacklog.hasOthers { shard.delivery.sendQueued(of: session) }
-        case .confirmed(let batch): side.holds.confirmedBatch = batch
+        case .confirmed(let batch):
+            side.holds.confirmedBatch = batch
+            side.writer.broadcasts.confirm(through: batch)
+        case .unrouted(let batch): side.holds.firstUnroutedBatch = batch
+        case .members(let group, let members): shard.groups.setStoredMembers(members, of: group)
+        case .relayed(let client, let note):
+            guard let queued = message(note)?.queued(note) else { return shard.counters.storageLost.add(1) }
+            side.relay.receive(queued, for: String(decoding: client, as: UTF8.self))
+        case .unsent(let epoch, let token, let position, let note):
+            side.sharedBacklogs.receive(message(note), note, position: position, epoch: epoch, token: token)
+        case .unsentEnd(let epoch, let token, let next):
+            side.sharedBacklogs.endStep(next: next, epoch: epoch, token: token)
         case .granted(let epoch, let image): holder.granted(epoch: epoch, image)
         case .grantedDelayed(let value):
             if let delayed = DelayedRecord.decode(value) {

@@ -15,6 +15,7 @@ final class SessionHolder {
     private let writer: CommandWriter
     private let requests: SessionRequests
     private let sender: SessionSender
+    private let relay: QueueRelay
     private unowned let node: PersistentNode
     private unowned let shard: Shard
     private(set) var sessions: [UInt64: Session] = [:]
@@ -25,8 +26,12 @@ final class SessionHolder {
     /// Those of them whose `client.disconnected` another node has raised.
     private var reportedLost: Set<ObjectIdentifier> = []
 
-    init(writer: CommandWriter, requests: SessionRequests, sender: SessionSender, node: PersistentNode, shard: Shard) {
+    init(
+        writer: CommandWriter, requests: SessionRequests, sender: SessionSender, relay: QueueRelay,
+        node: PersistentNode, shard: Shard
+    ) {
         (self.writer, self.requests, self.sender, context) = (writer, requests, sender, shard.context)
+        self.relay = relay
         self.node = node
         self.shard = shard
     }
@@ -213,6 +218,7 @@ final class SessionHolder {
                 position: InflightEntry.noPosition)
         }
         session.inflight.beginResend()
+        relay.restore(queueOf: session)
     }
 
     // MARK: Losses
@@ -226,6 +232,7 @@ final class SessionHolder {
             return writer.append(.handOver(epoch: 0, client: Array(client), to: holder))
         }
         if session.leavingWill.take() != nil { save(session) }
+        relay.send(queueOf: session, to: holder)
         writer.append(.handOver(epoch: epoch, client: Array(client), to: holder))
         drop(session)
     }
@@ -261,12 +268,13 @@ final class SessionHolder {
         if let client = session.writer, client.isHeld || client.heldCount > 0 {
             client.abandonOutput()
         } else {
-            session.connection?.close(reason: "takenover", code: .sessionTakenOver)
+            let code: ReasonCode = writer.client.state.contains(.cutOff) ? .useAnotherServer : .sessionTakenOver
+            session.connection?.close(reason: "takenover", code: code)
         }
         drop(session)
     }
 
-    /// Forgets a session that lives on elsewhere. Only the QoS 0 messages in its memory are lost.
+    /// Forgets a session that lives on elsewhere. QoS 0 messages that are still in its queue are dropped.
     private func drop(_ session: Session) {
         _ = release(session)
         session.will = nil

@@ -39,13 +39,13 @@ final class SessionSender {
     }
 
     private func canSend(_ entry: HeldSession.Entry, _ session: Session, _ client: PacketWriter) -> Bool {
-        !client.isClosed && client.hasRoom && session.hasWindow(on: client)
+        !client.isClosed && client.hasRoom(for: entry.message.message.byteCount) && session.hasWindow(on: client)
             && session.inflight.canAdd(HeldSession.packetIdentifier(entry.position))
     }
 
     /// Sends while the client has room. QoS 0 does not wait for the window. [MQTT-4.4.0-1] [MQTT-3.3.4-10]
     func sendQueued(of session: Session, _ held: HeldSession, to client: PacketWriter) {
-        while client.hasRoom, !client.isClosed {
+        while client.hasRoom(for: held.buffer.first?.message.message.byteCount ?? 1), !client.isClosed {
             if let retained = session.retainedBacklog.popUnacknowledged() {
                 delivery.transmit(QueuedMessage(retained), session: session, writer: client)
             } else if let entry = held.buffer.first, canSend(entry, session, client),

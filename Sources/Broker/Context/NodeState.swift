@@ -1,0 +1,82 @@
+import Synchronization
+
+/// What a node can promise its clients. Of several conditions that hold, the first is the node's state. It decides
+/// readiness, CONNECT, and whether the node publishes for the operator and for offline clients. [ADR-0036]
+package enum NodeState: String, CaseIterable, Comparable, Sendable {
+    /// It waits briefly for the other nodes, and accepts no connection yet.
+    case starting
+    /// It has an empty data directory, and has neither found its cluster nor founded one.
+    case discovering
+    /// It has not applied its cluster's rules, users and settings yet.
+    case joining
+    /// The session log serves other nodes, and not this one.
+    case cutOff = "cut_off"
+    /// It has not received all retained messages yet.
+    case syncing
+    case diskFailed = "disk_failed"
+    /// Its cluster has removed it, or was recovered without it.
+    case excluded
+    case left
+    case draining
+    /// `rules.require_valid` is set, and its rule files have been invalid since the start.
+    case invalidRules = "invalid_rules"
+    /// It has reached no other member since the start.
+    case isolated
+    /// Sessions are being imported into the session log.
+    case importing
+    /// A core whose session store is behind, or that does not vote yet.
+    case catchingUp = "catching_up"
+    /// It refuses what needs the session log. It stays ready, because all nodes may be in this state at once.
+    case noQuorum = "no_quorum"
+    case serving
+
+    /// What happens to a CONNECT. A drain's redirection comes before it.
+    package enum Admission: Sendable { case accept, wait, refuse }
+
+    package var isReady: Bool { self >= .noQuorum }
+
+    package var admission: Admission {
+        switch self {
+        case .discovering, .cutOff: .refuse
+        case .starting, .joining, .syncing: .wait
+        default: .accept
+        }
+    }
+
+    /// Its clients would reach nobody on other nodes, so `cluster.close_listeners` applies.
+    package var isOutsideCluster: Bool { [.discovering, .cutOff, .excluded, .left].contains(self) }
+
+    package static func < (left: NodeState, right: NodeState) -> Bool { left.rank < right.rank }
+
+    fileprivate var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+}
+
+/// The conditions that hold for a node's broker, each set by its owner. Thread-safe.
+package final class NodeConditions: Sendable {
+    private static let states = NodeState.allCases
+
+    private let bits = Atomic<UInt32>(1 << NodeState.serving.rank)
+
+    /// One atomic load.
+    package var state: NodeState { Self.states[bits.load(ordering: .acquiring).trailingZeroBitCount] }
+
+    /// In order, and with ``NodeState/serving`` last.
+    package var all: [NodeState] {
+        let bits = bits.load(ordering: .acquiring)
+        return Self.states.filter { bits & 1 << $0.rank != 0 }
+    }
+
+    /// Changes the conditions in one step.
+    func set(_ changes: KeyValuePairs<NodeState, Bool>) {
+        var (mask, value): (UInt32, UInt32) = (0, 0)
+        for (condition, holds) in changes {
+            assert(condition != .serving, "Serving is the absence of other conditions.")
+            mask |= 1 << condition.rank
+            if holds { value |= 1 << condition.rank }
+        }
+        var current = bits.load(ordering: .relaxed)
+        while case (false, let seen) = bits.compareExchange(
+            expected: current, desired: current & ~mask | value, ordering: .acquiringAndReleasing)
+        { current = seen }
+    }
+}

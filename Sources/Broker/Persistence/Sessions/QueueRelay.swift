@@ -1,0 +1,66 @@
+import Buffers
+import Replication
+import Sessions
+import Topics
+
+/// Takes a persistent session's queued QoS 0 messages along when its client returns through another node. They are only
+/// in the holder's memory, and travel through the leader ahead of the grant. Confined to its shard.
+final class QueueRelay {
+    private static let batchBytes = 256 << 10
+    /// Milliseconds for which received messages wait for their session.
+    private static let timeout: Int64 = 10_000
+    private static let dropReason = DropReason.sessionReplaced
+
+    private let context: ShardContext
+    private let client: SessionLogClient
+    private let delivery: Delivery
+    private var received: [ByteString: (messages: [QueuedMessage], at: Int64)] = [:]
+
+    init(client: SessionLogClient, delivery: Delivery, context: ShardContext) {
+        self.context = context
+        self.client = client
+        self.delivery = delivery
+    }
+
+    /// Messages of shared groups stay in the queue, and go to other members.
+    func send(queueOf session: Session, to holder: Holder) {
+        let messages = session.queue.take(.max) { $0.qos == 0 && $0.identifiers.sharedGroup == 0 }
+        guard !messages.isEmpty else { return }
+        let (events, body) = (OutputBuffer(), OutputBuffer())
+        var count = 0
+        for (index, queued) in messages.enumerated() {
+            let note = FedMessage.encode(queued, to: body)
+            ShardEvent.body(body.bytes).append(to: events)
+            withBytes(session.clientID) { ShardEvent.relayed(client: $0, note).append(to: events) }
+            body.removeAll()
+            count += 1
+            guard events.count >= Self.batchBytes || index == messages.count - 1 else { continue }
+            let relay = Relay(
+                events.bytes, count: count, to: holder, from: context.index, dropReason: UInt8(Self.dropReason.rawValue)
+            )
+            if !client.send(relay) { context.counters.countDropped(Self.dropReason, count) }
+            events.removeAll()
+            count = 0
+        }
+    }
+
+    func receive(_ message: QueuedMessage, for clientID: String) {
+        message.message.countAsWaiting()
+        received[ByteString(clientID), default: ([], context.now)].messages.append(message)
+    }
+
+    /// The session has been granted to this shard.
+    func restore(queueOf session: Session) {
+        guard !received.isEmpty else { return }
+        for message in received.removeValue(forKey: ByteString(session.clientID))?.messages ?? [] {
+            delivery.enqueue(message, in: session)
+        }
+    }
+
+    func timerTick() {
+        for (clientID, entry) in received where context.now - entry.at >= Self.timeout {
+            context.counters.countDropped(Self.dropReason, entry.messages.count)
+            received[clientID] = nil
+        }
+    }
+}

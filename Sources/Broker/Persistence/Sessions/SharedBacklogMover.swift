@@ -1,0 +1,116 @@
+import Buffers
+import Replication
+import Sessions
+import Topics
+
+/// Moves shared groups' messages from offline persistent sessions to online members, in steps that the leader paces. A
+/// message's removal and its new publication are in one batch. Confined to its shard.
+final class SharedBacklogMover {
+    /// Milliseconds after which a request is repeated, because a new leader does not know it.
+    private static let requestTimeout: Int64 = 2000
+
+    /// One pass over a session's queue.
+    private final class Pass {
+        let session: Session
+        let held: HeldSession
+        /// The pass ends with the client's next connection.
+        let connection: UInt32
+        /// Nil until the first request; `.max` at the queue's end.
+        var position: UInt64?
+        /// Another pass follows.
+        var repeats = false
+        var request: (token: UInt64, sentAt: Int64)?
+        /// The batch with the last step's removals; `.max` until it is submitted.
+        var awaitedBatch: UInt64 = 0
+
+        init(_ session: Session, _ held: HeldSession) {
+            self.session = session
+            self.held = held
+            connection = held.connection
+        }
+    }
+
+    private unowned let side: PersistentShard
+    private let context: ShardContext
+    /// By epoch.
+    private var passes: [UInt64: Pass] = [:]
+    private var lastToken: UInt64 = 0
+
+    init(side: PersistentShard) {
+        self.side = side
+        context = side.context
+    }
+
+    func begin(_ session: Session, _ held: HeldSession) {
+        if let pass = passes[held.epoch], isValid(pass) { return pass.repeats = true }
+        let pass = Pass(session, held)
+        pass.awaitedBatch = side.writer.lastBatch
+        passes[held.epoch] = pass
+        advance(pass)
+    }
+
+    func timerTick() { for pass in passes.values { advance(pass) } }
+
+    /// The session is on this shard, and has been offline since the pass began.
+    private func isValid(_ pass: Pass) -> Bool {
+        side.holder.sessions[pass.held.epoch] === pass.session && pass.held.connection == pass.connection
+    }
+
+    private func advance(_ pass: Pass) {
+        guard passes[pass.held.epoch] === pass else { return }
+        guard isValid(pass) else { return passes[pass.held.epoch] = nil }
+        guard side.holds.confirmedBatch >= pass.awaitedBatch,
+            pass.request.map({ context.now - $0.sentAt >= Self.requestTimeout }) ?? true
+        else { return }
+        if pass.position == .max {
+            guard exchange(&pass.repeats, with: false) else { return passes[pass.held.epoch] = nil }
+            pass.position = nil
+        }
+        let position = pass.position ?? 0
+        lastToken += 1
+        let request = UnsentRequest(
+            epoch: pass.held.epoch, token: lastToken, from: position, maxMessages: context.settings.queueLimits.messages
+        )
+        pass.position = position
+        pass.request = side.writer.client.send(request) ? (lastToken, context.now) : nil
+    }
+
+    private func pass(epoch: UInt64, token: UInt64) -> Pass? {
+        passes[epoch].flatMap { $0.request?.token == token && isValid($0) ? $0 : nil }
+    }
+
+    func receive(_ fed: FedMessage?, _ note: QueueNote, position: UInt64, epoch: UInt64, token: UInt64) {
+        guard let pass = pass(epoch: epoch, token: token) else { return }
+        // The log might take the removal and refuse the message. The timer asks again.
+        let state = side.writer.client.state
+        guard !state.refusesWrites, !state.contains(.behind) else { return pass.request = nil }
+        pass.position = position + 1
+        // QoS 1 moves even if it counts as sent, as all that was fed to a lost node does. The client may have a QoS 2
+        // message that was sent. [MQTT-4.8.2-5]
+        guard note.qos == 1 || position >= pass.held.sentBelow, let fed,
+            let filter = fed.target.flatMap({ SharedFilter(String(decoding: $0.sharedFilter, as: UTF8.self)) }),
+            let group = side.node.router.sharedGroup(filter), group.hasOnlineMember
+        else { return }
+        if position < pass.held.sentBelow { pass.held.resend.removeAll { $0.position == position } }
+        side.writer.append(.acknowledge(epoch: epoch, position..<position + 1))
+        guard fed.message.traits.expiresAt > context.wall else {
+            return side.core.drops.dropped(fed.queued(note), session: pass.session, reason: .expired)
+        }
+        // If another node has taken the session meanwhile, neither command counts.
+        side.writer.flowEpoch = epoch
+        side.core.groups.redispatch(fed.message, to: group)
+        side.writer.flowEpoch = 0
+    }
+
+    func endStep(next: UInt64, epoch: UInt64, token: UInt64) {
+        guard let pass = pass(epoch: epoch, token: token) else { return }
+        let hasMoved = !side.writer.commands.isEmpty && next != .max
+        pass.position = next
+        pass.request = nil
+        pass.awaitedBatch = .max
+        side.whenCommitted { [unowned self] isCommitted in
+            pass.awaitedBatch = isCommitted && hasMoved ? 0 : side.writer.lastBatch
+            if hasMoved { advance(pass) }
+        }
+    }
+}
