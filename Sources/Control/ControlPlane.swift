@@ -21,6 +21,7 @@ package final class ControlPlane: Sendable {
     let archive: LocalArchive
     let jobs = JobTable()
     let bufferLoads = BufferLoadReporter()
+    let listenerGate = ListenerGate()
     let dataDirectory: String
     let logger: Logger
     private let peers: PeerOperations?
@@ -53,13 +54,16 @@ package final class ControlPlane: Sendable {
     package func start() {
         monitor.start()
         peers?.serve(self)
-        if cluster != nil { bufferLoads.start(self) }
+        guard cluster != nil else { return }
+        bufferLoads.start(self)
+        listenerGate.start(self)
     }
 
     /// Waits for the operations that other nodes have asked for.
     package func stop() {
         monitor.stop()
         bufferLoads.stop()
+        listenerGate.stop()
         jobs.stop()
         peers?.stop()
         archive.stop()
@@ -79,7 +83,7 @@ package final class ControlPlane: Sendable {
         return try MessageTail(node, filter: filter)
     }
 
-    package var readiness: Readiness { Readiness(node, rules, evacuation) }
+    package var readiness: Readiness { Readiness(node, rules, evacuation, discovery) }
 
     /// Checks the caller's permission, runs the operation on this node, and audits a change.
     package func run<Request, Response>(

@@ -1,45 +1,61 @@
 import Broker
-import Replication
+import Cluster
 
-/// Whether load balancers and supervisors should send clients to this node.
+/// The node's state, with the conditions that the broker does not know of, and whether load balancers and supervisors
+/// should send clients to it.
 ///
 /// A lost quorum or a full disk does not count: all nodes might then refuse at once, and clients that fetch their
 /// messages free space. A failed disk counts, because only a restart helps. Not having reached another node counts only
 /// for a minute, because a supervisor may start the second node only when the first is ready.
 package struct Readiness {
-    /// One phrase per reason against.
-    package let problems: [String]
     private static let startupMilliseconds: Int64 = 60_000
 
-    package var isReady: Bool { problems.isEmpty }
+    /// In order.
+    let conditions: [NodeState]
+    /// One phrase per reason against. Without secrets or file contents, because this needs no credential.
+    package let problems: [String]
 
-    init(_ node: BrokerNode, _ rules: RuleDeployment, _ evacuation: Evacuation) {
-        var problems: [String] = []
-        if let reason = evacuation.status.unavailability { problems.append(reason) }
-        if !node.conditions.state.isReady { problems.append("it is starting, and waits for other nodes") }
-        if node.sessionLog?.client.state.contains(.upgrading) == true {
-            problems.append("the sessions of the previous version are being imported")
+    var state: NodeState { conditions.first ?? .serving }
+    package var isReady: Bool { state.isReady }
+
+    init(_ node: BrokerNode, _ rules: RuleDeployment, _ evacuation: Evacuation, _ discovery: ClusterDiscovery?) {
+        var found = Dictionary(uniqueKeysWithValues: node.conditions.all.map { ($0, Self.phrase(for: $0)) })
+        let (drain, cluster) = (evacuation.status, evacuation.cluster)
+        if drain.hasLeft { found[.left] = Self.phrase(for: .left) }
+        if drain.isDraining { found[.draining] = Self.phrase(for: .draining) }
+        if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
+        if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
+        if let cluster, cluster.hasOthers, !node.hasMetOthers {
+            let isStarting = node.uptimeMilliseconds < Self.startupMilliseconds
+            found[.isolated] = cluster.refusal ?? (isStarting ? Self.phrase(for: .isolated) : nil)
         }
-        if node.hasStorageFailed {
-            problems.append("its disk has failed: it answers nothing that has to be stored until it starts again")
+        if let failure = discovery?.failure {
+            found[.isolated] = "it is on its own and can't join the others: \(failure)"
         }
-        // Without details, because this needs no credential.
-        if rules.awaitsValidFiles {
-            problems.append("its rule files have been wrong since its start, and rules.require_valid is set")
+        if let exclusion = cluster?.exclusion {
+            found[.excluded] = "\(Self.phrase(for: .excluded)): \(exclusion.explanation)"
         }
-        if let cluster = evacuation.cluster, cluster.hasOthers, !node.hasMetOthers {
-            if let refusal = cluster.refusal {
-                problems.append(refusal)
-            } else if node.uptimeMilliseconds < Self.startupMilliseconds {
-                problems.append("it has not reached any other node of its cluster since its start")
-            }
+        conditions = found.keys.sorted()
+        problems = conditions.filter { !$0.isReady }.compactMap { found[$0] }
+    }
+
+    static func phrase(for state: NodeState) -> String {
+        switch state {
+        case .starting: "it is starting, and waits for other nodes"
+        case .discovering: "its data directory is new, and it has not joined or founded its cluster yet"
+        case .joining: "it is joining its cluster"
+        case .cutOff: "it is cut off from the session log's leader"
+        case .syncing: "it is receiving the retained messages"
+        case .diskFailed: "its disk has failed: it answers nothing that has to be stored until it starts again"
+        case .excluded: "its cluster refuses it"
+        case .left: "the node has left its cluster"
+        case .draining: "the node's clients are sent to other nodes"
+        case .invalidRules: "its rule files have been wrong since its start, and rules.require_valid is set"
+        case .isolated: "it has not reached any other node of its cluster since its start"
+        case .importing: "the sessions of the previous version are being imported"
+        case .catchingUp: "its session store is catching up with the other cores'"
+        case .noQuorum: "the session log is unavailable"
+        case .serving: "it is serving"
         }
-        if let failure = evacuation.cluster?.discoveryFailure {
-            problems.append("it is on its own and can't join the others: \(failure)")
-        }
-        if let exclusion = evacuation.cluster?.exclusion {
-            problems.append("its cluster refuses it: \(exclusion.explanation)")
-        }
-        self.problems = problems
     }
 }

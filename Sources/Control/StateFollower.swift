@@ -45,6 +45,16 @@ final class StateFollower: Sendable {
         handler.withLock { $0 }?.apply(state)
     }
 
+    /// Applies the newest state, and waits for that for at most five seconds.
+    func flush() {
+        let done = DispatchSemaphore(value: 0)
+        queue.async {
+            self.refresh()
+            done.signal()
+        }
+        _ = done.wait(timeout: .now() + .seconds(5))
+    }
+
     /// Refreshes after a delay, unless that is scheduled already.
     func retry(after delay: Duration = .seconds(1)) {
         guard !isRetryScheduled.exchange(true, ordering: .relaxed) else { return }

@@ -38,6 +38,7 @@ final class RunningCluster: Sendable {
         let shown: MeshCertificate
         do {
             shown = try Self.certificate(settings, directory: directory, name: NodeName(name))
+            try storage.markIfNew()
             let (identity, _) = try storage.identity()
             var options = MeshOptions(
                 name: NodeName(name), listen: MeshAddress(host: bind.host, port: bind.port),
@@ -62,15 +63,7 @@ final class RunningCluster: Sendable {
         self.node = node
         broker.sessionLog?.join(
             MeshCluster(node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes, logger: logger))
-        mesh.observe { [weak node] event in
-            switch event {
-            case .heard(let hello): node?.heard(hello)
-            case .refusedBy(let name, let refusal): node?.refused(by: name, refusal)
-            case .refused(let hello, .cookie): node?.refused(by: hello.name, .cookie)
-            case .refused(let hello, .version): node?.refused(by: hello.name, .version)
-            case .refused: break
-            }
-        }
+        mesh.observe { [weak node] in node?.handle($0) }
         node.observeExclusion { [weak broker] refusal in
             guard let refusal else {
                 broker?.alarms.deactivate(Self.exclusionAlarm)
@@ -86,9 +79,11 @@ final class RunningCluster: Sendable {
             let seeds = settings.seeds.compactMap { ClusterAddress($0) }
             mesh.resolve { [address] name in ClusterAddress.places(of: name.text, in: seeds, except: address) }
         }
-        discovery = try Self.seeds(settings, port: bind.port).map { seeds in
+        discovery = try Self.seeds(settings, port: bind.port).map { [alarms] seeds in
             ClusterDiscovery(
-                node, strategy: settings.discovery.rawValue, directory: directory, logger: logger, seeds: seeds)
+                node, strategy: settings.discovery.rawValue, directory: directory,
+                expectedCores: settings.expectedCores ?? (settings.discovery == .dns ? 1 : nil), logger: logger,
+                seeds: seeds, reportSplit: { alarms.updateSplit($0) })
         }
         if case .dns = settings.discovery, let discovery {
             mesh.resolve { [weak discovery] in discovery?.places(of: $0) ?? [] }
@@ -164,6 +159,7 @@ final class RunningCluster: Sendable {
     /// For that it has to be reached by the others already; the broker's lanes are owned when it runs.
     func open() throws {
         do { try node.start() } catch { throw Failure("the cluster: \(error)") }
+        if discovery?.isEnabled != true { node.endPending() }
         do { try mesh.start() } catch {
             stop()
             throw Failure("\(error); change cluster.listen")
@@ -186,13 +182,22 @@ final class RunningCluster: Sendable {
     /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
         let deadline = ContinuousClock.now + .milliseconds(Self.absenceMilliseconds)
-        while !(node.isCurrent && hasEnteredItself), !staysAlone, ContinuousClock.now < deadline { usleep(2000) }
+        while node.isPending || !(node.isCurrent && hasEnteredItself), !staysAlone, ContinuousClock.now < deadline {
+            usleep(2000)
+        }
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: deadline)
         guard !missing.isEmpty else { return }
         logger.warning(
             "Members can't be reached.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
+    }
+
+    /// Gives a node that is nearly ready a moment, so that it is ready when it says that it runs.
+    func awaitCatchUp(of broker: BrokerNode) {
+        let deadline = ContinuousClock.now + .seconds(2)
+        let transient: [NodeState] = [.joining, .syncing, .catchingUp] + (node.isPending ? [] : [.discovering])
+        while broker.conditions.all.contains(where: transient.contains), ContinuousClock.now < deadline { usleep(2000) }
     }
 
     /// A core on its own puts itself, and its cluster's name, into the state in the background. A replicant joins again.
@@ -202,8 +207,8 @@ final class RunningCluster: Sendable {
         return node.hasOthers || state.isMember(own.name) && state.clusterName == own.clusterName
     }
 
-    /// The cluster goes on without this node, and only an operator brings it back.
-    private var staysAlone: Bool { node.exclusion != nil && discovery == nil }
+    /// It waits for an operator, or for nodes that are not up.
+    private var staysAlone: Bool { discovery?.isWaiting ?? (node.exclusion != nil) }
 
     /// Between the end of the broker's clients and its own.
     func stop() {

@@ -69,10 +69,16 @@ struct RunningNode {
             configuration, node: node, store: cluster?.node.store, memberID: { cluster?.node.identity.id ?? 0 },
             load: { BrokerConfiguration.load(file: file, environment: .process(), shared: $0) }, logger: logger)
         self.settings = settings
+        cluster?.node.applyOnJoin {
+            settings.applyClusterState()
+            deployment.applyClusterState()
+            rules.applyClusterState()
+        }
         // Before the listeners open: a node that is drained lets nobody in.
         let evacuation = Evacuation(
             node, cluster: cluster?.node, dataDirectory: configuration.node.dataDirectory,
-            hasLeft: cluster?.discovery?.isEnabled == false, undelivered: { rules.active.undelivered.inMemory },
+            hasLeft: cluster?.discovery?.isEnabled == false, closesListeners: configuration.cluster.closesListeners,
+            undelivered: { rules.active.undelivered.inMemory },
             logger: logger
         )
         self.evacuation = evacuation
@@ -153,6 +159,7 @@ struct RunningNode {
         cluster?.awaitMembers(for: node, logger: logger)
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
+        cluster?.awaitCatchUp(of: node)
         // From here on there is something to bring to an end; the service that does so asks whether it was wanted before it listened.
         EarlyEnd.isWanted.store(false, ordering: .relaxed)
         for ending in [SIGTERM, SIGINT] { signal(ending) { _ in EarlyEnd.isWanted.store(true, ordering: .relaxed) } }
@@ -198,6 +205,9 @@ struct RunningNode {
         }
         if configuration.durability == .none {
             say("Nothing is stored: sessions, retained and delayed messages end with the process (durability: none).")
+        }
+        if node.conditions.all.contains(.discovering) {
+            say("It accepts no clients until it is in its cluster; sluice ctl cluster status shows what it waits for.")
         }
         if let cluster { say("Node \(configuration.node.name) waits for other nodes at \(cluster.address).") }
         say("Sluice \(sluiceVersion) is running now!")

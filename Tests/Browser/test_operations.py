@@ -3,8 +3,9 @@
 import pytest
 from playwright.sync_api import expect
 
-from support.cluster import name
+from support.cluster import is_listening, name, state
 from support.mqtt import Client, unique
+from support.waiting import holds_for, wait_for
 
 
 def test_kick_and_ban(nodes, tab):
@@ -45,6 +46,8 @@ def test_a_node_is_drained_and_removed(own_nodes, open_tab):
     tab.field("Type the node's name to confirm").fill(name(own_nodes[2]))
     tab.confirm("Remove")
     expect(tab.main).to_contain_text("2 of 2 core nodes")
+    wait_for(lambda: state(own_nodes[2]) in ("excluded", "cut_off"), what="that the node knows")
+    holds_for(lambda: not is_listening(own_nodes[2]), 1, "that its listeners are closed")
 
 
 def test_saving_is_disabled_without_a_quorum(own_nodes, open_tab):

@@ -39,9 +39,10 @@ function state(node) {
 /**
  * @param {string} operation
  * @param {ClusterNode} node
+ * @param {object} [body]
  */
-async function runOn(operation, { node }) {
-  await post(`operations/${operation}${queryString({ node })}`);
+async function runOn(operation, { node }, body) {
+  await post(`operations/${operation}${queryString({ node })}`, body);
   status.refresh();
 }
 
@@ -50,7 +51,7 @@ function drain(node) {
   confirm({
     title: t("Drain {node}", { node: node.node }),
     verb: t("Drain"),
-    action: () => runOn("node.drain", node),
+    action: () => runOn("node.drain", node, { close_listeners: true }),
     content: h(
       "p",
       {},

@@ -1,46 +1,64 @@
+import Buffers
 import Dispatch
 import Glibc
 package import Logging
 import Synchronization
 
-/// Lets a node that is on its own join others by itself, and tries until it works. [EMQX: cluster.discovery_strategy]
+/// Finds a node's cluster. A node on its own joins one, or founds it with the expected cores. A member keeps probing, to
+/// find members that have moved and to notice a second cluster. [EMQX: cluster.discovery_strategy]
 ///
-/// Thread-safe.
-package final class ClusterDiscovery: Sendable {
-    private struct State {
-        var isEnabled = true
-        var isStopped = false
-        /// What the last try came to.
-        var lastResult = "not tried yet"
-        /// Where nodes may be, looked up while members of the cluster are missing.
-        var places: [ClusterAddress] = []
-    }
-
+/// `@unchecked Sendable`: `prober` and `nextSplitCheck` belong to the queue, and `state` is under its lock.
+package final class ClusterDiscovery: @unchecked Sendable {
     /// Addresses at which nodes may be; may block.
     package typealias Seeds = @Sendable () throws(DiscoveryFailure) -> [String]
 
-    private static let pauseMilliseconds = 2000
+    private struct State {
+        var isEnabled = true
+        var isStopped = false
+        var lastResult = "not tried yet"
+        /// The last attempt has found nothing that would end the node's waiting soon.
+        var isWaiting = false
+        var failure: String?
+        /// Where nodes may be.
+        var places: [ClusterAddress] = []
+    }
 
+    /// Milliseconds between attempts: of a pending node while the expected cores may be starting, and otherwise.
+    private static let interval = (pending: 200, other: 2000)
+    private static let startupTime: Int64 = 60_000
+    private static let splitCheckInterval: Int64 = 4000
+
+    package let strategy: String
     private let node: ClusterNode
     private let seeds: Seeds
+    private let expectedCores: Int?
+    private let reportSplit: @Sendable (_ otherNodes: [String]) -> Void
     private let logger: Logger
     private let queue = DispatchQueue(label: "discovery")
     private let state = Mutex(State())
-    /// There while discovery is switched off: that outlives a restart.
+    /// Exists while discovery is disabled, so that this outlives a restart.
     private let switchFile: String
-    package let strategy: String
+    private let startedAt = MonotonicClock.milliseconds
+    private var prober: SeedProber
+    private var nextSplitCheck: Int64 = 0
 
     /// - Parameters:
-    ///   - directory: where the node keeps what it has to remember.
-    ///   - seeds: asked anew for each try.
+    ///   - directory: the node's data directory.
+    ///   - expectedCores: how many it takes to found a cluster; nil for all seeds.
+    ///   - seeds: called for each attempt.
+    ///   - reportSplit: gets the nodes that have answered from a second cluster; none if there is only one.
     package init(
-        _ node: ClusterNode, strategy: String, directory: String, logger: Logger, seeds: @escaping Seeds
+        _ node: ClusterNode, strategy: String, directory: String, expectedCores: Int?, logger: Logger,
+        seeds: @escaping Seeds, reportSplit: @escaping @Sendable (_ otherNodes: [String]) -> Void
     ) {
         self.node = node
-        switchFile = directory + "/discovery-off"
         self.strategy = strategy
+        self.expectedCores = expectedCores
         self.seeds = seeds
+        self.reportSplit = reportSplit
         self.logger = logger
+        switchFile = directory + "/discovery-off"
+        prober = SeedProber(node)
         if access(switchFile, F_OK) == 0 { setEnabled(false) }
     }
 
@@ -48,128 +66,160 @@ package final class ClusterDiscovery: Sendable {
 
     package func stop() { state.withLock { $0.isStopped = true } }
 
-    /// After a node has left by hand it stays alone until this is said again.
+    /// A node whose discovery is disabled stays on its own, and serves even if it was pending.
     package func setEnabled(_ isEnabled: Bool) {
         if isEnabled {
             unlink(switchFile)
+        } else if case let descriptor = open(switchFile, O_CREAT | O_WRONLY | O_CLOEXEC, 0o600), descriptor >= 0 {
+            close(descriptor)
         } else {
-            let descriptor = open(switchFile, O_CREAT | O_WRONLY | O_CLOEXEC, 0o600)
-            if descriptor >= 0 {
-                close(descriptor)
-            } else {
-                logger.warning(
-                    "Discovery is off until the node is started again: that could not be written down.",
-                    metadata: ["cluster.file": "\(switchFile)", "errno": "\(errno)"])
-            }
+            logger.warning(
+                "Cannot store that discovery is disabled; it is enabled again at the next start.",
+                metadata: ["cluster.file": "\(switchFile)", "errno": "\(errno)"])
         }
         state.withLock { state in
-            guard state.isEnabled != isEnabled else { return }
-            state.isEnabled = isEnabled
+            guard exchange(&state.isEnabled, with: isEnabled) != isEnabled else { return }
             state.lastResult = isEnabled ? "not tried yet" : "switched off"
         }
+        node.setWithdrawn(!isEnabled)
+        if !isEnabled { node.endPending() }
     }
 
-    /// Where a member may be that is missed.
+    /// Where a member that is down may be.
     package func places(of name: NodeName) -> [MeshAddress] {
         ClusterAddress.places(of: name.text, in: state.withLock { $0.places }, except: node.options.address)
     }
 
     package var isEnabled: Bool { state.withLock { $0.isEnabled } }
-
     package var lastResult: String { state.withLock { $0.lastResult } }
+    /// The node is pending, and nothing that discovery has found will change that soon.
+    package var isWaiting: Bool { node.isPending && state.withLock { $0.isWaiting } }
+    /// Why the node is on its own although it has found others.
+    package var failure: String? { node.hasOthers ? nil : state.withLock { $0.failure } }
 
     private func run() {
-        let isStopped = state.withLock { $0.isStopped }
-        guard !isStopped else { return }
-        attempt()
-        queue.asyncAfter(deadline: .now() + .milliseconds(Self.pauseMilliseconds)) { self.run() }
+        guard !state.withLock({ $0.isStopped }) else { return }
+        // A replicant that was removed while it was down has nothing of its own to lose.
+        let isRemoved = node.options.role == .replicant && node.exclusion != nil
+        if node.identity.joining.isEmpty, isRemoved || !node.hasOthers { findCluster() } else { watchCluster() }
+        let isUrgent = node.isPending && failure == nil && MonotonicClock.milliseconds - startedAt < Self.startupTime
+        queue.asyncAfter(deadline: .now() + .milliseconds(isUrgent ? Self.interval.pending : Self.interval.other)) {
+            self.run()
+        }
     }
 
-    private func attempt() {
-        // A replicant that was removed while it was away has nothing of its own to lose.
-        let isRemoved = node.options.role == .replicant && node.exclusion != nil
-        let size = isRemoved ? 1 : node.others.count + 1
-        guard size <= 1, node.identity.joining.isEmpty else {
-            // All may have moved. Who is where is found out by asking.
-            let isWhole = node.others.isSubset(of: node.alive.keys)
-            guard let places = isWhole ? [] : lookUp() else { return }
-            node.noteDiscovered(node.identity.joining.isEmpty ? [] : places.compactMap { ClusterAddress($0)?.text })
-            state.withLock { state in
-                state.places = places.compactMap { ClusterAddress($0) }
-                if state.isEnabled { state.lastResult = "in a cluster" }
-            }
-            return
+    // MARK: On its own
+
+    private func findCluster() {
+        reportSplit([])
+        guard isEnabled else {
+            node.endPending()
+            return state.withLock { $0.failure = nil }
         }
-        // Who switches it off wants the node on its own.
-        guard isEnabled else { return node.noteDiscovery(failure: nil) }
-        guard let addresses = lookUp() else { return }
-        var reachable: [DiscoveryChoice.Candidate] = []
-        var stranger: String?
-        for seed in addresses {
-            guard let address = ClusterAddress(seed), address.name != node.options.name,
-                address.text != node.options.address
-            else { continue }
-            do throws(MeshError) {
-                if let candidate = try node.probe(address.text) { reachable.append(candidate) }
-            } catch {
-                if error == .refused(MeshRefusal.cookie.explanation) { stranger = address.text }
-            }
+        let (options, lookup) = (node.options, lookUp())
+        let addresses = try? lookup.get()
+        if case .failure(let error) = lookup, !error.hasNoRecords {
+            return state.withLock { $0.isWaiting = true }
         }
+        let answers = prober.probe(addresses ?? [])
+        let candidates = answers.values.compactMap(\.candidate)
+        // A lone node is not the cluster while another one may be in it.
+        let smallest = answers.values.contains(where: \.isUndecided) ? 2 : 0
         let chosen = DiscoveryChoice.choose(
-            reachable, name: node.options.name, clusterName: node.options.clusterName, clusterSize: size)
-        guard let chosen else {
-            if reachable.isEmpty, let stranger {
-                return failed("\(MeshRefusal.cookie.explanation)\nNext: \(MeshRefusal.cookie.remedy)", via: stranger)
-            }
-            node.noteDiscovery(failure: nil)
-            state.withLock {
-                $0.lastResult =
-                    reachable.isEmpty
-                    ? "no other node answers" : "waiting for \(reachable.map(\.name).joined(separator: ", ")) to join"
-            }
-            return
+            candidates.filter { $0.clusterSize >= smallest }, name: options.name, clusterName: options.clusterName,
+            clusterSize: 1,
+            joinsAny: node.isPending || options.role == .replicant)
+        if let chosen { return join(chosen) }
+        let reason = node.isPending ? foundIfPossible(answers) : nil
+        if candidates.isEmpty, let stranger = answers.filter({ $0.value == .otherCookie }).keys.min() {
+            return failed("\(MeshRefusal.cookie.explanation)\nNext: \(MeshRefusal.cookie.remedy)", via: stranger)
         }
+        state.withLock { $0.failure = nil }
+        guard addresses != nil else { return }
+        if let reason {
+            guard note("waiting to join or found the cluster: \(reason)") else { return }
+            return logger.notice(
+                "The node accepts no clients until it is in a cluster.", metadata: ["reason": "\(reason)"])
+        }
+        let names = Set(candidates.map(\.name)).sorted().joined(separator: ", ")
+        _ = note(candidates.isEmpty ? "no other node answers" : "waiting for \(names) to join")
+    }
+
+    /// - Returns: why the node stays pending.
+    private func foundIfPossible(_ answers: [String: DiscoveryChoice.Answer]) -> String? {
+        let options = node.options
+        let decision: DiscoveryChoice.Founding =
+            options.role == .replicant
+            ? .wait("no core answers from a cluster")
+            : DiscoveryChoice.founding(
+                answers, name: options.name, clusterName: options.clusterName, expectedCores: expectedCores)
+        switch decision {
+        case .found:
+            // A stop has cut the probes short.
+            guard !node.isStopping else { return nil }
+            logger.notice("The node founds the cluster.")
+            node.endPending()
+            return nil
+        case .awaitFounder(let name):
+            state.withLock { $0.isWaiting = false }
+            return "\(name) founds it"
+        case .wait(let reason):
+            state.withLock { $0.isWaiting = true }
+            return reason
+        }
+    }
+
+    private func join(_ candidate: DiscoveryChoice.Candidate) {
         do throws(MetaFailure) {
-            _ = try node.join(chosen.address, discards: false)
-            logger.notice("The node has found its cluster.", metadata: ["cluster.via": "\(chosen.name)"])
-            node.noteDiscovery(failure: nil)
-            state.withLock { $0.lastResult = "joined \(chosen.name)" }
-        } catch { failed(error.description, via: chosen.name) }
+            _ = try node.join(candidate.address, discards: false)
+            logger.notice("The node has found its cluster.", metadata: ["cluster.via": "\(candidate.name)"])
+            state.withLock { state in
+                state.failure = nil
+                state.lastResult = "joined \(candidate.name)"
+            }
+        } catch { failed(error.description, via: candidate.name) }
     }
 
     private func failed(_ failure: String, via place: String) {
-        node.noteDiscovery(failure: "\(place): \(failure.prefix { $0 != "\n" })")
+        state.withLock { $0.failure = "\(place): \(failure.prefix { $0 != "\n" })" }
         guard note(failure) else { return }
         logger.warning(
             "The node could not join; it tries again.", metadata: ["cluster.via": "\(place)", "error": "\(failure)"])
     }
 
-    /// - Returns: nil when that fails, which has been told.
-    private func lookUp() -> [String]? {
-        do throws(DiscoveryFailure) { return try seeds() } catch {
+    // MARK: In a cluster
+
+    private func watchCluster() {
+        let (identity, now) = (node.identity, MonotonicClock.milliseconds)
+        if !isEnabled { reportSplit([]) }
+        let checksSplit = isEnabled && identity.joining.isEmpty && node.exclusion == nil && now >= nextSplitCheck
+        let isWhole = node.others.isSubset(of: node.alive.keys) && identity.joining.isEmpty
+        guard let addresses = isWhole && !checksSplit ? [] : try? lookUp().get() else { return }
+        let places = addresses.compactMap(ClusterAddress.init)
+        node.setDiscovered(identity.joining.isEmpty ? [] : places.map(\.text))
+        state.withLock { state in
+            if !places.isEmpty { state.places = places }
+            if state.isEnabled { state.lastResult = "in a cluster" }
+        }
+        guard checksSplit else { return }
+        nextSplitCheck = now + Self.splitCheckInterval
+        // A node on its own joins by itself, or was taken out on purpose.
+        let others = prober.probe(addresses).values.compactMap(\.candidate).filter {
+            $0.clusterSize > 1 && $0.clusterID != node.identity.clusterID && $0.clusterName == node.options.clusterName
+        }
+        reportSplit(Set(others.map(\.name)).sorted())
+    }
+
+    /// Logs a failure.
+    private func lookUp() -> Result<[String], DiscoveryFailure> {
+        do throws(DiscoveryFailure) { return .success(try seeds()) } catch {
             if note(error.description) {
                 logger.warning("Discovery finds nobody to ask; it tries again.", metadata: ["error": "\(error)"])
             }
-            return nil
+            return .failure(error)
         }
     }
 
-    /// - Returns: whether that is something new, and so worth a line.
-    private func note(_ result: String) -> Bool {
-        state.withLock { state in
-            defer { state.lastResult = result }
-            return state.lastResult != result
-        }
-    }
-}
-
-extension ClusterNode {
-    /// Who is at an address, and how large its cluster is; nil when that can't be said now. Blocks.
-    func probe(_ address: String) throws(MeshError) -> DiscoveryChoice.Candidate? {
-        let peer = try connect(address, timeoutMilliseconds: 2000).get()
-        let asked = MembershipRequest.join(request(id: 0, clusterID: 0))
-        guard case .accepted(let cluster) = ask(asked, via: peer.name) else { return nil }
-        return DiscoveryChoice.Candidate(
-            name: peer.name.text, address: address, clusterSize: cluster.members.count, clusterName: cluster.name)
-    }
+    /// - Returns: whether the result has changed.
+    private func note(_ result: String) -> Bool { state.withLock { exchange(&$0.lastResult, with: result) != result } }
 }

@@ -4,8 +4,13 @@ import Glibc
 /// Why discovery has nobody to ask.
 package struct DiscoveryFailure: Error, Sendable, CustomStringConvertible {
     package let description: String
+    /// The name server has answered that there are none, as for pods that are not ready yet.
+    let hasNoRecords: Bool
 
-    package init(_ description: String) { self.description = description }
+    package init(_ description: String, hasNoRecords: Bool = false) {
+        self.description = description
+        self.hasNoRecords = hasNoRecords
+    }
 }
 
 /// The nodes that a name in the DNS stands for. [EMQX: cluster.dns]
@@ -71,7 +76,9 @@ package struct DNSSeeds: Sendable {
             name, type.number, server?.host, UInt16(clamping: server?.port ?? 0), &records, Int32(records.count))
         guard count > 0 else {
             let reason = count == 0 ? "the answer has none" : String(cString: hstrerror(-count))
-            throw DiscoveryFailure("no \(type.rawValue.uppercased()) records of \(name): \(reason)")
+            throw DiscoveryFailure(
+                "no \(type.rawValue.uppercased()) records of \(name): \(reason)",
+                hasNoRecords: [0, HOST_NOT_FOUND, NO_DATA].contains(-count))
         }
         return records.prefix(Int(count)).map { record in
             Record(
@@ -87,7 +94,10 @@ package struct DNSSeeds: Sendable {
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
         let status = getaddrinfo(name, nil, &hints, &list)
-        guard status == 0 else { throw DiscoveryFailure("\(name): \(String(cString: gai_strerror(status)))") }
+        guard status == 0 else {
+            throw DiscoveryFailure(
+                "\(name): \(String(cString: gai_strerror(status)))", hasNoRecords: status == EAI_NONAME)
+        }
         defer { freeaddrinfo(list) }
         var found: [String] = []
         var next = list

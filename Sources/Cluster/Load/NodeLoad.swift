@@ -16,6 +16,8 @@ package struct NodeLoad: Sendable, Equatable {
         case drained = 2
         /// It gives some of its clients to other nodes.
         case rebalancing = 3
+        /// Its state lets it accept no clients.
+        case unavailable = 4
     }
 
     package init(clients: UInt64, sessions: UInt64, availability: Availability, addresses: [String: String]) {
@@ -78,33 +80,6 @@ package struct SheddingRequest: Sendable, Equatable {
         rate = try reader.number32()
         targets = try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
             try reader.text(limit: 256)
-        }
-    }
-}
-
-extension ClusterNode {
-    /// Says what this node tells the others of its load; called often, from any thread, and must not wait.
-    package func describeLoad(_ load: @escaping @Sendable () -> NodeLoad) { current.withLock { $0.load = load } }
-
-    /// - Parameter shed: begins to give clients away, on the mesh's thread; returns why it does not, nil when it does.
-    package func acceptShedding(_ shed: @escaping @Sendable (SheddingRequest) -> String?) {
-        mesh.handle(.drain) { _, body, reply in
-            let request: SheddingRequest
-            do throws(MetaFormatError) { request = try SheddingRequest(decoding: body) } catch {
-                return reply(.failure(.refused(error.description)))
-            }
-            if let refusal = shed(request) { reply(.failure(.refused(refusal))) } else { reply(.success([])) }
-        }
-    }
-
-    /// Asks another node. Blocks.
-    package func shed(_ request: SheddingRequest, on node: String) throws(MetaFailure) {
-        switch call(NodeName(node), .drain, request.encoded, timeoutMilliseconds: 5000) {
-        case .success: return
-        case .failure(.refused(let reason)): throw .refused(reason: "\(node): \(reason)", next: "")
-        case .failure(.notConnected): throw .refused(reason: "\(node) can't be reached", next: "look at its log")
-        case .failure(.timedOut), .failure(.linkLost):
-            throw .outcomeUnknown(reason: "\(node) has not answered", next: "sluice ctl cluster status")
         }
     }
 }

@@ -31,6 +31,9 @@ package protocol ClusterStorage: AnyObject, Sendable {
     func identity() throws(ClusterStorageError) -> (identity: ClusterIdentity, isNew: Bool)
     func keep(_ identity: ClusterIdentity) throws(ClusterStorageError)
 
+    var markers: Set<ClusterMarker> { get }
+    func remove(_ marker: ClusterMarker) throws(ClusterStorageError)
+
     /// Starts the engine on the directory's log.
     /// - Parameter bootstraps: whether a log that is new begins with this node alone.
     func open(
@@ -122,4 +125,12 @@ package struct ClusterOptions: Sendable {
         self.address = address
         self.version = version
     }
+}
+
+/// What a node that started with an empty directory remembers across restarts. It may be a member that has lost its disk.
+package enum ClusterMarker: String, CaseIterable, Sendable {
+    /// It has neither joined a cluster nor been allowed to found one.
+    case pending
+    /// It has never had another member.
+    case new
 }

@@ -8,11 +8,11 @@ package struct ClusterView: Equatable, Sendable {
     /// 0 for a node that has founded or joined nothing.
     package var clusterID: UInt64 = 0
     /// The node is not joining or leaving.
+    package var isSettled = false
     /// It is on its own, and waits until it finds its cluster or may found one.
     package var isDiscovering = false
     /// It is joining a cluster whose rules, users and settings it has not applied yet.
     package var isJoining = false
-    package var isSettled = false
     /// It has applied what the cluster had committed at its start.
     package var isCurrent = false
     package var isLeader = false
@@ -27,27 +27,5 @@ package struct ClusterView: Equatable, Sendable {
         self.id = id
         self.name = name
         self.role = role
-    }
-}
-
-extension ClusterNode {
-    package var view: ClusterView {
-        let (identity, isBusy, consensus, known) = current.withLock {
-            ($0.identity, $0.isBusy, $0.consensus, $0.linked)
-        }
-        let (state, status) = (store.state, consensus?.status)
-        var view = ClusterView(id: identity.id, name: options.name, role: options.role)
-        view.clusterID = identity.clusterID
-        view.isSettled = !isBusy && identity.joining.isEmpty && (options.role == .replicant || identity.clusterID != 0)
-        view.isCurrent = status?.isCurrent ?? false
-        view.isLeader = status?.state == .leader
-        view.cores =
-            status?.members.filter { $0.role != .spare }
-            ?? state.members.values.filter { $0.role == .core && $0.id != identity.id }.map {
-                ConsensusMember(id: $0.id, name: $0.name, role: .voter)
-            }
-        view.memberCount = max(state.members.count, known.count + 1)
-        view.founder = state.sessionFounder
-        return view
     }
 }

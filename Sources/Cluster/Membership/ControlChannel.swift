@@ -7,7 +7,7 @@ package struct ControlChannel: Sendable {
 
     private let mesh: any ClusterMesh
 
-    package init(_ node: ClusterNode) { mesh = node.mesh }
+    package init(_ node: ClusterNode) { mesh = node.context.mesh }
 
     /// - Parameter handler: runs on the mesh's thread, so it must not block.
     package func serve(_ handler: @escaping @Sendable (_ request: [UInt8], _ reply: @escaping Reply) -> Void) {

@@ -26,6 +26,23 @@ package final class RaftStorage: ClusterStorage {
     private var copyFile: String { "\(folder)/copy" }
     private var exclusionFile: String { "\(folder)/excluded" }
 
+    private func file(_ marker: ClusterMarker) -> String { "\(folder)/\(marker.rawValue)" }
+
+    /// Gives a directory without an identity all markers. Call it at the start, before ``identity()``.
+    package func markIfNew() throws(ClusterStorageError) {
+        do throws(ConsensusStartError) { guard try NodeIdentity.read(from: folder) == nil else { return } } catch {
+            throw ClusterStorageError(error.description)
+        }
+        guard mkdir(folder, 0o700) == 0 || errno == EEXIST else { throw failure("creating", folder) }
+        for marker in ClusterMarker.allCases { try write([], to: file(marker)) }
+    }
+
+    package var markers: Set<ClusterMarker> { Set(ClusterMarker.allCases.filter { access(file($0), F_OK) == 0 }) }
+
+    package func remove(_ marker: ClusterMarker) throws(ClusterStorageError) {
+        guard unlink(file(marker)) == 0 || errno == ENOENT else { throw failure("deleting", file(marker)) }
+    }
+
     package func identity() throws(ClusterStorageError) -> (identity: ClusterIdentity, isNew: Bool) {
         do throws(ConsensusStartError) {
             let known = try NodeIdentity.read(from: folder)

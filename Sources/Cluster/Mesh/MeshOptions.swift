@@ -117,6 +117,11 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
     /// The cluster goes on without this node, whatever others in its place say: it may not go on with them.
     package var excludes: Bool { self == .removed || self == .oldEpoch }
 
+    init?(explanation: String) {
+        guard let refusal = Self.allCases.first(where: { $0.explanation == explanation }) else { return nil }
+        self = refusal
+    }
+
     /// For the log and for who reads `ctl cluster status`.
     package var explanation: String {
         switch self {
@@ -146,7 +151,10 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .cookie: "both nodes need the same node.cookie; start the one again that gets another"
         case .sameName: "give one of them another node.name, and start it again"
         case .copied: "start the copy with an empty data directory"
-        case .otherCluster, .unknown, .otherID, .newerEpoch, .oldEpoch, .removed:
+        case .otherCluster:
+            "if that node has lost its data, it has to join this one; if no quorum is left, first stop this node and: "
+                + "sluice ctl cluster recover --keep <this Node>. If that node has the data to keep: sluice ctl cluster join <Node>"
+        case .unknown, .otherID, .newerEpoch, .oldEpoch, .removed:
             "to go on with that node's cluster: sluice ctl cluster join <Node> --discard"
         case .version: "run the same version of Sluice on all nodes"
         case .busy, .duplicate, .unexpectedName, .notServed, .full, .malformed:

@@ -83,15 +83,6 @@ enum FollowReply: Equatable {
     }
 }
 
-/// A snapshot that replicants are fetching part by part.
-struct SnapshotCache {
-    var clusterID: UInt64
-    var epoch: UInt64
-    /// Of the last command in it.
-    var sequence: UInt64
-    var bytes: [UInt8]
-}
-
 /// Keeps a replicant's copy of the state: asks a core for what comes after what it has, and another core when that one is lost.
 package final class ReplicaFollower: Sendable {
     private struct State {
@@ -218,96 +209,5 @@ package final class ReplicaFollower: Sendable {
             return snapshot.bytes.count == total ? snapshot.bytes : nil
         }
         if let whole { try machine.restore(whole) }
-    }
-}
-
-extension ClusterNode {
-    /// Begins to follow whichever core can be reached.
-    func follow() {
-        let follower = ReplicaFollower(
-            machine: machine, links: mesh, logger: logger,
-            cluster: { [weak self] in
-                let identity = self?.identity
-                return (identity?.clusterID ?? 0, identity?.epoch ?? 0)
-            },
-            changedCore: { [weak self] core in self?.store.use(upstream: core) })
-        current.withLock { $0.follower = follower }
-        follower.start()
-    }
-
-    /// Answers a replicant: at once when there is something, else as soon as there is, or after some seconds with nothing.
-    func serveFollower(_ body: [UInt8], _ reply: @escaping @Sendable (Result<[UInt8], MeshError>) -> Void) {
-        let request: FollowRequest
-        do throws(MetaFormatError) { request = try FollowRequest(decoding: body) } catch {
-            return reply(.failure(.refused(error.description)))
-        }
-        let state = machine.state
-        guard consensus != nil, request.clusterID == state.clusterID, request.epoch <= state.epoch
-        else { return reply(.failure(.refused("it is of another cluster"))) }
-        // Behind a recovery other commands may have the same numbers.
-        guard identity.epoch <= state.epoch else { return reply(.failure(.refused("it is being recovered"))) }
-        // After an election, or when it is cut off, a core may know less than who asks. What only a recovery has kept is newer, by its epoch.
-        let status = consensus?.status
-        let isCertain = status?.state == .leader && status?.isCurrent == true
-        guard isCertain || request.epoch < state.epoch || request.sequence <= state.sequence else {
-            return reply(.failure(.refused("it has not heard of the last changes yet")))
-        }
-        background.async { [self] in
-            if request.snapshot != 0, let part = part(of: request.snapshot, from: Int(request.offset)) {
-                return reply(.success(part.encoded))
-            }
-            let isOld = request.epoch < state.epoch
-            switch isOld ? .snapshot : machine.tail(after: request.sequence, maximumBytes: FollowReply.partBytes) {
-            case .snapshot:
-                guard let part = part(of: snapshot(for: state), from: 0) else {
-                    return reply(.failure(.refused("try again")))
-                }
-                reply(.success(part.encoded))
-            case .entries(let entries) where !entries.isEmpty: reply(.success(FollowReply.entries(entries).encoded))
-            case .entries:
-                machine.whenApplied(request.sequence + 1, timeoutMilliseconds: 3000) { [self] _ in
-                    answerFollower(after: request.sequence, reply)
-                }
-            }
-        }
-    }
-
-    private func answerFollower(
-        after sequence: UInt64, _ reply: @escaping @Sendable (Result<[UInt8], MeshError>) -> Void
-    ) {
-        guard case .entries(let entries) = machine.tail(after: sequence, maximumBytes: FollowReply.partBytes) else {
-            return reply(.success(FollowReply.entries([]).encoded))
-        }
-        // A core that is cut off has nothing new to tell, while others may.
-        guard !entries.isEmpty || consensus?.status.leader != nil else {
-            return reply(.failure(.refused("it has no leader")))
-        }
-        reply(.success(FollowReply.entries(entries).encoded))
-    }
-
-    /// Has a snapshot ready: the one that others are fetching, as long as what came after it can be told.
-    /// - Returns: the number of the last command in it.
-    private func snapshot(for state: MetaState) -> UInt64 {
-        snapshots.withLock { cache in
-            if let cache, cache.clusterID == state.clusterID, cache.epoch == state.epoch,
-                case .entries = machine.tail(after: cache.sequence, maximumBytes: 0)
-            {
-                return cache.sequence
-            }
-            let (sequence, bytes) = machine.numberedSnapshot()
-            cache = SnapshotCache(
-                clusterID: state.clusterID, epoch: state.epoch, sequence: sequence, bytes: bytes)
-            return sequence
-        }
-    }
-
-    private func part(of sequence: UInt64, from offset: Int) -> FollowReply? {
-        snapshots.withLock { cache in
-            guard let cache, cache.sequence == sequence, offset < cache.bytes.count else { return nil }
-            let end = min(offset + FollowReply.partBytes, cache.bytes.count)
-            return .snapshot(
-                sequence: sequence, total: UInt32(cache.bytes.count), offset: UInt32(offset),
-                bytes: Array(cache.bytes[offset..<end]))
-        }
     }
 }

@@ -59,7 +59,7 @@ package final class RulePrecedence: Sendable {
     /// Blocks while somebody has a claim, for as long as one may last.
     package func giveWay() {
         let deadline = MonotonicClock.milliseconds + Int64(Self.longestClaim)
-        while isClaimed, MonotonicClock.milliseconds < deadline { ClusterNode.pause(milliseconds: 5) }
+        while isClaimed, MonotonicClock.milliseconds < deadline { BlockingCalls.sleep(milliseconds: 5) }
     }
 
     private func note(_ change: UInt64, _ milliseconds: UInt16) {

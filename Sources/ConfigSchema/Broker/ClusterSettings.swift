@@ -32,6 +32,9 @@ package struct ClusterSettings: Sendable {
     package var snapshotAfter: ByteSize
     /// Nil for the highest that this version can.
     package var featureLevel: Int?
+    /// Nil for the strategy's default.
+    package var expectedCores: Int?
+    package var closesListeners: Bool
     package var tls: TLS?
     /// Whether the configuration says anything about the cluster.
     package var isConfigured: Bool
@@ -56,6 +59,17 @@ package struct ClusterSettings: Sendable {
             doc:
                 "`host:port` by which others reach this node where that is not the host of `node.name` with the port of `listen`."
         )
+        expectedCores = keys.declare(
+            "expected_cores", .int(1...64), emqx: .absent,
+            doc:
+                "With discovery, how many cores with empty data directories must see each other before they found a cluster. "
+                + "Until then they accept no clients. By default all of `static.seeds` must answer, and one core is enough for `dns`."
+        )
+        closesListeners = keys.declare(
+            "close_listeners", .bool, default: false, emqx: .absent,
+            doc:
+                "Closes the MQTT listeners while the node is drained, has left or was removed from its cluster, is cut off from it, "
+                + "or has not found it yet. Set it behind a load balancer without health checks, such as nginx.")
         autoclean = keys.declare(
             "autoclean", .durationOr("disabled"), default: .at(.seconds(24 * 3600)),
             doc:

@@ -34,6 +34,9 @@ package final class AccessDeployment: Sendable {
         follower.sync { follower.refresh() }
     }
 
+    /// Applies the cluster's newest state. Blocks.
+    package func applyClusterState() { follower.flush() }
+
     /// Writes the tables that are not in their files yet.
     package func stop() { follower.sync { replica.save() } }
 

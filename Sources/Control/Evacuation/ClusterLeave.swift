@@ -1,7 +1,7 @@
 import Broker
 import Cluster
 
-/// The steps of `cluster leave`: check that the other cores have the sessions, redirect the clients, flush, leave.
+/// The steps of `cluster leave`: check that the other cores have the sessions and retained messages, redirect the clients, flush, leave.
 struct ClusterLeave {
     private static let failure = "Failed to leave the cluster"
 
@@ -9,6 +9,8 @@ struct ClusterLeave {
     let cluster: ClusterNode
     /// Whether to skip all steps but the last.
     let isImmediate: Bool
+    /// Whether the process ends afterwards.
+    let stops: Bool
 
     /// - Returns: notes for the operator.
     func run() throws(ControlError) -> [String] {
@@ -21,6 +23,11 @@ struct ClusterLeave {
         }
         defer { if isFirst { evacuation.endLeaving() } }
         let sessions = SessionLogMembership(node: plane.node, cluster: cluster)
+        if !isImmediate, case let lacking = sessions.coresLackingRetained(), !lacking.isEmpty {
+            throw refusal(
+                "is still sending its retained messages to \(lacking.joined(separator: ", "))",
+                next: "try again later; if it lasts, check their disks and logs")
+        }
         if !isImmediate, case let missing = sessions.missingVoters(), !missing.isEmpty {
             throw refusal(
                 "may have sessions that other cores lack; these do not vote in the session log: \(missing.joined(separator: ", "))",
@@ -29,7 +36,8 @@ struct ClusterLeave {
             )
         }
         let wasDrained = evacuation.status.order.map { $0.keeps == nil } ?? false
-        let wasDiscovering = plane.discovery?.isEnabled ?? false
+        // Disabling discovery would let a pending node serve.
+        let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
         var notes = prepare(wasDiscovering: wasDiscovering)
         if !isImmediate { sessions.flush() }
         do throws(ControlError) {
@@ -43,13 +51,24 @@ struct ClusterLeave {
             if !wasDrained { try evacuation.end(hasLeft: hasLeft) }
             throw error
         }
+        // Its clients would reach nobody on other nodes.
+        if stops || evacuation.closesListeners {
+            evacuation.leftWithListenersClosed()
+            plane.listenerGate.update(plane)
+        } else {
+            notes.append(
+                "warning: it still accepts clients, who reach nobody on other nodes; a load balancer without health checks,"
+                    + " such as nginx, keeps sending them: stop it, or set cluster.close_listeners")
+        }
         plane.access.awaitContribution()
-        // It accepts clients on its own, but tells load balancers to avoid it: its clients reach nobody on other nodes.
         try evacuation.end(hasLeft: true)
         let rows = plane.rules.active.undelivered
         if rows.inMemory + rows.onDisk > 0 {
             notes.append(
-                "\(rows.inMemory + rows.onDisk) records wait in its sinks: stop the node when sluice ctl sinks list shows none"
+                "\(rows.inMemory + rows.onDisk) records wait in its sinks: "
+                    + (stops
+                        ? "it delivers them as it stops, and those on disk at its next start"
+                        : "stop the node when sluice ctl sinks list shows none")
             )
         }
         return notes + archiveNotes

@@ -59,7 +59,7 @@ extension Evacuation {
             if donor.name == cluster.options.name {
                 result.failures[donor.name] = shed(request)
             } else {
-                do throws(MetaFailure) { try cluster.shed(request, on: donor.name) } catch {
+                do throws(MetaFailure) { try cluster.clients.shed(request, on: donor.name) } catch {
                     result.failures[donor.name] = error.description
                 }
             }

@@ -2,6 +2,7 @@ import ConfigSchema
 package import Broker
 package import Cluster
 import Dispatch
+import FoundationEssentials
 import JSONTree
 import Listeners
 package import Logging
@@ -27,6 +28,8 @@ package final class Evacuation: Sendable {
         var nextSinkCheck: Int64 = 0
         /// The node has left its cluster: load balancers should avoid it.
         var hasLeft = false
+        /// It keeps its listeners closed for that, also after a restart.
+        var hasLeftClosed = false
         /// A `cluster leave` is in progress.
         var isLeaving = false
     }
@@ -42,6 +45,10 @@ package final class Evacuation: Sendable {
     let cluster: ClusterNode?
     private let undelivered: @Sendable () -> Int
     private let file: EvacuationFile
+    /// Exists while ``State/hasLeftClosed``.
+    private let leftMarker: String
+    /// `cluster.close_listeners`.
+    let alwaysClosesListeners: Bool
     let logger: Logger
     private let queue = DispatchQueue(label: "evacuation")
     private let state = Mutex(State())
@@ -51,7 +58,7 @@ package final class Evacuation: Sendable {
     ///   - hasLeft: whether the node has left a cluster that it would find again.
     ///   - undelivered: how many records sinks have that a stop would lose; a drained node has none.
     package init(
-        _ node: BrokerNode, cluster: ClusterNode?, dataDirectory: String, hasLeft: Bool,
+        _ node: BrokerNode, cluster: ClusterNode?, dataDirectory: String, hasLeft: Bool, closesListeners: Bool,
         undelivered: @escaping @Sendable () -> Int, logger: Logger
     ) {
         self.node = node
@@ -59,12 +66,18 @@ package final class Evacuation: Sendable {
         self.undelivered = undelivered
         file = EvacuationFile(path: dataDirectory + "/drain.json")
         self.logger = logger
-        state.withLock { $0.hasLeft = hasLeft }
+        alwaysClosesListeners = closesListeners
+        leftMarker = dataDirectory + "/left"
+        let isMarked = FileManager.default.fileExists(atPath: leftMarker)
+        state.withLock { state in
+            state.hasLeft = hasLeft || isMarked
+            state.hasLeftClosed = isMarked
+        }
         cluster?.describeLoad { [weak self] in
             self?.load ?? NodeLoad(clients: 0, sessions: 0, availability: .available, addresses: [:])
         }
-        cluster?.acceptShedding { [weak self] in self?.shed($0) }
-        cluster?.acceptKicks { [weak node] clientID in
+        cluster?.clients.acceptShedding { [weak self] in self?.shed($0) }
+        cluster?.clients.acceptKicks { [weak node] clientID in
             // After a timeout the kick is still queued on its shard.
             do throws(ShardTimeout) {
                 return try node.map { node throws(ShardTimeout) in try ClientAdministration(node).kick(clientID) }
@@ -118,6 +131,8 @@ package final class Evacuation: Sendable {
     /// Starts a drain, or changes the active one. Blocks while the other nodes are asked.
     /// - Throws: when the clients would have nowhere to go.
     package func begin(_ order: EvacuationOrder) throws(ControlError) {
+        var order = order
+        order.closesListeners = order.closesListeners || alwaysClosesListeners
         let found = destinations(of: order)
         let missing = order.targets.filter { !found.names.contains($0) }
         guard missing.isEmpty else {
@@ -148,6 +163,7 @@ package final class Evacuation: Sendable {
     @discardableResult
     package func end(hasLeft: Bool = false) throws(ControlError) -> Bool {
         do { try file.remove() } catch { throw ControlError(.failed, "\(file.path) can't be removed: \(error)") }
+        if !hasLeft { try removeLeftMarker() }
         let was = state.withLock { state in
             defer {
                 state.order = nil
@@ -173,8 +189,34 @@ package final class Evacuation: Sendable {
 
     func endLeaving() { state.withLock { $0.isLeaving = false } }
 
+    /// The node has left its cluster, and keeps its listeners closed until it joins one or is undrained.
+    func leftWithListenersClosed() {
+        state.withLock { state in
+            state.hasLeft = true
+            state.hasLeftClosed = true
+        }
+        guard !FileManager.default.createFile(atPath: leftMarker, contents: nil) else { return }
+        logger.error(
+            "Cannot store that the node has left; a restart opens its listeners.", metadata: ["file": "\(leftMarker)"])
+    }
+
     /// The node is in a cluster again.
-    package func joined() { state.withLock { $0.hasLeft = false } }
+    func joined() throws(ControlError) {
+        state.withLock { $0.hasLeft = false }
+        try removeLeftMarker()
+    }
+
+    private func removeLeftMarker() throws(ControlError) {
+        guard state.withLock({ exchange(&$0.hasLeftClosed, with: false) }) else { return }
+        do { try FileManager.default.removeItem(atPath: leftMarker) } catch {
+            throw ControlError(.failed, "\(leftMarker) can't be removed: \(error)")
+        }
+    }
+
+    /// Whether the listeners are closed while the node is outside its cluster.
+    var closesListeners: Bool {
+        alwaysClosesListeners || state.withLock { $0.hasLeftClosed || $0.order?.closesListeners == true }
+    }
 
     /// Another node's request during a rebalance.
     /// - Returns: why it is refused.
@@ -323,7 +365,7 @@ package final class Evacuation: Sendable {
         return NodeLoad(
             clients: UInt64(status.clients), sessions: UInt64(status.sessions),
             availability: status.phase == .none
-                ? .available
+                ? node.conditions.state.admission == .accept ? .available : .unavailable
                 : status.order?.keeps != nil ? .rebalancing : status.phase == .drained ? .drained : .draining,
             addresses: Dictionary(uniqueKeysWithValues: node.clientAddresses.map { ($0.key.rawValue, $0.value) }))
     }

@@ -25,13 +25,6 @@ package struct EvacuationStatus: Sendable {
     package var undelivered: Int
     package var hasLeft: Bool
 
-    /// Whether a load balancer may send clients here; why not.
-    package var unavailability: String? {
-        switch phase {
-        case .none: hasLeft ? "the node has left its cluster" : nil
-        case .waitingTargets: nil
-        case .waitingHealthCheck, .evictingClients, .emptyingSinks, .drained:
-            "the node's clients are sent to other nodes"
-        }
-    }
+    /// Its clients are sent to other nodes, or are about to be.
+    package var isDraining: Bool { phase != .none && phase != .waitingTargets }
 }

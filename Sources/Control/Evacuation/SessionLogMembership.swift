@@ -3,7 +3,8 @@ import Cluster
 import Glibc
 import Replication
 
-/// The session log's voters follow the cluster's cores with a delay. `cluster join` and `cluster leave` wait for them.
+/// The session log's voters follow the cluster's cores with a delay. `cluster join` and `cluster leave` wait for them,
+/// and for the retained messages.
 struct SessionLogMembership {
     private static let joinTimeout = Duration.seconds(20)
     private static let leaveTimeout = Duration.seconds(5)
@@ -32,11 +33,17 @@ struct SessionLogMembership {
                     "it is still copying the sessions; stop no other core until sluice ctl cluster status shows it as a voter"
                 )
             }
+            if node.conditions.all.contains(.syncing) {
+                notes.append("it is still receiving the retained messages, and accepts no clients until it has them")
+            } else if !node.coresLackingRetained.isEmpty {
+                notes.append("it is still sending its own retained messages; keep it running")
+            }
             if !log.imports.pending.isEmpty {
                 notes.append(
                     "it is still importing its own sessions; keep it running until it logs \"Sessions were imported\"")
             }
-        } while !notes.isEmpty && ContinuousClock.now < deadline && !cluster.isStopping
+        } while (!notes.isEmpty || node.conditions.all.contains(.catchingUp)) && ContinuousClock.now < deadline
+            && !cluster.isStopping
         return notes
     }
 
@@ -50,6 +57,15 @@ struct SessionLogMembership {
             guard !missing.isEmpty, ContinuousClock.now < deadline, !cluster.isStopping else { return missing.sorted() }
             usleep(Self.pollMicroseconds)
         }
+    }
+
+    /// The cores that have not stored this node's retained messages after a while.
+    func coresLackingRetained() -> [String] {
+        let deadline = ContinuousClock.now + Self.joinTimeout
+        while !node.coresLackingRetained.isEmpty, ContinuousClock.now < deadline, !cluster.isStopping {
+            usleep(Self.pollMicroseconds)
+        }
+        return node.coresLackingRetained
     }
 
     /// Waits until the node's batches are committed.

@@ -134,7 +134,7 @@ package enum AccountOperations {
     /// A node that is about to join cannot tell whether its cluster has an administrator.
     private static func requireClusterAccounts(_ plane: ControlPlane) throws(ControlError) {
         guard let cluster = plane.cluster,
-            cluster.discoveryFailure != nil || !cluster.identity.joining.isEmpty
+            cluster.isPending || plane.discovery?.failure != nil || !cluster.identity.joining.isEmpty
                 || cluster.hasOthers && cluster.store.state.clusterID == 0
         else { return }
         throw ControlError(

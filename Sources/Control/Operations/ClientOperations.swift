@@ -192,7 +192,7 @@ package enum ClientOperations {
         plane, caller, client in
         var isGone = try ClientAdministration(plane.node).kick(client.id)
         for node in plane.node.otherNodes(withClient: client.id) {
-            isGone = try plane.cluster?.kick(client.id, on: node) == true || isGone
+            isGone = try plane.cluster?.clients.kick(client.id, on: node) == true || isGone
         }
         guard isGone else { throw notFound(client.id, plane) }
         return Done()

@@ -1,5 +1,6 @@
 import Broker
 import Cluster
+import Glibc
 
 package enum ClusterOperations {
     package struct JoinRequest: ControlMessage {
@@ -17,9 +18,12 @@ package enum ClusterOperations {
     package struct LeaveRequest: ControlMessage {
         /// Whether to leave without moving the clients first.
         package var now: Bool?
+        /// Whether the process ends afterwards.
+        package var stop: Bool?
 
-        package init(now: Bool? = nil) {
+        package init(now: Bool? = nil, stop: Bool? = nil) {
             self.now = now
+            self.stop = stop
         }
     }
 
@@ -83,16 +87,24 @@ package enum ClusterOperations {
             notes = try cluster.join(request.node, discards: request.discard == true)
         } catch {
             // The join continues in the background.
-            if case .outcomeUnknown = error { plane.evacuation.joined() }
+            if case .outcomeUnknown = error { try plane.evacuation.joined() }
             throw failed("Failed to join the cluster", error)
         }
-        plane.evacuation.joined()
-        return try changed(plane, notes + SessionLogMembership(node: plane.node, cluster: cluster).awaitJoin())
+        try plane.evacuation.joined()
+        let unfinished = SessionLogMembership(node: plane.node, cluster: cluster).awaitJoin()
+        plane.listenerGate.update(plane)
+        return try changed(plane, notes + unfinished)
     }
 
     package static let leave = ControlOperation<LeaveRequest, ClusterSummary>.change("cluster.leave") {
         plane, _, request in
-        try changed(plane, ClusterLeave(plane: plane, cluster: member(plane), isImmediate: request.now == true).run())
+        let stops = request.stop == true
+        let leave = ClusterLeave(
+            plane: plane, cluster: try member(plane), isImmediate: request.now == true, stops: stops)
+        let summary = try changed(plane, leave.run())
+        // The stop waits for this answer.
+        if stops { kill(getpid(), SIGTERM) }
+        return summary
     }
 
     package static let forceLeave = ControlOperation<RemoveRequest, ClusterSummary>.change(

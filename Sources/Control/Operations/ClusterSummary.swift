@@ -97,7 +97,8 @@ extension ClusterSummary {
             quorum: status.hasQuorum, leader: status.leader, voters: status.voters, applied: Int(status.sequence),
             problem: status.problem,
             snapshots: snapshots, nodes: status.nodes.map { Self.node($0, logs[$0.member.name]) },
-            advice: isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member))
+            advice: Self.adviceWhileDiscovering(plane)
+                ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member)))
     }
 
     /// False until the node has received its cluster's state.
@@ -111,7 +112,7 @@ extension ClusterSummary {
             case .draining: "draining"
             case .drained: "drained"
             case .rebalancing: "rebalancing"
-            case .available, nil: "up"
+            case .available, .unavailable, nil: "up"
             }
         return Node(
             node: node.member.name, role: "\(node.member.role)", part: node.part, leader: node.isLeader,
@@ -133,6 +134,16 @@ extension ClusterSummary {
         }
         return
             "\(startOthers); if they are lost for good, stop this one and: sluice ctl cluster recover --keep \(member.options.name)"
+    }
+
+    private static func adviceWhileDiscovering(_ plane: ControlPlane) -> String? {
+        guard plane.node.conditions.all.contains(.discovering) else { return nil }
+        guard let discovery = plane.discovery, plane.cluster?.isPending == true else {
+            return "The node's data directory is new, and a cluster lists it as a member. It accepts no clients.\n"
+                + "Next: sluice ctl cluster join <Node>; or there: sluice ctl cluster force-leave \(plane.node.name)"
+        }
+        return "The node accepts no clients until it is in a cluster. Discovery: \(discovery.lastResult)\n"
+            + "Next: start the other cores; to found the cluster with fewer, set cluster.expected_cores"
     }
 
     private static func adviceWithoutState(_ member: ClusterNode) -> String {

@@ -18,6 +18,8 @@ package enum EvacuationOperations {
         /// Clients per second.
         @Nullable package var rate: Int?
         package var to: [String]
+        /// Only in the answer to a drain.
+        package var warning: String?
     }
 
     package struct DrainRequest: ControlMessage {
@@ -76,7 +78,7 @@ package enum EvacuationOperations {
         let status = plane.evacuation.status
         let addresses = status.order?.addresses ?? []
         return Status(
-            node: plane.node.name, state: status.phase, available: status.unavailability == nil,
+            node: plane.node.name, state: status.phase, available: !status.isDraining && !status.hasLeft,
             clients: status.clients,
             sessions: status.sessions, moved: status.moved, undelivered: status.undelivered,
             stored: status.phase == .drained ? plane.rules.active.undelivered.onDisk : 0, rate: status.order?.rate,
@@ -98,11 +100,18 @@ package enum EvacuationOperations {
             throw ControlError(.invalid, "\"\(wrong)\" is no address: write host:port, and [address]:port for IPv6")
         }
         try plane.evacuation.begin(order)
-        return try status.body(plane, caller, Empty())
+        var result = try status.body(plane, caller, Empty())
+        if !plane.evacuation.closesListeners {
+            result.warning =
+                "its listeners stay open, so a load balancer without health checks, such as nginx, keeps sending it clients"
+                + " that it refuses: add --close-listeners, or set cluster.close_listeners"
+        }
+        return result
     }
 
     package static let undrain = ControlOperation<Empty, Done>.change("node.undrain") { plane, _, _ in
-        Done(note: try plane.evacuation.end() ? nil : "it takes clients already")
+        defer { plane.listenerGate.update(plane) }
+        return Done(note: try plane.evacuation.end() ? nil : "it takes clients already")
     }
 
     package static let rebalance = ControlOperation<RebalanceRequest, Plan>.change(

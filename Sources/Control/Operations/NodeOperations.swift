@@ -18,6 +18,8 @@ package enum NodeOperations {
         package var version: String
         package var status: String
         package var ready: Bool
+        /// A ``NodeState``; nil from version 0.2.
+        package var state: String?
         /// Why it is not ready.
         package var problems: [String]
         package var alarms: [String]
@@ -93,6 +95,7 @@ package enum NodeOperations {
         }
         return Status(
             node: node.name, version: node.version, status: "running", ready: readiness.isReady,
+            state: readiness.state.rawValue,
             problems: readiness.problems,
             alarms: node.alarms.activated.map(\.name), uptimeMs: Int(node.uptimeMilliseconds),
             rulesGeneration: rules.generation, rulesLastFailure: rules.lastFailure, rulesPartial: rules.isPartial)

@@ -68,6 +68,9 @@ package final class RuleDeployment: Sendable {
     /// From here on, activates whatever the cluster commits.
     package func followCluster() { source.follow() }
 
+    /// Applies the cluster's newest state. Blocks.
+    package func applyClusterState() { follower.flush() }
+
     /// Reads the rule files and activates them if they are valid. Blocks on files, tests, sinks and other nodes.
     /// - Parameter again: whether to submit files that the cluster has seen already.
     package func load(again: Bool = false) -> RuleLoadReport { follower.sync { source.load(again: again) } }

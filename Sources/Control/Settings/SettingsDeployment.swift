@@ -80,6 +80,9 @@ package final class SettingsDeployment: Sendable {
         reload()
     }
 
+    /// Applies the cluster's newest state. Blocks.
+    package func applyClusterState() { follower.flush() }
+
     /// Retries the settings that did not fit the configuration file, which may have changed.
     package func reload() { follower.sync { follower.refresh() } }
 

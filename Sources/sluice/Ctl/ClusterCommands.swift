@@ -34,9 +34,12 @@ struct ClusterCommands: ParsableCommand {
         static let configuration = command("leave", "Send the node's clients to others, then leave the cluster.")
         @OptionGroup var target: NodeTarget
         @Flag(help: "Without moving the clients first.") var now = false
+        @Flag(help: "Stop the node afterwards.") var stop = false
 
         func run(on node: NodeSession) throws {
-            try node.show(ClusterOperations.leave, .init(now: now)) { "Leave the cluster successfully.\n" + $0.details }
+            try node.show(ClusterOperations.leave, .init(now: now, stop: stop)) {
+                "Leave the cluster successfully.\n" + $0.details
+            }
         }
     }
 

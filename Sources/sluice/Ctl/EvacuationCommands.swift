@@ -33,6 +33,7 @@ struct EvacuationCommands: ParsableCommand {
                 .init(
                     rate: pace.clientsPerSecond(), to: list(to), redirectTo: list(redirectTo), grace: grace,
                     closeListeners: closeListeners))
+            let warning = status.warning
             var (fewest, lastProgress) = (Int.max, ContinuousClock.now)
             try pace.waitIfWanted {
                 status = try node.client.run(EvacuationOperations.status, Empty())
@@ -49,7 +50,8 @@ struct EvacuationCommands: ParsableCommand {
                 return "\(status.state.rawValue): \(status.clients) clients, \(status.moved) moved"
                     + (status.undelivered > 0 ? ", \(status.undelivered) records in sinks" : "")
             }
-            try node.print(status, text: details(status))
+            status.warning = warning
+            try node.print(status, text: details(status) + (warning.map { "Warning: \($0)\n" } ?? ""))
         }
     }
 
@@ -83,7 +85,7 @@ struct EvacuationCommands: ParsableCommand {
     private static func sentence(_ status: EvacuationOperations.Status) -> String {
         switch status.state {
         case .none:
-            status.available ? "takes clients." : "takes clients, and tells load balancers that it left its cluster."
+            status.available ? "takes clients." : "tells load balancers that it left its cluster."
         case .waitingHealthCheck: "tells load balancers to look elsewhere; its clients stay until then."
         case .evictingClients: "sends its clients to other nodes."
         case .emptyingSinks:

@@ -95,7 +95,7 @@ struct Recovery {
         throw ClusterStorageError(
             "\(living.map(\.name).joined(separator: ", ")) can be reached (\(first.address)) and would have to join again. A recovery is for "
                 + "a cluster whose majority is lost for good.\nNext: look into this node's log for why it is not linked to them, such as another "
-                + "node.cookie; or, to give them up all the same, add --live")
+                + "node.cookie; if they have lost their data, or to give them up, add --live")
     }
 
     private func show(_ text: String, _ data: JSONValue) {

@@ -334,9 +334,9 @@ import Testing
         #expect {
             try second.join("n1:5370", discards: false)
         } throws: { "\($0)".contains("is in a cluster") }
-        second.refused(by: NodeName("n1@h"), .otherCluster)
+        second.handle(.refusedBy(NodeName("n1@h"), .otherCluster))
         #expect(second.exclusion == nil, "that says nothing of its own cluster")
-        second.refused(by: NodeName("n1@h"), .removed)
+        second.handle(.refusedBy(NodeName("n1@h"), .removed))
         _ = try second.join("n1:5370", discards: false)
         #expect(second.exclusion == nil)
         #expect(first.store.state.members.count == 2)
@@ -430,5 +430,26 @@ import Testing
         #expect(choose("n1", [candidate("n2", 2), candidate("n3", 3)]) == "n3", "a cluster draws")
         #expect(choose("n2", [candidate("n1")], size: 2) == nil)
         #expect(choose("n2", [candidate("n1", cluster: "other"), candidate("n2")]) == nil)
+    }
+
+    @Test func `Empty cores found a cluster only when the expected ones have answered`() {
+        func core(_ name: String, cluster: String = "c") -> DiscoveryChoice.Answer {
+            var candidate = DiscoveryChoice.Candidate(name: name, address: name, clusterSize: 1, clusterName: cluster)
+            candidate.isPending = true
+            return .candidate(candidate)
+        }
+        func decide(_ answers: [String: DiscoveryChoice.Answer], expecting: Int? = nil) -> DiscoveryChoice.Founding {
+            DiscoveryChoice.founding(answers, name: "n2", clusterName: "c", expectedCores: expecting)
+        }
+        #expect(decide(["a": .noCluster, "b": core("n3")]) == .found)
+        #expect(decide(["a": core("n1"), "b": core("n3")]) == .awaitFounder("n1"))
+        #expect(decide(["a": .silent, "b": core("n3")]) == .wait("no answer from a"))
+        #expect(decide(["a": .otherCookie]) == .wait("no answer from a"))
+        #expect(decide(["a": .silent, "b": core("n3")], expecting: 2) == .found)
+        #expect(decide(["a": core("n3"), "b": core("n3")], expecting: 3) == .wait("2 of 3 expected cores are up"))
+        #expect(decide(["a": core("n3", cluster: "other")], expecting: 2) == .wait("1 of 2 expected cores are up"))
+        #expect(
+            decide(["a": .undecided("no quorum"), "b": core("n3")], expecting: 2)
+                == .wait("a cannot admit this node: no quorum"))
     }
 }

@@ -171,6 +171,9 @@ final class LocalStorage: ClusterStorage {
         }
     }
 
+    var markers: Set<ClusterMarker> { [] }
+    func remove(_ marker: ClusterMarker) {}
+
     func readExclusion() -> MeshRefusal? { state.withLock { $0.now.exclusion } }
     func writeExclusion(_ refusal: MeshRefusal) { state.withLock { $0.now.exclusion = refusal } }
 

@@ -78,9 +78,9 @@ import Testing
         let (first, _, address) = try fixture.start("n1@h")
         try await eventually("n1 founds its cluster") { first.store.state.isMember("n1@h") }
         let (replica, mesh, _) = try fixture.start("r1@h", role: .replicant)
-        mesh.observe { event in if case .heard(let hello) = event { replica.heard(hello) } }
+        mesh.observe { event in if case .heard = event { replica.handle(event) } }
         _ = try replica.join(address, discards: false)
-        replica.refused(by: NodeName("n1@h"), .unknown)
+        replica.handle(.refusedBy(NodeName("n1@h"), .unknown))
         func lose() async throws {
             mesh.block([NodeName("n1@h")], .cut)
             try await eventually("the link is lost") { mesh.peers.isEmpty }

@@ -924,8 +924,9 @@ def test_a_core_whose_others_have_begun_anew_goes_on_with_them(cluster, topic):
         shutil.rmtree(node.data / "cluster")
         node.start(60)
     join(nodes[1], nodes[0])
-    wait_for(lambda: "cluster join <Node> --discard" in nodes[2].ctl("cluster", "status").stdout, 20,
+    wait_for(lambda: "that is another cluster" in nodes[2].ctl("cluster", "status").stdout, 20,
              lambda: nodes[2].ctl("cluster", "status").stdout)
+    assert "--discard" not in nodes[2].ctl("cluster", "status").stdout, "it may be the only node with data"
     refused = nodes[2].ctl("cluster", "join", nodes[0].mesh, check=False)
     assert refused.returncode == 5 and "--discard" in refused.stderr, refused.stderr
     join(nodes[2], nodes[0], "--discard")

@@ -2,6 +2,7 @@
 
 import json
 import secrets
+import socket
 
 from .broker import Refused, Sluice, free_port, merge
 from .waiting import wait_for
@@ -32,6 +33,19 @@ def name(node: Sluice) -> str:
 
 def status(broker: Sluice) -> dict:
     return broker.ask("cluster status")
+
+
+def state(node: Sluice) -> str:
+    return node.ask("status")["state"]
+
+
+def alarms(node: Sluice) -> list[str]:
+    return node.ask("status")["alarms"]
+
+
+def is_listening(node: Sluice) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", node.port)) == 0
 
 
 def rule_ids(node: Sluice) -> list[str]:

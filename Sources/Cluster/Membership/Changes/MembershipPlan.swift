@@ -199,6 +199,10 @@ package enum MembershipPlan {
 }
 
 extension MetaFailure {
+    static func loneReplicant(_ name: String) -> MetaFailure {
+        .refused(reason: "\(name) is a replicant in no cluster", next: "name a core, or let \(name) join one")
+    }
+
     /// From one that is in another cluster than the one that the node was let into.
     static func letInElsewhere(_ name: String) -> MetaFailure {
         .refused(reason: "\(name) was let into another cluster", next: "join again")

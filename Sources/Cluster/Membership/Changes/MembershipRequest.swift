@@ -56,6 +56,10 @@ package enum MembershipRequest: Sendable, Equatable {
         }
     }
 
+    var join: Join? { if case .join(let join) = self { join } else { nil } }
+
+    var method: MeshMethod { join == nil ? .leave : .join }
+
     package var encoded: [UInt8] {
         var writer = MetaWriter()
         switch self {
@@ -113,6 +117,15 @@ package enum MembershipReply: Sendable, Equatable {
     case leader(name: String, address: String)
     case failed(MetaFailure)
 
+    /// Whether discovery may join the node that answers.
+    package enum Standing: UInt8, Sendable {
+        case open
+        /// See ``ClusterMarker/pending``.
+        case pending
+        /// It is on its own, and its discovery is disabled, as after a leave.
+        case withdrawn
+    }
+
     package struct Cluster: Sendable, Equatable {
         package var id: UInt64
         package var epoch: UInt64
@@ -123,6 +136,8 @@ package enum MembershipReply: Sendable, Equatable {
         package var notes: [String]
         /// Members that the leader does not reach; an older one does not say.
         package var missing: [String]
+        /// Version 0.2 does not say.
+        package var standing = Standing.open
 
         package init(_ state: MetaState, notes: [String] = [], alive: [String: UInt64]) {
             id = state.clusterID
@@ -136,8 +151,9 @@ package enum MembershipReply: Sendable, Equatable {
 
         fileprivate init(
             id: UInt64, epoch: UInt64, name: String, sequence: UInt64, members: [ClusterMember], notes: [String],
-            missing: [String]
+            missing: [String], standing: Standing
         ) {
+            self.standing = standing
             self.id = id
             self.epoch = epoch
             self.name = name
@@ -145,6 +161,16 @@ package enum MembershipReply: Sendable, Equatable {
             self.members = members
             self.notes = notes
             self.missing = missing
+        }
+    }
+
+    var cluster: Cluster {
+        get throws(MetaFailure) {
+            switch self {
+            case .accepted(let cluster): return cluster
+            case .failed(let failure): throw failure
+            case .leader(let name, _): throw .refused(reason: "\(name) leads and can't be reached", next: "try again")
+            }
         }
     }
 
@@ -160,6 +186,7 @@ package enum MembershipReply: Sendable, Equatable {
             writer.list(cluster.members) { $0.member($1) }
             writer.list(cluster.notes) { $0.text($1) }
             writer.list(cluster.missing) { $0.text($1) }
+            if cluster.standing != .open { writer.byte(cluster.standing.rawValue) }
         case .leader(let name, let address):
             writer.byte(1)
             writer.text(name)
@@ -196,7 +223,8 @@ package enum MembershipReply: Sendable, Equatable {
                         ? []
                         : try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
                             try reader.text(limit: 256)
-                        }))
+                        }, standing: reader.remaining == 0 ? .open : Standing(rawValue: try reader.byte()) ?? .withdrawn
+                ))
         case 1: self = .leader(name: try reader.text(limit: 256), address: try reader.text(limit: 512))
         default:
             let (reason, next) = (try reader.text(limit: 65_536), try reader.text(limit: 65_536))

@@ -31,8 +31,6 @@ package struct MembershipErrand: Sendable {
         electionEnds = now + electionMilliseconds
     }
 
-    private var isJoin: Bool { if case .join = request { true } else { false } }
-
     /// On the leader.
     package mutating func next(_ view: MembershipView, now: Int64) -> Action {
         guard now < deadline else { return .reply(Self.takesTooLong) }
@@ -63,7 +61,7 @@ package struct MembershipErrand: Sendable {
             return .reply(.failed(.outcomeUnknown(reason: failure.description, next: "try again")))
         // Who joins would take what that one says for certain, be it that it can't be reached, and go back to its own cluster: its vote may
         // be in this one.
-        case .leader(let leader, _) where isJoin:
+        case .leader(let leader, _) where request.join != nil:
             return .reply(.failed(.outcomeUnknown(reason: "\(leader) leads by now", next: "try again")))
         default: return .reply(elsewhere)
         }
@@ -95,8 +93,7 @@ extension MembershipPlan {
             return .leader(name: core, address: state.members[core]?.address ?? "")
         }
         if role == .replicant, state.clusterID == 0, !isJoining {
-            return .failed(
-                .refused(reason: "\(name) is a replicant in no cluster", next: "name a core, or let \(name) join one"))
+            return .failed(.loneReplicant(name))
         }
         return .failed(
             .refused(

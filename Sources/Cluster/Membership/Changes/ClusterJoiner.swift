@@ -1,0 +1,77 @@
+/// The steps of a join that an operator or discovery asks for: check both sides, then enter. Thread-safe; blocks.
+struct ClusterJoiner: Sendable {
+    /// Milliseconds after which a silent node is declared down.
+    private static let linkTimeout = 3000
+
+    let context: ClusterContext
+    let phase: MembershipPhase
+    let members: MemberDirectory
+    let exclusions: ExclusionHandler
+    let server: MembershipServer
+    let client: MembershipClient
+    let joinGuard: JoinGuard
+    let entry: ClusterEntry
+
+    func join(_ target: String, discards: Bool) throws(MetaFailure) -> [String] {
+        let options = context.options
+        guard let address = ClusterAddress(target) else {
+            throw .refused(reason: "\"\(target)\" is no node", next: "sluice ctl cluster join name@host[:port]")
+        }
+        if address.name == options.name || address.text == options.address { throw MetaFailure.isSelf }
+        if let member = relink(at: address) {
+            return [
+                "\(member) is a member of the cluster that \(options.name) is in already, and is linked to it again"
+            ]
+        }
+        guard phase.beginJoining() else { throw .isBusy(options.name) }
+        defer { phase.endSwitching() }
+        // A node that is being admitted here would be left behind.
+        server.drain()
+        try joinGuard.check(joining: nil, discards: discards)
+        let offer = try client.askForOffer(via: try reach(address)).cluster
+        guard offer.name == options.clusterName else {
+            throw .refused(
+                reason: "that is the cluster \"\(offer.name)\", this node's cluster.name is \"\(options.clusterName)\"",
+                next: "set cluster.name to \"\(offer.name)\" and start the node again")
+        }
+        try joinGuard.check(joining: offer.id, discards: discards)
+        let notes = try entry.move(to: offer, via: address.text)
+        // So that a status that follows shows them.
+        context.calls.wait(milliseconds: Self.linkTimeout) {
+            members.others.subtracting(offer.missing).isSubset(of: members.alive.keys)
+        }
+        return notes
+    }
+
+    /// A member may have another address, or may say that this node is excluded. Neither is noticed during a join.
+    /// - Returns: the member at that address, if it was not linked and is linked again.
+    private func relink(at address: ClusterAddress) -> NodeName? {
+        let missing = members.others.subtracting(members.alive.keys)
+        guard !missing.isEmpty, phase.exclusion == nil, case .success(let peer) = context.calls.connect(address.text),
+            missing.contains(peer.name.text)
+        else { return nil }
+        context.calls.wait(milliseconds: Self.linkTimeout) {
+            members.alive[peer.name.text] != nil || phase.exclusion != nil
+                || exclusions.refusalByMember?.node == peer.name
+        }
+        return members.alive[peer.name.text] == nil ? nil : peer.name
+    }
+
+    private func reach(_ address: ClusterAddress) throws(MetaFailure) -> NodeName {
+        func head(_ name: String) -> Substring { name.prefix { $0 != "@" } }
+        switch context.calls.connect(address.text) {
+        case .success(let peer):
+            guard let name = address.name, head(name) != head(peer.name.text) else { return peer.name }
+            throw .refused(
+                reason: "\(peer.name) answers at \(address.text), not \(name)",
+                next: "sluice ctl cluster join \(peer.name)")
+        case .failure(.refused(let reason)):
+            throw .refused(
+                reason: reason, next: MeshRefusal(explanation: reason)?.remedy ?? "look at the other node's log")
+        case .failure:
+            throw .refused(
+                reason: "nobody answers at \(address.text)",
+                next: "is the node running, is that its cluster.listen, and does a firewall let it through?")
+        }
+    }
+}

@@ -1,0 +1,100 @@
+import Consensus
+import Synchronization
+
+/// Refuses a join that would abandon other members, or data that only this node has. Thread-safe.
+final class JoinGuard: Sendable {
+    typealias Holding = @Sendable (_ cluster: UInt64?) -> String?
+
+    /// Marks the rules and settings that a node has copied from the cluster that it left. The cluster's id follows.
+    static let copyNote = "kept from the cluster "
+
+    private let context: ClusterContext
+    private let phase: MembershipPhase
+    private let engine: MetaEngine
+    private let members: MemberDirectory
+    private let exclusions: ExclusionHandler
+    private let holdings = Mutex<[Holding]>([])
+
+    init(
+        _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
+        exclusions: ExclusionHandler
+    ) {
+        self.context = context
+        self.phase = phase
+        self.engine = engine
+        self.members = members
+        self.exclusions = exclusions
+    }
+
+    func add(_ holding: @escaping Holding) { holdings.withLock { $0.append(holding) } }
+
+    /// - Parameter cluster: the id of the one to be joined; nil while it is not known.
+    func check(joining cluster: UInt64?, discards: Bool) throws(MetaFailure) {
+        let current = phase.current
+        // An excluded node has nothing that its own cluster lacks.
+        if current.exclusion != nil, cluster == nil || cluster == current.identity.clusterID { return }
+        if current.exclusion == nil { try checkAlone(discards: discards) }
+        guard !discards else { return }
+        let state = context.store.state
+        let isCopy = Self.origin(of: state).map { cluster == nil || $0 == cluster } ?? false
+        var held: [String] = []
+        // Rules from files are still in those files.
+        if !isCopy, state.rules.objects.values.contains(where: { !RuleOwner.isNode($0.owner) }) {
+            held.append("rules that were applied by a command")
+        }
+        if !isCopy, state.settings?.isEmpty == false { held.append("settings") }
+        held += holdings.withLock { $0 }.compactMap { $0(cluster) }
+        guard !held.isEmpty else { return }
+        throw .conflict(
+            reason: "\(context.name) holds \(held.joined(separator: "; ")), which the cluster would not get",
+            next:
+                "sluice rules export, sluice ctl conf shared and sluice ctl users export save what they print, access rules and bans have to be added again where the cluster lacks them; then sluice ctl cluster join … --discard"
+        )
+    }
+
+    private func checkAlone(discards: Bool) throws(MetaFailure) {
+        let (others, name, status) = (members.others.sorted(), context.name, engine.status)
+        // Nobody can remove a replicant whose cores are lost, or a core whose members are in another cluster.
+        let isAbandoned =
+            context.options.role == .replicant && context.linkedCore == nil
+            || exclusions.refusalByMember?.refusal.endsMembership ?? false
+        guard !others.isEmpty, !(discards && isAbandoned) else { return }
+        let recover = "stop \(name) and: sluice ctl cluster recover --keep \(name)"
+        let discard = "sluice ctl cluster join … --discard, which gives that cluster up"
+        let next =
+            if isAbandoned {
+                status == nil
+                    ? discard
+                    : "if the others have lost their data, \(recover); if they have the data to keep: \(discard)"
+            } else if let status, status.leader == nil {
+                "start these; where one has another address now: sluice ctl cluster join <Address>, which links the two again; "
+                    + "if they are lost for good, \(recover)"
+            } else if status?.members.map(\.id) == [phase.identity.id] {
+                // As after a recovery: it may not leave, since the rules would go with it.
+                "\(others.map { "sluice ctl cluster force-leave \($0)" }.joined(separator: ", ")), then join again"
+            } else {
+                "sluice ctl cluster leave, then join again"
+            }
+        throw .conflict(reason: "\(name) is in a cluster with \(others.joined(separator: ", "))", next: next)
+    }
+
+    /// The cluster that the node has left, if the rules and settings are an unchanged copy of that one's. The node's own
+    /// rule files do not count, since it brings them along.
+    private static func origin(of state: MetaState) -> UInt64? {
+        func owned(_ generation: RuleGeneration) -> [String: UInt64] {
+            generation.objects.filter { !RuleOwner.isNode($0.value.owner) }.mapValues(\.object.hash)
+        }
+        func cluster(_ note: String) -> UInt64? {
+            note.hasPrefix(copyNote) ? UInt64(note.dropFirst(copyNote.count), radix: 16) : nil
+        }
+        let settings = state.settings ?? [:]
+        let isUnchanged = state.configurationVersion == UInt64(state.configuration.count)
+        let settingsOrigin = isUnchanged ? state.settingsNote.flatMap(cluster) : nil
+        guard settings.isEmpty || settingsOrigin != nil else { return nil }
+        guard let copied = (state.history + [state.rules]).last(where: { cluster($0.note) != nil }) else {
+            return owned(state.rules).isEmpty ? settingsOrigin : nil
+        }
+        guard owned(copied) == owned(state.rules), let rulesOrigin = cluster(copied.note) else { return nil }
+        return settings.isEmpty || settingsOrigin == rulesOrigin ? rulesOrigin : nil
+    }
+}

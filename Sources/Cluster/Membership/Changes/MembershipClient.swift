@@ -1,0 +1,93 @@
+import Consensus
+import Dispatch
+
+/// Sends this node's requests to the leader, by way of a node that it can reach. Thread-safe; every call blocks.
+struct MembershipClient: Sendable {
+    private static let maxRedirections = 8
+
+    private let context: ClusterContext
+    private let phase: MembershipPhase
+    private let engine: MetaEngine
+    private let server: MembershipServer
+
+    init(_ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, server: MembershipServer) {
+        self.context = context
+        self.phase = phase
+        self.engine = engine
+        self.server = server
+    }
+
+    /// Asks what cluster that node is in, and whether this one could join it.
+    func askForOffer(via node: NodeName) -> MembershipReply { askToJoin(as: ClusterIdentity(id: 0), via: node) }
+
+    func askToJoin(as identity: ClusterIdentity, via node: NodeName) -> MembershipReply {
+        let options = context.options
+        let join = MembershipRequest.Join(
+            name: options.name, id: identity.id, role: options.role, address: options.address, version: options.version,
+            featureLevel: options.featureLevel, time: context.time, clusterID: identity.clusterID)
+        return ask(.join(join), via: node)
+    }
+
+    func askToLeave() throws(MetaFailure) {
+        try remove(
+            .init(name: context.name, id: phase.identity.id, isForced: false, mayBeAlive: true, time: context.time))
+    }
+
+    func forceLeave(_ name: String, mayBeAlive: Bool) throws(MetaFailure) {
+        guard name != context.name else { throw MetaFailure.isSelf }
+        // With its id, so that a new node of that name stays.
+        let id = context.store.state.members[name]?.id ?? 0
+        try remove(.init(name: name, id: id, isForced: true, mayBeAlive: mayBeAlive, time: context.time))
+    }
+
+    private func remove(_ leave: MembershipRequest.Leave) throws(MetaFailure) {
+        _ = try ask(.leave(leave), via: engine.status?.leader.map { NodeName($0) } ?? context.linkedCore).cluster
+    }
+
+    /// - Parameter first: nil for this node.
+    private func ask(_ request: MembershipRequest, via first: NodeName?) -> MembershipReply {
+        let hasOtherID = request.join.map { $0.id != phase.identity.id } ?? false
+        let electionEnd = DispatchTime.now() + .milliseconds(Int(MembershipErrand.longestElection))
+        var next = first
+        var redirections = 0
+        while true {
+            let reply: MembershipReply
+            switch send(request, to: next) {
+            case .success(let answer): reply = answer
+            // The leader has just died, and the others name it until they have elected another.
+            case .failure(let error)
+            where redirections > 0 && (error == .notConnected || request.join?.id == 0 && error == .linkLost)
+                && DispatchTime.now() < electionEnd:
+                BlockingCalls.sleep(milliseconds: 100)
+                redirections = 0
+                next = first
+                continue
+            case .failure(let error): reply = MembershipReply(error, of: next ?? NodeName(context.name))
+            }
+            guard case .leader(let name, let address) = reply else { return reply }
+            // The same for this node, if it led before it was wiped.
+            if hasOtherID, name == context.name, DispatchTime.now() < electionEnd {
+                BlockingCalls.sleep(milliseconds: 50)
+                continue
+            }
+            redirections += 1
+            guard redirections < Self.maxRedirections else { return reply }
+            if !context.mesh.peers.contains(where: { $0.name.text == name }), !address.isEmpty {
+                // A failure shows in the call that follows.
+                _ = context.calls.connect(address)
+            }
+            next = NodeName(name)
+        }
+    }
+
+    private func send(_ request: MembershipRequest, to node: NodeName?) -> Result<MembershipReply, MeshError> {
+        guard let node, node.text != context.name else { return .success(server.serve(request)) }
+        let timeout = context.options.joinTimeoutMilliseconds
+        return context.calls.call(node, request.method, request.encoded, timeoutMilliseconds: timeout).map { body in
+            do throws(MetaFormatError) { return try MembershipReply(decoding: body) } catch {
+                return .failed(
+                    .refused(reason: "\(node) sent an answer that this version cannot read: \(error)", next: ""))
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import Buffers
+import Consensus
+import Dispatch
+import Synchronization
+
+/// Serves requests to join and leave, one at a time. The leader carries them out step by step, and other nodes name the
+/// leader. Thread-safe.
+final class MembershipServer: Sendable {
+    private let context: ClusterContext
+    private let phase: MembershipPhase
+    private let engine: MetaEngine
+    private let members: MemberDirectory
+    private let autoclean: Autoclean
+    private let queue = DispatchQueue(label: "membership")
+
+    init(
+        _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
+        autoclean: Autoclean
+    ) {
+        self.context = context
+        self.phase = phase
+        self.engine = engine
+        self.members = members
+        self.autoclean = autoclean
+    }
+
+    func start() {
+        for method in [MeshMethod.join, .leave] {
+            context.mesh.handle(method) { [weak self] _, body, reply in
+                guard let self else { return reply(.failure(.refused("stopping"))) }
+                do throws(MetaFormatError) {
+                    let request = try MembershipRequest(decoding: body)
+                    queue.async { reply(.success(self.carryOut(request).encoded)) }
+                } catch { reply(.failure(.refused(error.description))) }
+            }
+        }
+    }
+
+    /// Serves a request of this node. Blocks, like the next two.
+    func serve(_ request: MembershipRequest) -> MembershipReply { queue.sync { carryOut(request) } }
+
+    /// - Returns: nil if the condition no longer holds when the request's turn has come.
+    func serve(_ request: MembershipRequest, if condition: () -> Bool) -> MembershipReply? {
+        queue.sync { condition() ? carryOut(request) : nil }
+    }
+
+    /// Waits for the requests that have arrived.
+    func drain() { queue.sync {} }
+
+    func view(_ status: ConsensusStatus) -> MembershipView {
+        MembershipView(
+            state: context.store.state, members: status.members, leaderID: phase.identity.id, alive: members.alive,
+            missed: autoclean.replaceable)
+    }
+
+    private func carryOut(_ request: MembershipRequest) -> MembershipReply {
+        // A joining node may have become the leader by the very change that admits it.
+        let isOwn = request.join?.id == phase.identity.id
+        guard isOwn || !phase.current.isSwitching else {
+            return .failed(
+                .refused(reason: "\(context.name) is joining or leaving itself", next: "try again in a minute"))
+        }
+        guard let consensus = engine.consensus else { return redirect(to: nil) }
+        if let join = request.join, !isOwn, consensus.status.state == .leader, let failure = checkReachable(join) {
+            return .failed(failure)
+        }
+        var task = MembershipErrand(
+            request, now: MonotonicClock.milliseconds, timeoutMilliseconds: context.options.joinTimeoutMilliseconds)
+        while true {
+            switch next(&task, consensus.status) {
+            case .reply(.accepted(var cluster)):
+                if cluster.members.count <= 1 { cluster.standing = phase.current.standing }
+                return .accepted(cluster)
+            case .reply(let reply): return reply
+            case .wait(let milliseconds): BlockingCalls.sleep(milliseconds: milliseconds)
+            case .propose(let command):
+                do throws(MetaFailure) { try context.store.change(command) } catch { return .failed(error) }
+            case .change(let change):
+                guard let failure = apply(change, to: consensus) else { continue }
+                if let reply = task.failed(failure) { return reply }
+                BlockingCalls.sleep(milliseconds: MembershipErrand.pauseMilliseconds)
+            }
+        }
+    }
+
+    private func next(_ task: inout MembershipErrand, _ status: ConsensusStatus) -> MembershipErrand.Action {
+        let now = MonotonicClock.milliseconds
+        guard status.state != .leader else { return task.next(view(status), now: now) }
+        let isKnown = status.leader.map { $0 != context.name } ?? false
+        return task.next(elsewhere: redirect(to: status.leader), isKnown: isKnown, now: now)
+    }
+
+    /// The engine would wait for a core that the leader cannot reach, and so would every other request.
+    private func checkReachable(_ join: MembershipRequest.Join) -> MetaFailure? {
+        guard join.role == .core else { return nil }
+        if case .success(let peer) = context.calls.connect(join.address), peer.name.text == join.name { return nil }
+        return .refused(
+            reason: "\(context.name) can't reach \(join.name) at \(join.address)",
+            next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall")
+    }
+
+    private func redirect(to leader: String?) -> MembershipReply {
+        MembershipPlan.elsewhere(
+            context.store.state, name: context.name, role: context.options.role,
+            isJoining: !phase.identity.joining.isEmpty, leader: leader, core: context.linkedCore?.text)
+    }
+
+    /// - Returns: nil if it is committed.
+    private func apply(_ change: MembershipChange, to consensus: any Consensus) -> MetaFailure? {
+        let done = DispatchSemaphore(value: 0)
+        let outcome = Mutex<Result<Void, ProposalError>>(.success(()))
+        consensus.change(change) { result in
+            outcome.withLock { $0 = result }
+            done.signal()
+        }
+        done.wait()
+        return switch outcome.withLock({ $0 }) {
+        case .success: nil
+        case .failure(.refused(let reason)): .refused(reason: reason, next: "try again")
+        case .failure(.notLeader): .refused(reason: "the leader has changed", next: "try again")
+        case .failure(.outcomeUnknown): .outcomeUnknown(reason: "leadership was lost meanwhile", next: "try again")
+        }
+    }
+}

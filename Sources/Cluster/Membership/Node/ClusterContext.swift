@@ -1,0 +1,51 @@
+import Dispatch
+import Glibc
+import Logging
+
+/// What every component of a ``ClusterNode`` uses. It refers to no component, and all its members are thread-safe.
+struct ClusterContext: Sendable {
+    let options: ClusterOptions
+    let storage: any ClusterStorage
+    let mesh: any ClusterMesh
+    let machine: MetaStateMachine
+    let store: MetaStore
+    let calls: BlockingCalls
+    let logger: Logger
+    let background = DispatchQueue(label: "cluster-background", attributes: .concurrent)
+
+    init(_ options: ClusterOptions, storage: any ClusterStorage, mesh: any ClusterMesh, logger: Logger) {
+        self.options = options
+        self.storage = storage
+        self.mesh = mesh
+        self.logger = logger
+        machine = MetaStateMachine(featureLevel: options.featureLevel)
+        store = MetaStore(machine: machine, name: NodeName(options.name))
+        calls = BlockingCalls(mesh: mesh)
+    }
+
+    var name: String { options.name }
+
+    /// Seconds since 1970.
+    var time: UInt64 { UInt64(max(0, Glibc.time(nil))) }
+
+    /// Any core that is linked.
+    var linkedCore: NodeName? { mesh.peers.first { $0.role == .core }?.name }
+
+    /// Runs `body` in the background after a delay, unless the node is stopping by then.
+    func schedule(afterMilliseconds delay: Int, _ body: @escaping @Sendable () -> Void) {
+        background.asyncAfter(deadline: .now() + .milliseconds(delay)) { [calls] in if !calls.isStopping { body() } }
+    }
+}
+
+extension MetaFailure {
+    /// EMQX answers these with "Ignore."
+    package static let isSelf = MetaFailure.conflict(reason: "that is this node", next: "")
+
+    static func storage(_ error: ClusterStorageError) -> MetaFailure {
+        .refused(reason: "the data directory: \(error)", next: "check its permissions and its disk")
+    }
+
+    static func isBusy(_ name: String) -> MetaFailure {
+        .refused(reason: "\(name) is joining or leaving already", next: "try again in a minute")
+    }
+}

@@ -1,0 +1,175 @@
+import Buffers
+import Consensus
+import Synchronization
+
+/// Tells other nodes this node's status, and puts theirs together into the cluster's status and health. Thread-safe.
+final class StatusReporter: Sendable {
+    private static let healthInterval = 1000
+
+    private struct Source {
+        let load: @Sendable () -> NodeLoad
+    }
+
+    private let context: ClusterContext
+    private let phase: MembershipPhase
+    private let engine: MetaEngine
+    private let members: MemberDirectory
+    private let exclusions: ExclusionHandler
+    private let source = Mutex<Source?>(nil)
+
+    init(
+        _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
+        exclusions: ExclusionHandler
+    ) {
+        self.context = context
+        self.phase = phase
+        self.engine = engine
+        self.members = members
+        self.exclusions = exclusions
+    }
+
+    func start() {
+        context.mesh.handle(.status) { [weak self] _, _, reply in
+            reply(self.map { .success($0.ownStatus.encoded) } ?? .failure(.refused("stopping")))
+        }
+    }
+
+    func describeLoad(_ load: @escaping @Sendable () -> NodeLoad) { source.withLock { $0 = Source(load: load) } }
+
+    private var ownStatus: ClusterNodeStatus {
+        var status = ClusterNodeStatus(context.machine, load: source.withLock { $0 }?.load())
+        guard let engine = engine.status else { return status }
+        if status.failure.isEmpty, let failure = engine.failure { status.failure = failure }
+        status.leader = engine.leader ?? ""
+        status.hasQuorum = phase.exclusion == nil && engine.leader != nil && engine.failure == nil
+        status.voters = UInt64(engine.members.count { $0.role == .voter })
+        return status
+    }
+
+    // MARK: Health
+
+    /// Reports each change of the debounced health, in order, until the node stops.
+    func watchHealth(_ debouncer: HealthDebouncer, _ changed: @escaping @Sendable (ClusterHealth) -> Void) {
+        context.schedule(afterMilliseconds: Self.healthInterval) { [weak self] in
+            guard let self, case let observed = health, !context.calls.isStopping else { return }
+            var debouncer = debouncer
+            if let health = debouncer.update(observed, now: MonotonicClock.milliseconds) { changed(health) }
+            watchHealth(debouncer, changed)
+        }
+    }
+
+    /// A node that is alone, excluded, or changing its cluster has no failures to report. May block.
+    private var health: ClusterHealth {
+        let (current, others, known, alive) = (
+            phase.current, members.others, context.store.state.members, members.alive
+        )
+        guard current.exclusion == nil, !current.isSwitching, current.identity.joining.isEmpty, !others.isEmpty else {
+            return ClusterHealth()
+        }
+        let down = others.filter { name in
+            guard let id = alive[name] else { return true }
+            // A node of that name with another data directory is not the member.
+            return known[name].map { $0.id != id } ?? false
+        }
+        return ClusterHealth(downNodes: down, hasQuorum: seesQuorum(down: down))
+    }
+
+    /// A replicant has no Raft engine and asks the cores, one at a time.
+    private func seesQuorum(down: Set<String>) -> Bool {
+        if let engine = engine.status {
+            // A core without a vote starts no election, so it does not forget a dead leader.
+            return engine.failure == nil && engine.leader.map { !down.contains($0) } ?? false
+        }
+        return context.mesh.peers.contains { peer in
+            guard peer.role == .core,
+                case .success(let body) = context.calls.call(peer.name, .status, [], timeoutMilliseconds: 1000)
+            else { return false }
+            return decodeStatus(body)?.hasQuorum ?? false
+        }
+    }
+
+    // MARK: Status
+
+    /// Asks all nodes that can be reached, at most for a second. Blocks.
+    func status() -> ClusterStatus {
+        let answers = askAll()
+        let state = context.store.state
+        let engine = engine.status
+        let alive = members.alive
+        // A replicant knows what the cores say.
+        let seen = engine == nil ? answers.values.first { $0.hasQuorum } ?? answers.values.first : ownStatus
+        let leader = seen.flatMap { $0.leader.isEmpty ? nil : $0.leader }
+        // This node may be the one that is behind.
+        let furthest = answers.values.map(\.sequence).reduce(state.sequence, max)
+        let nodes = state.members.values.sorted { $0.name < $1.name }.map { member -> ClusterStatus.Node in
+            let role = engine?.members.first { $0.id == member.id }?.role
+            let said = member.name == context.name ? ownStatus : answers[member.name]
+            let isAlive = alive[member.name] == member.id
+            return ClusterStatus.Node(
+                member: member, isAlive: isAlive, isSelf: member.name == context.name,
+                isLeader: leader == member.name,
+                part: engine == nil && member.role == .core ? "core" : part(of: member, role, isAlive: isAlive),
+                lag: said.map { furthest - min(furthest, $0.sequence) },
+                rulesGeneration: said?.rulesGeneration, failure: said.flatMap { $0.failure.isEmpty ? nil : $0.failure },
+                load: said?.load)
+        }
+        return ClusterStatus(
+            clusterID: state.clusterID, name: state.clusterName, epoch: state.epoch, featureLevel: state.featureLevel,
+            nodes: nodes, leader: leader, hasQuorum: phase.exclusion == nil && (seen?.hasQuorum ?? false),
+            voters: Int(clamping: seen?.voters ?? 0), sequence: state.sequence,
+            snapshots: self.engine.consensus?.snapshots,
+            problem: phase.exclusion?.explanation ?? exclusions.explanation,
+            remedy: exclusions.refusalByMember?.refusal.remedy)
+    }
+
+    /// - Parameter role: in the replicated log; nil where that does not know the member.
+    private func part(of member: ClusterMember, _ role: ConsensusMember.Role?, isAlive: Bool) -> String {
+        guard member.role == .core else { return "stream" }
+        return switch role {
+        case .voter: "voter"
+        case .standby: "standby"
+        case .spare: "joining"
+        case nil: isAlive ? "joining" : "none"
+        }
+    }
+
+    /// Whether all nodes that can be reached have come to the same state: by node, what is wrong with it. Blocks.
+    func check() -> (compared: [String], problems: [String: String]) {
+        let answers = askAll()
+        var compared = [context.name]
+        var problems: [String: String] = [:]
+        for (name, answer) in answers.sorted(by: { $0.key < $1.key }) {
+            if !answer.failure.isEmpty { problems[name] = answer.failure }
+            let common = answer.hashes.last { context.machine.rollingHash(at: $0.sequence) != nil }
+            guard let common, let own = context.machine.rollingHash(at: common.sequence) else {
+                problems[name] = problems[name] ?? "it is too far behind, or ahead, to be compared"
+                continue
+            }
+            compared.append(name)
+            if own != common.hash {
+                problems[name] = "its state differs after \(common.sequence) commands: it must join again"
+            }
+        }
+        for member in context.store.state.members.values
+        where member.name != context.name && answers[member.name] == nil {
+            problems[member.name] = "it can't be reached"
+        }
+        return (compared, problems)
+    }
+
+    private func askAll() -> [String: ClusterNodeStatus] {
+        var answers: [String: ClusterNodeStatus] = [:]
+        for (name, result) in context.mesh.callAll(.status, timeoutMilliseconds: 1000) {
+            guard case .success(let body) = result else { continue }
+            answers[name.text] = decodeStatus(body)
+        }
+        return answers
+    }
+
+    private func decodeStatus(_ body: [UInt8]) -> ClusterNodeStatus? {
+        do throws(MetaFormatError) { return try ClusterNodeStatus(decoding: body) } catch {
+            context.logger.debug("A node's status can't be read.", metadata: ["error": "\(error)"])
+            return nil
+        }
+    }
+}

@@ -1,0 +1,50 @@
+import Broker
+import Dispatch
+import Logging
+import Synchronization
+
+/// With `cluster.close_listeners`, keeps the listeners closed and the clients away while the node is outside its cluster.
+/// A load balancer without health checks notices only refused connections. Thread-safe.
+final class ListenerGate: Sendable {
+    private static let interval = DispatchTimeInterval.milliseconds(100)
+
+    private let queue = DispatchQueue(label: "listener-gate")
+    private let isStopped = Atomic(false)
+    private let isClosed = Atomic(false)
+
+    /// Polls until ``stop()``.
+    func start(_ plane: ControlPlane) {
+        update(plane)
+        poll(plane)
+    }
+
+    func stop() {
+        isStopped.store(true, ordering: .relaxed)
+        queue.sync {}
+    }
+
+    /// Applies the current state at once. Blocks while clients are disconnected.
+    func update(_ plane: ControlPlane) { queue.sync { apply(plane) } }
+
+    private func poll(_ plane: ControlPlane) {
+        queue.asyncAfter(deadline: .now() + Self.interval) { [weak plane, self] in
+            guard let plane, !isStopped.load(ordering: .relaxed) else { return }
+            apply(plane)
+            poll(plane)
+        }
+    }
+
+    private func apply(_ plane: ControlPlane) {
+        let reason =
+            plane.evacuation.closesListeners ? plane.readiness.conditions.first(where: \.isOutsideCluster) : nil
+        if isClosed.exchange(reason != nil, ordering: .relaxed) != (reason != nil) {
+            plane.node.setListening(reason == nil, for: .outsideCluster)
+            plane.logger.notice(
+                reason == nil ? "The node is in a cluster, and listens." : "The listeners are closed.",
+                metadata: reason.map { ["node.state": "\($0.rawValue)"] })
+        }
+        // A node that is cut off disconnects its clients itself, without their wills.
+        guard reason != nil, reason != .cutOff, plane.node.connectedClients > 0 else { return }
+        plane.node.redirectClients(atMost: .max, Redirection(to: nil))
+    }
+}
