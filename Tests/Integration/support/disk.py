@@ -48,13 +48,23 @@ def fill(filler) -> None:
         pass
 
 
-@contextlib.contextmanager
 def stalled_disk(broker):
     """No `fdatasync` of the broker returns meanwhile."""
+    return injected(broker, "fdatasync", "delay_enter=600s")
+
+
+def unreadable_sessions(broker):
+    """Reads of the session store's segments fail meanwhile."""
+    return injected(broker, "pread64,preadv", "error=EIO", (broker.data / "sessions/store").glob("*.log"))
+
+
+@contextlib.contextmanager
+def injected(broker, calls, fault, paths=()):
     if not shutil.which("strace"):
         pytest.skip("strace is not there")
-    tracer = subprocess.Popen(["strace", "-f", "-p", str(broker.pid), "-o", "/dev/null", "-e", "trace=fdatasync",
-                               "-e", "inject=fdatasync:delay_enter=600s"], stderr=subprocess.PIPE, text=True)
+    only = [word for path in paths for word in ("-P", str(path))]
+    tracer = subprocess.Popen(["strace", "-f", "-p", str(broker.pid), "-o", "/dev/null", *only, "-e", f"trace={calls}",
+                               "-e", f"inject={calls}:{fault}"], stderr=subprocess.PIPE, text=True)
     try:
         if "attached" not in tracer.stderr.readline():
             pytest.skip("strace may not trace the broker")
