@@ -20,6 +20,8 @@ BUILD := env $(MALLOC) $(SWIFT) build -debug-info-format $(DEBUG_INFO)
 BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
+SIMULATION := .build/release/Simulation
+LAST_TEST_SEED := 30
 PYTEST := $(PYTHON) -m pytest
 
 PREFIX ?= /usr/local
@@ -95,7 +97,7 @@ image: build ## make a container image without a container engine, .build/sluice
 	@scripts/image.sh $(BIN) .build
 
 .PHONY: cluster-up cluster-down
-cluster-up: build ## start three cores and a replicant on loopback (MQTT on 1883 to 1886)
+cluster-up: build ## start three cores and a replicant on loopback (MQTT on 1883 to 1886, dashboard on 18083)
 	@BIN=$(BIN) scripts/cluster.sh up
 
 cluster-down: ## end them; their data stays in .cluster/
@@ -119,13 +121,17 @@ else
 	$(DEBUG_UNIT_TESTS) --filter "$${FILTER:-}"
 endif
 
-.PHONY: test test-unit test-integration test-conformance
-test: test-build $(VENV)/ready ## run the unit, MQTT conformance and integration tests against the optimised build
-	@$(MAKE) --jobs 2 --output-sync test-unit test-conformance
+.PHONY: test test-unit test-integration test-conformance test-simulation
+test: test-build $(VENV)/ready ## run the unit, MQTT conformance, simulation and integration tests against the optimised build
+	@$(MAKE) --jobs 2 --output-sync test-unit test-conformance test-simulation
 	@$(MAKE) test-integration
 
 test-unit:
 	$(UNIT_TESTS) --log $(LOGS)/unit.log
+
+test-simulation:
+	timeout 900 $(SIMULATION) 1 2 --twice
+	timeout 900 $(SIMULATION) 3 $(LAST_TEST_SEED)
 
 test-integration:
 	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) --dist worksteal -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)
@@ -199,6 +205,30 @@ bench-webhooks: build $(VENV)/ready ## measure a webhook with default settings, 
 	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
 	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop
 	$(PYTHON) Benchmarks/webhooks.py
+
+# One seed, or the first and the last.
+SEEDS ?= 1 $(LAST_TEST_SEED)
+TRACE ?=
+
+.PHONY: simulate
+simulate: ## run the cluster simulation (SEEDS=7 TRACE=1 replays one history; SEEDS="100 200")
+	@scripts/setup.sh build
+	$(BUILD) -c release --product Simulation
+	$(SIMULATION) $(SEEDS) $(if $(TRACE),--trace)
+
+# The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
+PREVIOUS_COMMIT := 66e9985
+PREVIOUS_BIN ?= .build-previous/.build/release/sluice
+
+.build-previous/.build/release/sluice:
+	@scripts/setup.sh build
+	mkdir -p .build-previous
+	git archive $(PREVIOUS_COMMIT) | tar -x -C .build-previous
+	$(MAKE) -C .build-previous build
+
+.PHONY: test-upgrade
+test-upgrade: build $(VENV)/ready $(PREVIOUS_BIN) ## upgrade a cluster of release 0.2.0 node by node under load
+	PREVIOUS_BIN="$(abspath $(PREVIOUS_BIN))" timeout 1200 $(PYTEST) Tests/Integration/cluster/test_rolling_upgrade.py $(PYTEST_ARGS)
 
 # Rounds of each kind of fault that `make chaos` goes through.
 ROUNDS ?= 20
@@ -319,11 +349,13 @@ debian-13: ## run `make run` and `make test` on HEAD in a new Debian 13 root (ne
 	scripts/debian-root.sh trixie
 
 .PHONY: soak
-soak: test-build $(VENV)/ready ## the long runs: full-size tests, fault rounds, fuzzing, a debug build, sanitizers, Debian 13 (hours)
+soak: test-build $(VENV)/ready ## the long runs: full-size tests, new seeds, an upgrade, fault rounds, fuzzing, a debug build, sanitizers, Debian 13 (hours)
 	@scripts/setup.sh install image-root image
 	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
 	@scripts/setup.sh browser
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
+	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 999))
+	@$(MAKE) test-upgrade
 	@$(MAKE) chaos
 	@$(MAKE) durability
 	@$(MAKE) fuzz FUZZ_SECONDS=300

@@ -112,6 +112,7 @@ class Sluice:
         self.ws_port = free_port() if websocket else None
         self.environment = clean_environment(**(env or {}))
         self.wrapper = wrapper or []
+        self.program = binary()
         settings = {
             "node": {"name": "sluice@127.0.0.1", "data_dir": str(self.data)},
             "listeners": {"tcp": {"default": {"bind": f"127.0.0.1:{self.port}"}}},
@@ -141,7 +142,7 @@ class Sluice:
         """Starts the process without waiting for its listeners."""
         self._lines = []
         self.process = subprocess.Popen(
-            [*(self.wrapper or UNPRIVILEGED), binary(), "start", "--config", str(self.config)], cwd=self.folder, env=self.environment,
+            [*(self.wrapper or UNPRIVILEGED), self.program, "start", "--config", str(self.config)], cwd=self.folder, env=self.environment,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True)
         self._readers = [threading.Thread(target=self._read, args=(stream,), daemon=True)
                          for stream in (self.process.stdout, self.process.stderr)]
