@@ -5,6 +5,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 readonly bin=${BIN:-.build/release/sluice} folder=${FOLDER:-.cluster} port=${PORT:-1883} nodes=(n1 n2 n3 r4)
+readonly ws_port=$((port + 6200)) dashboard_port=$((port + 16200))
 
 running() { [[ -f $folder/$1/pid ]] && kill -0 "$(cat "$folder/$1/pid")" 2>/dev/null; }
 ctl() { "$bin" ctl --config "$folder/$1/sluice.yaml" "${@:2}"; }
@@ -15,8 +16,11 @@ configure() {  # NAME: ports by the number at its end
     mkdir -p "$folder/$name/rules"
     [[ -f $folder/$name/sluice.yaml ]] || cat >"$folder/$name/sluice.yaml" <<YAML
 node: {name: "$name@127.0.0.1", role: $role, data_dir: data, cookie: "\${file:$(realpath "$folder")/cookie}"}
-cluster: {name: demo}
-listeners: {tcp: {default: {bind: "127.0.0.1:$((port - 1 + number))"}}}
+cluster: {name: demo, close_listeners: true}
+listeners:
+  tcp: {default: {bind: "127.0.0.1:$((port - 1 + number))"}}
+  ws: {default: {bind: "127.0.0.1:$((ws_port - 1 + number))"}}
+dashboard: {listeners: {http: {bind: "127.0.0.1:$((dashboard_port - 1 + number))"}}}
 rules: {paths: [rules]}
 YAML
 }
@@ -45,7 +49,11 @@ up)
         ctl "$name" --json cluster status | grep -q '"n1@127.0.0.1"' || ctl "$name" cluster join n1@127.0.0.1 >/dev/null
     done
     ctl n1 cluster status
-    echo "MQTT: n1 on $port, n2 on $((port + 1)), n3 on $((port + 2)), r4 on $((port + 3)). Rule files: $folder/<node>/rules. End: make cluster-down"
+    echo
+    echo "n1, n2, n3 and r4 listen on 127.0.0.1: MQTT on $port to $((port + 3)), WebSocket on $ws_port to $((ws_port + 3)) (/mqtt)."
+    echo "Dashboard: $(grep -Eom1 'http://\S+#\S+' "$folder/n1/out" || echo "http://127.0.0.1:$dashboard_port/")"
+    echo "Rule files: $folder/<node>/rules. Stop: make cluster-down. For sluice ctl and the other commands:"
+    printf '  export SLUICE_CONFIG=%q PATH=%q:$PATH\n' "$(realpath "$folder/n1/sluice.yaml")" "$(dirname "$(realpath "$bin")")"
     ;;
 down)
     for name in "${nodes[@]}"; do

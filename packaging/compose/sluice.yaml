@@ -6,6 +6,7 @@ node:
 cluster:
   discovery_strategy: static
   static: {seeds: [n1@172.28.83.11, n2@172.28.83.12, n3@172.28.83.13]}
+  close_listeners: true
 
 listeners:
   tcp:

@@ -7,6 +7,8 @@ cluster:
   listen: "0.0.0.0:5370"
   discovery_strategy: dns
   dns: {name: sluice-cores}
+  expected_cores: 3
+  close_listeners: true
 
 listeners:
   tcp: {default: {bind: "0.0.0.0:1883"}}

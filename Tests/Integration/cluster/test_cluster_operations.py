@@ -853,9 +853,15 @@ def test_the_cluster_to_play_with_starts(tmp_path):
         try:
             up = subprocess.run([*wrapper, script, "up"], env=environment, capture_output=True, text=True, timeout=120)
             assert up.returncode == 0, up.stdout + up.stderr
-            config = tmp_path / "cluster" / "r4" / "sluice.yaml"
-            nodes = json.loads(run_sluice("ctl", "--config", str(config), "--json", "cluster", "status").stdout)
-            assert len(nodes["running_nodes"]) == 4, nodes
+            assert "Dashboard: http://127.0.0.1:19083/#/setup?token=" in up.stdout, up.stdout
+            export = up.stdout.splitlines()[-1]
+
+            def ctl(command):
+                shell = ["bash", "-c", f"{export}; sluice ctl --json {command}"]
+                return json.loads(subprocess.check_output(shell, env=environment, timeout=60))
+
+            assert len(ctl("cluster status")["running_nodes"]) == 4
+            assert [item["listen_on"] for item in ctl("listeners")] == ["127.0.0.1:2883", "127.0.0.1:9083"]
         finally:
             subprocess.run([script, "down"], env=environment, check=True, timeout=120)
 

@@ -25,11 +25,11 @@ def example(name: str) -> str:
 
 @pytest.fixture
 def run_nginx():
-    """Starts nginx with a configuration; what listens on port 1883 in it gets a port of its own."""
+    """Starts nginx with a configuration; what listens for MQTT in it gets a port of its own."""
     started = []
 
     def start(text: str) -> Nginx:
-        text = text.replace("listen 1883;", "listen 127.0.0.1:{port};").replace("http {", "http {" + HTTP_PATHS)
+        text = re.sub(r"listen 188\d;", "listen 127.0.0.1:{port};", text).replace("http {", "http {" + HTTP_PATHS)
         started.append(Nginx(text))
         return started[-1]
 
@@ -42,6 +42,7 @@ def run_nginx():
 def nginx(run_nginx):
     def start(name: str, broker) -> Nginx:
         text = example(name)
+        assert "listen 1883;" not in text, "Sluice has that port on the same host"
         text = text.replace("listen 80;", "listen 127.0.0.1:{port};")
         text = text.replace("127.0.0.1:1883", f"127.0.0.1:{broker.port}").replace("127.0.0.1:8083", f"127.0.0.1:{broker.ws_port}")
         return run_nginx(text)
@@ -124,7 +125,7 @@ def test_the_stream_proxy_keeps_a_client_that_came_with_the_first_byte_late(slui
 
 def test_clients_of_a_cluster_pass_over_a_node_that_is_drained_or_dead(cluster, run_nginx):
     nodes = cores(cluster, "n1", "n2", "n3", websocket=True, config={
-        "listeners": {"tcp": {"default": {"proxy_protocol": "on"}}}})
+        "cluster": {"close_listeners": True}, "listeners": {"tcp": {"default": {"proxy_protocol": "on"}}}})
     web = free_port()
     text = example("cluster").replace("listen 80;", f"listen 127.0.0.1:{web};")
     for number, node in enumerate(nodes, 1):
@@ -141,7 +142,7 @@ def test_clients_of_a_cluster_pass_over_a_node_that_is_drained_or_dead(cluster, 
     everybody = [client for _ in range(6) for client in connect()]
     assert clients() == [4, 4, 4]
     # Drained: its clients come back by the same address, to the other nodes.
-    nodes[0].ctl("node", "drain", "--close-listeners", "--wait")
+    nodes[0].ctl("node", "drain", "--wait")
     for client in [*connect(), *connect()]:
         client.ping()
         everybody.append(client)
