@@ -17,6 +17,8 @@ package struct SessionLogStatus: Sendable {
     package var leader: String?
     /// The cores that vote, as that leader says.
     package var voters: [String] = []
+    /// Those of them that are down or copying.
+    package var outdatedVoters: [String] = []
     /// The log entries in this node's store; nil without one.
     package var applied: UInt64?
     /// How many entries the store is behind what is known to be committed.
@@ -47,6 +49,7 @@ extension SessionService {
         }
         var status = own ?? SessionLogStatus()
         (status.leader, status.voters) = (leaderName, served?.announcement.voters ?? [])
+        status.outdatedVoters = served?.announcement.outdated ?? []
         status.unconfirmedBytes = client.unconfirmedBytes
         return status
     }

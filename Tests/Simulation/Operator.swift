@@ -56,7 +56,7 @@ struct Operator {
         try world.wait(for: "the cluster removes \(node.name)") {
             // The cluster refuses what would leave it without a quorum.
             let quorum = world.cluster.quorum(in: world).filter { $0 !== node }
-            return node.isRunning && world.cluster.isReached(by: node) && 2 * quorum.count > cores.count { $0 !== node }
+            return mayLeave(node) && world.cluster.isReached(by: node) && 2 * quorum.count > cores.count { $0 !== node }
         }
         world.cluster.state.members.removeAll { $0.name == node.name }
         node.membership.leave()
@@ -70,7 +70,9 @@ struct Operator {
         guard node.isRunning, let broker = node.broker, broker.coresLackingRetained.isEmpty,
             let status = broker.sessionLog?.status()
         else { return false }
-        return node.role == .replicant || Set(cores.map(\.name)).isSubset(of: status.voters + [node.name])
+        let copying = status.outdatedVoters.filter { world.node(named: $0)?.isRunning == true }
+        return node.role == .replicant
+            || Set(cores.map(\.name)).isSubset(of: Set(status.voters).subtracting(copying) + [node.name])
     }
 
     /// All nodes are down for more than a day, and one goes down earlier.

@@ -23,24 +23,17 @@ struct ClusterLeave {
         }
         defer { if isFirst { evacuation.endLeaving() } }
         let sessions = SessionLogMembership(node: plane.node, cluster: cluster)
-        if !isImmediate, case let lacking = sessions.coresLackingRetained(), !lacking.isEmpty {
-            throw refusal(
-                "is still sending its retained messages to \(lacking.joined(separator: ", "))",
-                next: "try again later; if it lasts, check their disks and logs")
-        }
-        if !isImmediate, case let missing = sessions.missingVoters(), !missing.isEmpty {
-            throw refusal(
-                "may have sessions that other cores lack; these do not vote in the session log: \(missing.joined(separator: ", "))",
-                next:
-                    "start them, and wait until sluice ctl cluster status shows them as voters; for one that is lost: sluice ctl cluster force-leave <Node>"
-            )
-        }
+        if !isImmediate { try checkOtherCores(sessions) }
         let wasDrained = evacuation.status.order.map { $0.keeps == nil } ?? false
         // Disabling discovery would let a pending node serve.
         let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
         var notes = prepare(wasDiscovering: wasDiscovering)
-        if !isImmediate { sessions.flush() }
         do throws(ControlError) {
+            if !isImmediate {
+                sessions.flush()
+                // Moving the clients may have taken half a minute.
+                try checkOtherCores(sessions)
+            }
             do throws(MetaFailure) { try cluster.leave(abandons: isImmediate) } catch {
                 throw ClusterOperations.failed(Self.failure, error)
             }
@@ -72,6 +65,21 @@ struct ClusterLeave {
             )
         }
         return notes + archiveNotes
+    }
+
+    private func checkOtherCores(_ sessions: SessionLogMembership) throws(ControlError) {
+        if case let lacking = sessions.coresLackingRetained(), !lacking.isEmpty {
+            throw refusal(
+                "is still sending its retained messages to \(lacking.joined(separator: ", "))",
+                next: "try again later; if it lasts, check their disks and logs")
+        }
+        if case let missing = sessions.missingVoters(), !missing.isEmpty {
+            throw refusal(
+                "may have sessions that other cores lack; these are copying, or do not vote in the session log: \(missing.joined(separator: ", "))",
+                next:
+                    "start them, and wait until sluice ctl cluster status shows them as voting followers; for one that is lost: sluice ctl cluster force-leave <Node>"
+            )
+        }
     }
 
     private var archiveNotes: [String] {

@@ -47,13 +47,16 @@ struct SessionLogMembership {
         return notes
     }
 
-    /// The other cores that should vote in the session log and still do not after a short wait. Empty on a replicant.
+    /// The other cores that should vote in the session log with a current store, and still do not after a short wait.
     func missingVoters() -> [String] {
         // Without another core, the cluster's own refusal says more.
         guard let log = node.sessionLog, cluster.exclusion == nil, cluster.reachesOtherCore else { return [] }
         let deadline = ContinuousClock.now + Self.leaveTimeout
         while true {
-            let missing = Set(cluster.votingCores).subtracting(log.status().voters + [node.name])
+            let status = log.status()
+            // A voter that is copying may have this node as its only source.
+            let copying = status.outdatedVoters.filter { cluster.alive[$0] != nil }
+            let missing = Set(cluster.votingCores).subtracting(Set(status.voters).subtracting(copying) + [node.name])
             guard !missing.isEmpty, ContinuousClock.now < deadline, !cluster.isStopping else { return missing.sorted() }
             usleep(Self.pollMicroseconds)
         }

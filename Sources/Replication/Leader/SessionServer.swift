@@ -209,7 +209,7 @@ final class SessionServer {
             clusterID: clusterID, term: term, sequence: machine.position.sequence, isDiskFull: isDiskFull,
             isUpgrading: isUpgrading,
             upgraded: updates.nodes.values.filter { !$0.report.isUpgrading }.map(\.registration.name),
-            voters: voters, broadcasts: largestBroadcasts)
+            voters: voters, broadcasts: largestBroadcasts, outdated: voters.filter { report(of: $0)?.applied == nil })
         announced = (announcement, now)
         for endpoint in [.local] + postbox.peers.map({ Endpoint.peer(slot: $0.slot) }) {
             postbox.send(MessageKind.announcement.message(announcement.append), to: endpoint)

@@ -125,6 +125,8 @@ struct Announcement: Equatable {
     /// The cores that vote.
     var voters: [String]
     var broadcasts: [Broadcast] = []
+    /// The voters that have not reported a current store.
+    var outdated: [String] = []
     /// The leader handles the messages that version 0.2 does not.
     var isExtended = true
 
@@ -137,6 +139,7 @@ struct Announcement: Equatable {
             buffer.append(counted: broadcast.filter)
             buffer.append(littleEndian: UInt32(clamping: broadcast.sessions))
         }
+        buffer.append(list: outdated) { buffer.append(counted: $0) }
     }
 }
 
@@ -148,6 +151,7 @@ extension Announcement {
         isExtended = !input.isAtEnd
         guard isExtended else { return }
         broadcasts = input.list { Broadcast(filter: $0.text(), sessions: Int($0.integer(UInt32.self))) }
+        outdated = input.list { $0.text() }
     }
 }
 

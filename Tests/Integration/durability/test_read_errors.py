@@ -1,6 +1,6 @@
 """A read that fails deletes nothing."""
 
-from support.cluster import alarms, cores
+from support.cluster import alarms, cores, session_log
 from support.disk import unreadable_sessions
 from support.replication import PERSISTENT, log_leader, wait_for_equal_stores
 from support.waiting import holds_for, wait_for
@@ -39,3 +39,20 @@ def test_a_leader_that_cannot_read_resigns_and_copies_a_store(cluster, client, t
         assert [message.payload for message in subscriber.receive(100)] == PAYLOADS
         assert log_leader(nodes) is not leader
     wait_for_equal_stores(nodes)
+
+
+def test_a_core_does_not_leave_while_a_voter_cannot_copy_its_store(cluster, client, topic):
+    nodes = cores(cluster, "n1", "n2")
+    leader = log_leader(nodes)
+    other = next(node for node in nodes if node is not leader)
+    name = queue_messages(leader, client, topic)
+    other.terminate()
+    (other.data / "sessions/store/damaged").mkdir()
+    with unreadable_sessions(leader):
+        other.start()
+        wait_for(lambda: session_log(other).get("part") == "copying" and session_log(other)["leader"], what="the copy")
+        refused = leader.ctl("cluster", "leave", check=False)
+        assert refused.returncode == 5 and "are copying" in refused.stderr, refused.stdout + refused.stderr
+    wait_for_equal_stores(nodes)
+    leader.ctl("cluster", "leave")
+    assert [message.payload for message in client(other, name, **PERSISTENT).receive(100)] == PAYLOADS
