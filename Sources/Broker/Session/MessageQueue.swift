@@ -23,10 +23,10 @@ extension QueuedMessage {
     }
 }
 
-/// What waits for the client or for room in its window: bounded in messages and bytes, oldest dropped first.
+/// A session's queued messages: bounded in messages and bytes, oldest dropped first.
 ///
-/// QoS 0 stands in a line of its own, since it does not wait for the window and is dropped first; numbers keep the order
-/// over both. So each operation takes the same time however long the queue is.
+/// QoS 0 has its own deque, since it does not wait for the in-flight window and is dropped first. Sequence numbers keep
+/// the order across both, so adding and removing one message take constant time.
 struct MessageQueue {
     private struct Entry {
         var number: UInt64
@@ -75,7 +75,7 @@ struct MessageQueue {
         return popLeast()
     }
 
-    /// The message that is given up first: the oldest QoS 0, then the oldest.
+    /// The message that is dropped first: the oldest QoS 0, then the oldest.
     mutating func popLeast() -> QueuedMessage? { popFirstUnacknowledged() ?? popFirst() }
 
     /// The oldest message.
@@ -117,7 +117,7 @@ struct MessageQueue {
 
     private static func pop(_ entries: inout Deque<Entry>) -> Entry? {
         let entry = entries.popFirst()
-        // An empty line keeps no memory: most sessions never queue again.
+        // An empty deque keeps no memory: most sessions never queue again.
         if entries.isEmpty { entries = [] }
         return entry
     }

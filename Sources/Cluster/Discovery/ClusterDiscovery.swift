@@ -131,8 +131,8 @@ package final class ClusterDiscovery: @unchecked Sendable {
             joinsAny: node.isPending || options.role == .replicant)
         if let chosen { return join(chosen) }
         let reason = node.isPending ? foundIfPossible(answers) : nil
-        if candidates.isEmpty, let stranger = answers.filter({ $0.value == .otherCookie }).keys.min() {
-            return failed("\(MeshRefusal.cookie.explanation)\nNext: \(MeshRefusal.cookie.remedy)", via: stranger)
+        if candidates.isEmpty, let address = answers.filter({ $0.value == .otherCookie }).keys.min() {
+            return failed("\(MeshRefusal.cookie.explanation)\nNext: \(MeshRefusal.cookie.remedy)", via: address)
         }
         state.withLock { $0.failure = nil }
         guard addresses != nil else { return }

@@ -69,8 +69,8 @@ package enum DiscoveryChoice {
         let cores = Set(
             answers.values.compactMap(\.candidate).filter { $0.clusterName == clusterName }.map(\.name) + [name])
         // This node's cookie may be the wrong one.
-        if cores.count == 1, let stranger = sorted.first(where: { $0.value == .otherCookie }) {
-            return .wait("no answer from \(stranger.key)")
+        if cores.count == 1, let refusing = sorted.first(where: { $0.value == .otherCookie }) {
+            return .wait("no answer from \(refusing.key)")
         }
         if let expectedCores, cores.count < expectedCores {
             return .wait("\(cores.count) of \(expectedCores) expected cores are up")
