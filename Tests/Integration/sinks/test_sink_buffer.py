@@ -268,6 +268,12 @@ def test_rows_follow_an_action_that_does_the_same_under_another_name(sluice, cli
     assert numbers(receiver) == list(range(20))
 
 
+def settled_rows(broker):
+    """`queuing` reaches 0 while the last row is still in flight, so it does not show that delivery has ended."""
+    counters = broker.sink("http:hook")
+    return counters["success"] + counters["failed"] + counters["dropped"]
+
+
 def test_a_row_that_is_too_old_takes_no_younger_ones_along(sluice, client, faulty_receiver):
     """After a restart each row is as old as its own event: with few messages a day, 256 rows that are read back together are weeks apart."""
     receiver = faulty_receiver()
@@ -282,5 +288,5 @@ def test_a_row_that_is_too_old_takes_no_younger_ones_along(sluice, client, fault
     wait_for(lambda: time.monotonic() > began + 12, 3, "the end of the first row's time")
     receiver.start()
     broker.start()
-    wait_for(lambda: broker.sink("http:hook")["received"] == 101 and broker.sink("http:hook")["queuing"] == 0, 5, "nothing waits")
+    wait_for(lambda: settled_rows(broker) == 101, 5, lambda: f"101 settled rows: {broker.sink('http:hook')}")
     assert numbers(receiver) == list(range(1, 101)), broker.sink("http:hook")
