@@ -111,9 +111,13 @@ let package = Package(
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: settings),
-        .target(name: "Sessions", dependencies: ["Storage", "Topics", "Buffers", deque], swiftSettings: settings),
+        .target(name: "RowQueue", dependencies: ["Storage", "Buffers"], swiftSettings: settings),
         .target(
-            name: "Replication", dependencies: ["Sessions", "Cluster", "Consensus", "Storage", "Buffers", deque, log],
+            name: "Sessions", dependencies: ["RowQueue", "Storage", "Topics", "Buffers", deque], swiftSettings: settings
+        ),
+        .target(
+            name: "Replication",
+            dependencies: ["Sessions", "RowQueue", "Cluster", "Consensus", "Storage", "Buffers", deque, log],
             swiftSettings: settings),
         .target(name: "MQTTCodec", dependencies: ["Topics", "Buffers"], swiftSettings: settings),
         .target(
@@ -135,10 +139,15 @@ let package = Package(
             name: "Archive", dependencies: ["RuleEngine", "Topics", "Buffers", "CZstd", "CZlib"],
             swiftSettings: settings),
         .target(
+            name: "Dispatcher",
+            dependencies: ["RowQueue", "RuleEngine", "ConfigSchema", "Storage", "Buffers", "CLinux", deque, heap, log],
+            swiftSettings: settings),
+        .target(
             name: "Sinks",
             dependencies: [
-                "RuleEngine", "ConfigSchema", "Storage", "Buffers", "HTTPClient", "Cryptography", "CLinux", "CZlib",
-                "Archive", "CZstd", deque, heap, log,
+                "Dispatcher", "RowQueue", "RuleEngine", "ConfigSchema", "Buffers", "HTTPClient", "Cryptography",
+                "CLinux", "CZlib",
+                "Archive", "CZstd", log,
             ],
             swiftSettings: settings),
         .target(
@@ -152,7 +161,8 @@ let package = Package(
         .target(
             name: "RuleFiles",
             dependencies: [
-                "ConfigSchema", "RuleEngine", "Sinks", "Archive", "Topics", "Buffers", "JSONTree", "CZlib",
+                "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue", "Archive", "Topics", "Buffers",
+                "JSONTree", "CZlib",
             ],
             swiftSettings: settings),
         .target(
@@ -171,14 +181,16 @@ let package = Package(
         .target(
             name: "Broker",
             dependencies: [
-                "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "RuleFiles", "Access",
+                "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
+                "RuleFiles", "Access",
                 "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),
         .target(
             name: "Control",
             dependencies: [
-                "Archive", "Broker", "Replication", "Cluster", "RuleFiles", "Sinks", "RuleEngine", "Access",
+                "Archive", "Broker", "Replication", "Cluster", "RuleFiles", "Sinks", "Dispatcher", "RowQueue",
+                "RuleEngine", "Access",
                 "MQTTCodec",
                 "ConfigSchema",
                 "Topics",
@@ -238,8 +250,7 @@ let package = Package(
             name: "Simulation",
             dependencies: [
                 "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Consensus", "Storage",
-                "MQTTCodec",
-                "ConfigSchema", "Buffers", log,
+                "MQTTCodec", "RuleFiles", "Dispatcher", "RowQueue", "ConfigSchema", "Buffers", log,
             ], path: "Tests/Simulation", swiftSettings: unoptimised),
         .testTarget(
             name: "ClusterTests",
@@ -253,10 +264,13 @@ let package = Package(
         .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: unoptimised),
         .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
         .testTarget(
-            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "CZlib"], swiftSettings: unoptimised),
+            name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "Dispatcher", "RowQueue", "CZlib"],
+            swiftSettings: unoptimised),
         .testTarget(
             name: "ArchiveTests", dependencies: ["Archive", "RuleEngine", "Buffers"], swiftSettings: unoptimised),
-        .testTarget(name: "SinksTests", dependencies: ["Sinks", "HTTPClient", "Storage"], swiftSettings: unoptimised),
+        .testTarget(
+            name: "SinksTests", dependencies: ["Sinks", "Dispatcher", "RowQueue", "HTTPClient", "Storage"],
+            swiftSettings: unoptimised),
         .testTarget(
             name: "AccessTests",
             dependencies: ["Access", "ConfigSchema", "Buffers", log],
@@ -269,6 +283,7 @@ let package = Package(
             name: "BrokerTests",
             dependencies: [
                 "Broker", "Control", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks",
+                "Dispatcher", "RowQueue",
                 "Storage", "Listeners",
                 "Buffers", log,
             ],

@@ -2,7 +2,7 @@ import Access
 import Broker
 package import Cluster
 package import JSONTree
-import Sinks
+import RowQueue
 
 /// Why an operation failed. The message is for people and names the next step.
 package struct ControlError: Error, Sendable, Codable, CustomStringConvertible {

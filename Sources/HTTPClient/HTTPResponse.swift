@@ -19,6 +19,8 @@ package struct HTTPResponse {
         /// Holds nothing that the server sent.
         package let reason: String
         package let isTimeout: Bool
+        /// No request has left.
+        package let isConnectFailure: Bool
         /// The request itself is at fault, so another attempt would fail too.
         package let isInvalidRequest: Bool
     }

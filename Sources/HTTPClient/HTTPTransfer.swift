@@ -12,6 +12,8 @@ package final class HTTPTransfer {
         package var connectTimeout = Duration.seconds(15)
         /// A longer response body ends the transfer.
         package var maxResponseBytes = 64 * 1024
+        /// It ends when the connection is made, and sends no request. Releasing it closes the connection.
+        package var connectsOnly = false
         package var basicCredentials: (username: String, password: String)?
 
         package init() {}
@@ -109,8 +111,10 @@ package final class HTTPTransfer {
             if errorText.pointee != 0 { reason += ": \(String(cString: errorText))" }
         default: break
         }
+        var sent = 0
+        sluice_curl_get_long(easy, CURLINFO_REQUEST_SIZE, &sent)
         return HTTPResponse.Failure(
-            reason: reason, isTimeout: code == CURLE_OPERATION_TIMEDOUT,
+            reason: reason, isTimeout: code == CURLE_OPERATION_TIMEDOUT, isConnectFailure: sent == 0,
             isInvalidRequest: code == CURLE_URL_MALFORMAT || code == CURLE_BAD_FUNCTION_ARGUMENT)
     }
 
@@ -133,6 +137,7 @@ package final class HTTPTransfer {
             sluice_curl_set_string(easy, CURLOPT_USERNAME, username)
             sluice_curl_set_string(easy, CURLOPT_PASSWORD, password)
         }
+        if options.connectsOnly { sluice_curl_set_long(easy, CURLOPT_CONNECT_ONLY, 1) }
         connector.endpoint.configure(easy)
         sluice_curl_set_pointer(easy, CURLOPT_WRITEDATA, context)
         sluice_curl_set_write(easy, CURLOPT_WRITEFUNCTION) { data, _, count, context in

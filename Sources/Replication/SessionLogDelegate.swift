@@ -38,13 +38,3 @@ package protocol SessionLogDelegate: AnyObject, Sendable {
     func report(_ event: StorageEvent)
     func report(_ findings: [Finding])
 }
-
-/// Delivers the sinks' replicated rows. Called on the log's thread, on the leader only.
-package protocol SinkQueueConsumer: AnyObject, Sendable {
-    /// The store has all that is committed. The consumer only reads it.
-    func beginServing(_ store: DurableStore)
-    /// Follows the store's commit.
-    func appended(to queue: StoredQueue, _ positions: Range<UInt64>)
-    /// Must return promptly. The store is not to be used afterwards.
-    func endServing()
-}

@@ -2,18 +2,18 @@ package import Buffers
 import Cluster
 import Dispatch
 package import Logging
+package import RowQueue
 import Sessions
 package import Storage
 import Synchronization
 
 /// A node's part in the session log: its client, and the thread that runs the machine on a core or a lone node. [ADR-0031]
 ///
-/// `@unchecked Sendable`: `cluster`, `consumer` and `delegate` are set before ``start()``; the rest is
+/// `@unchecked Sendable`: `cluster` and `delegate` are set before ``start()``; the rest is
 /// thread-safe.
 package final class SessionService: @unchecked Sendable {
     package let client: SessionLogClient
     package let imports: SessionImporter
-    package var consumer: (any SinkQueueConsumer)?
     /// The owner.
     package unowned(unsafe) var delegate: (any SessionLogDelegate)! {
         didSet { client.delegate = delegate }
@@ -23,6 +23,7 @@ package final class SessionService: @unchecked Sendable {
     let folder: SessionFolder
     let logger: Logger
     let inbox = LoopInbox()
+    let rows: SharedRowLog
     let runtime: any Runtime
     private(set) var cluster: (any SessionCluster)?
 
@@ -36,15 +37,16 @@ package final class SessionService: @unchecked Sendable {
     ///   - hasThreads: false if the owner calls ``runTurns()``.
     package init(
         name: String, directory: String, durability: Durability, files: any FileOperations, hasThreads: Bool,
-        runtime: any Runtime, logger: Logger
+        rows: SharedRowLog, runtime: any Runtime, logger: Logger
     ) {
+        self.rows = rows
         self.name = name
         self.runtime = runtime
         self.logger = logger
         folder = SessionFolder(
             path: directory, files: files, durability: durability, hasThreads: hasThreads, runtime: runtime)
         runner = LoopRunner(inbox: inbox)
-        client = SessionLogClient(name: name, runtime: runtime)
+        client = SessionLogClient(name: name, rows: rows, runtime: runtime)
         imports = SessionImporter(client: client, runtime: runtime, logger: logger)
         client.postbox = self
     }
@@ -151,6 +153,7 @@ package final class SessionService: @unchecked Sendable {
         if view.isJoining { membership.insert(.joining) }
         if view.memberCount > 1 { membership.insert(.hasPeers) }
         if view.cores.count > 1 { membership.insert(.replicated) }
+        if view.featureLevel < ClusterFeatures.rowLeases { membership.insert(.lacksLeases) }
         client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)
     }
 
@@ -193,10 +196,21 @@ package final class SessionService: @unchecked Sendable {
     private func receive(_ bytes: Bytes, from endpoint: Endpoint) {
         var input = StoredReader(bytes)
         guard let kind = MessageKind(rawValue: input.byte()) else { return }
+        guard kind != .rowReport else { return rows.received(report: input.rest) }
         guard kind.isForLeader else { return client.received(kind, &input, from: endpoint) }
         let message = OutputBuffer(capacity: bytes.count)
         message.append(bytes)
         inbox.post(.message(message, from: endpoint))
+    }
+}
+
+extension SessionService: RowTransport {
+    package func submit(_ commands: OutputBuffer, completion: RowLog.Completion?) {
+        client.submit(commands, completion: completion)
+    }
+
+    package func broadcast(report: [UInt8]) {
+        for peer in peers { send(MessageKind.rowReport.message { $0.append(report) }, to: .peer(slot: peer.slot)) }
     }
 }
 

@@ -1,4 +1,6 @@
 package import ConfigSchema
+package import Dispatcher
+package import RowQueue
 package import RuleEngine
 package import Sinks
 
@@ -21,11 +23,12 @@ package struct DefinitionContent: Sendable, Hashable {
 
     init(_ parts: String...) { text = parts.joined(separator: "\u{0}") }
 
-    /// 16 hexadecimal digits; equal contents have equal ones. [FNV-1a]
+    /// Equal contents have equal ones. [FNV-1a]
+    package var number: UInt64 { text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 } }
+
+    /// ``number`` as 16 hexadecimal digits.
     package var hash: String {
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
-        let digits = String(hash, radix: 16)
+        let digits = String(number, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }
@@ -54,6 +57,21 @@ package struct ActionDefinition: Sendable {
     package let origin: DefinitionOrigin
     /// Its connector's included: whoever runs it starts anew when either changed.
     package let content: DefinitionContent
+    /// The `name` of one that stands inside a rule.
+    package let inlineName: String?
+
+    /// The same with references to variables and files in place of their values, so that all nodes agree on it.
+    package var written: DefinitionContent {
+        DefinitionContent(
+            type, values.node.removing("connector").0.writtenJSON, connector?.values.node.writtenJSON ?? "")
+    }
+
+    /// Where it sends its rows, as written.
+    package var writtenDestination: DefinitionContent {
+        DefinitionContent(sinkType.destination(configuration))
+    }
+
+    package var writtenCredentials: DefinitionContent { DefinitionContent(sinkType.credentials(configuration)) }
 
     package var type: String { sinkType.name }
     package var name: String { configuration.name }
@@ -102,6 +120,8 @@ package struct RuleActionUse: Sendable {
     /// What metrics call it: the action's id, or `<rule>~<n>`.
     package let name: String
     package let node: YAMLNode
+
+    package var writtenCondition: String? { node["when"]?.writtenJSON }
 }
 
 package struct RuleDefinition: Sendable {

@@ -127,7 +127,6 @@ struct RunningNode {
             watcher?.prepare()
             let report = try loadRules()
             do { try node.start(options, accepts: false) } catch { throw Failure("\(error)") }
-            rules.active.reportUnclaimedRows()
             evacuation.start()
             // Before other nodes are waited for: who has just started this one may have something to say.
             plane.start()

@@ -1,6 +1,6 @@
 import Broker
 import Logging
-import Sinks
+import RowQueue
 import Synchronization
 import Testing
 
@@ -83,64 +83,16 @@ import Testing
 
     // MARK: Sinks
 
-    @Test func `a sink that is not reachable is an alarm until it is`() {
-        let table = table()
-        let watch = SinkAlarms(table).watch("http:a")
-        watch.changed(to: .connecting)
-        #expect(table.activated == [])
-        watch.changed(to: .disconnected(reason: "refused"))
-        watch.changed(to: .disconnected(reason: "timeout"))
-        #expect(table.activated.map(\.name) == ["action:http:a"])
-        #expect(table.activated.map(\.message) == ["resource down: timeout"])
-        watch.changed(to: .connected)
-        #expect(table.activated == [])
-        #expect(table.history.count == 1)
-    }
-
-    @Test func `a worker that a reload replaced neither keeps nor ends the alarm of its successor`() {
+    @Test func `the alarms of the queues are raised, updated and ended`() {
         let table = table()
         let alarms = SinkAlarms(table)
-        let old = alarms.watch("http:a")
-        old.changed(to: .disconnected(reason: "old"))
-        let new = alarms.watch("http:a")
-        new.changed(to: .disconnected(reason: "new"))
-        old.end()
-        #expect(table.activated.map(\.message) == ["resource down: new"])
-        old.changed(to: .connected)
-        #expect(table.activated.count == 1)
-        new.changed(to: .connected)
-        old.changed(to: .disconnected(reason: "late"))
-        #expect(table.activated == [])
-    }
-
-    @Test func `lost rows and waiting publishers are alarms of their own while they last`() {
-        let table = table()
-        let watch = SinkAlarms(table).watch("http:a")
-        var trouble = SinkTrouble()
-        trouble.loss = SinkTrouble.Loss(queueFull: 7, expired: 2)
-        trouble.reason = "refused"
-        watch.changed(to: trouble)
+        let losing = QueueAlarm(kind: "rows_lost", sink: "http:a", message: "rows are lost")
+        alarms.update(to: [QueueAlarm(kind: "action", sink: "http:a", message: "resource down: refused")])
+        alarms.update(to: [QueueAlarm(kind: "action", sink: "http:a", message: "resource down: timeout"), losing])
+        #expect(Set(table.activated.map(\.message)) == ["resource down: timeout", "rows are lost"])
+        #expect(table.history.isEmpty)
+        alarms.update(to: [losing])
         #expect(table.activated.map(\.name) == ["rows_lost:http:a"])
-        #expect(
-            table.activated.map(\.message) == [
-                "rows are lost: 7 since the buffer is full, 2 older than max_age (refused)"
-            ])
-        trouble.holdsPublishers = true
-        watch.changed(to: trouble)
-        #expect(Set(table.activated.map(\.name)) == ["rows_lost:http:a", "publishers_held:http:a"])
-        trouble.loss = nil
-        watch.changed(to: trouble)
-        #expect(table.activated.map(\.name) == ["publishers_held:http:a"])
-        watch.end()
-        #expect(table.activated == [])
-    }
-
-    @Test func `a sink that is removed takes its alarm along`() {
-        let table = table()
-        let watch = SinkAlarms(table).watch("file:f")
-        watch.changed(to: .disconnected(reason: "no such folder"))
-        watch.end()
-        #expect(table.activated == [])
-        #expect(table.history.map(\.name) == ["action:file:f"])
+        #expect(table.history.map(\.name) == ["action:http:a"])
     }
 }

@@ -1,4 +1,5 @@
 import ConfigSchema
+import Dispatcher
 import HTTPClient
 import RuleEngine
 import RuleFiles

@@ -1,4 +1,4 @@
-import Sinks
+import Dispatcher
 import Testing
 
 struct AdaptiveConcurrencyTests {
@@ -39,6 +39,19 @@ struct AdaptiveConcurrencyTests {
 
     @Test func `stays near the number that a receiver accepts`() {
         #expect(limits { $0 > 40 ? nil : 20 }.suffix(100).allSatisfy { (25...52).contains($0) })
+    }
+
+    @Test func `grows although every fiftieth request fails`() {
+        var concurrency = AdaptiveConcurrency(maxLimit: 100)
+        for request in 1...Int64(5000) {
+            concurrency.requestStarted(inflight: concurrency.limit)
+            if request % 50 == 0 {
+                concurrency.requestFailed(startedAt: request, now: request)
+            } else {
+                concurrency.requestSucceeded(latency: 20 * Self.millisecond, startedAt: request, now: request)
+            }
+        }
+        #expect(concurrency.limit == 100)
     }
 
     @Test func `keeps two requests for a receiver that always fails`() {

@@ -1,5 +1,7 @@
+import Dispatcher
 import Foundation
 import Logging
+import RowQueue
 import RuleEngine
 import Sinks
 import Testing
@@ -128,7 +130,7 @@ import Testing
         // The warning comes with the first line that can't be written.
         let logger = Logger(label: "test") { _ in Trigger { unlink(obstacle) } }
         let settings = FileSettings(path: "${c}/x.jsonl", baseDirectory: directory.path)
-        let rig = try SinkRig(.file("f", settings, worker: fast()), runtime: SinkRuntime(logger: logger))
+        let rig = try SinkRig(.file("f", settings, worker: fast()), node: RigNode(logger: logger))
         for number in 0..<50 { try rig.append([("c", .text("b")), ("n", .number(number))], client: "b") }
         rig.appender.handOver()
         await rig.settle()

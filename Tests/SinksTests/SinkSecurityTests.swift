@@ -1,5 +1,7 @@
+import Dispatcher
 import Foundation
 import HTTPClient
+import RowQueue
 import RuleEngine
 import Sinks
 import Testing

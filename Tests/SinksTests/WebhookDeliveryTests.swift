@@ -1,3 +1,4 @@
+import Dispatcher
 import Foundation
 import RuleEngine
 import Sinks
@@ -283,9 +284,8 @@ import Testing
         rig.drain(0.1)
     }
 
-    /// What waits keeps its path, and goes to where the sink leads now.
     @Test(arguments: [("/old", "/new/${c}"), ("/old/${c}", "/new"), ("/old/${c}", "/new/${c}"), ("", "/new/${c}")])
-    func `records that wait go to the new receiver when the URL changes`(old: String, new: String) async throws {
+    func `queued rows go to the new URL with their ids`(old: String, new: String) async throws {
         let isDown = Atomic(true)
         let before = try HTTPReceiver { _, _ in isDown.load(ordering: .relaxed) ? .status(503) : .status(200) }
         let after = try HTTPReceiver()
@@ -300,29 +300,27 @@ import Testing
         await eventually(60, "an attempt") { first.counters.retried > 0 }
         settings.url = after.url
         settings.path = new
-        let second = try SinkRig(.webhook("w", settings, worker: .quick), runtime: first.runtime)
-        second.worker.succeed(first.worker, until: .now + .seconds(30))
-        first.worker.beginDrain(until: .now + .seconds(30))
-        for number in 3..<6 { try second.send("c1", number) }
-        await eventually(60, "all: \(second.counters)") { second.counters.success == 6 }
-        let paths = [old, new].map { path in path.isEmpty ? "/" : path.replacing("${c}", with: "c1") }
+        try first.edit(to: .webhook("w", settings, worker: .quick))
+        for number in 3..<6 { try first.send("c1", number) }
+        await eventually(60, "all: \(first.counters)") { first.counters.success == 6 }
         let requests = after.requests
-        #expect(requests.prefix(3).allSatisfy { $0.target == paths[0] })
-        #expect(requests.suffix(3).allSatisfy { $0.target == paths[1] })
+        #expect(requests.allSatisfy { $0.target == new.replacing("${c}", with: "c1") })
+        #expect(requests.first?.header("webhook-id") == before.requests.first?.header("webhook-id"))
         #expect(try requests.flatMap { try Mark.all(in: $0.body) }.map(\.n) == Array(0..<6))
         isDown.store(false, ordering: .relaxed)
-        second.drain()
+        first.drain()
     }
 
     /// The receiver may have taken the first batch: it would take a longer one of the same name for that.
     @Test func `an id never comes with other records than before`() async throws {
         let seen = Mutex<[String: [UInt8]]>([:])
+        let isUp = Atomic(false)
         let receiver = try HTTPReceiver { request, _ in
             let id = request.header("idempotency-key") ?? ""
             return seen.withLock { seen in
                 let isSame = seen[id, default: request.body] == request.body
                 seen[id] = request.body
-                return !isSame ? .status(400) : seen.count > 1 ? .status(200) : .status(503)
+                return !isSame ? .status(400) : isUp.load(ordering: .relaxed) ? .status(200) : .status(503)
             }
         }
         defer { receiver.stop() }
@@ -331,14 +329,13 @@ import Testing
         let first = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url), worker: worker))
         try first.send("c1", 0)
         await eventually(60, "an attempt") { first.counters.retried > 0 }
-        let second = try SinkRig(
-            .webhook("w", WebhookSettings(url: receiver.url + "/"), worker: worker), runtime: first.runtime)
-        second.worker.succeed(first.worker, until: .now + .seconds(30))
-        for number in 1..<4 { try second.send("c1", number) }
-        first.worker.beginDrain(until: .now + .seconds(30))
-        await eventually(60, "all: \(second.counters)") { second.counters.success + second.counters.failed == 4 }
-        #expect(second.counters.failed == 0)
-        second.drain()
+        try first.edit(to: .webhook("w", WebhookSettings(url: receiver.url + "/"), worker: worker))
+        for number in 1..<4 { try first.send("c1", number) }
+        await eventually(60, "the rows") { first.counters.received == 4 }
+        isUp.store(true, ordering: .relaxed)
+        await eventually(60, "all: \(first.counters)") { first.counters.success + first.counters.failed == 4 }
+        #expect(first.counters.failed == 0)
+        first.drain()
     }
 
     /// Nothing is here while the breaker is open: what comes then is to be tried when that ends, and not a minute later.
@@ -406,7 +403,7 @@ import Testing
         let first = try SinkRig(.webhook("bad", WebhookSettings(url: hanging.url)))
         for number in 0..<50 { try first.send("c\(number)", number) }
         await eventually(60, "requests to hang") { hanging.mostActive == 8 }
-        let second = try SinkRig(.webhook("good", WebhookSettings(url: healthy.url)), runtime: first.runtime)
+        let second = try SinkRig(.webhook("good", WebhookSettings(url: healthy.url)), node: first.node)
         for number in 0..<200 { try second.send("c\(number)", number) }
         await second.settle()
         #expect(second.counters.success == 200)
@@ -415,6 +412,6 @@ import Testing
         #expect(first.drain(0.2) == 50)
         #expect(first.counters.droppedStopped == 50)
         #expect(first.counters.addsUp)
-        #expect(second.drain() == 0)
+        #expect(second.counters.dropped == 0)
     }
 }

@@ -1,3 +1,4 @@
+import Dispatcher
 import Foundation
 import RuleEngine
 import Sinks
@@ -6,16 +7,16 @@ import Testing
 
 /// What the worker does for any sink, seen through one whose verdicts a test decides.
 @Suite struct WorkerContractTests {
-    /// Answers each batch as it is told. `@unchecked Sendable`: the closure is the test's and locks for itself.
+    /// Answers each batch as it is told.
     final class ScriptedSink: Sink {
         let script: @Sendable ([Int], Int) -> WriteOutcome
         init(_ script: @escaping @Sendable ([Int], Int) -> WriteOutcome) { self.script = script }
 
-        func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
+        func write(_ batch: SinkBatch, completion: WriteCompletion) {
             let numbers = (0..<batch.count).map { index in
                 Int(String(decoding: batch[index].body.filter { $0 >= 0x30 && $0 <= 0x39 }, as: UTF8.self)) ?? -1
             }
-            return script(numbers, batch.attempt)
+            completion(script(numbers, batch.attempt))
         }
     }
 
@@ -23,16 +24,21 @@ import Testing
         _ change: (inout WorkerSettings) -> Void = { _ in },
         _ script: @escaping @Sendable ([Int], Int) -> WriteOutcome
     ) throws -> SinkRig {
+        try SinkRig(definition(change, script))
+    }
+
+    private func definition(
+        _ change: (inout WorkerSettings) -> Void = { _ in }, _ script: @escaping @Sendable ([Int], Int) -> WriteOutcome
+    ) -> SinkDefinition {
         var settings = WorkerSettings.file
         settings.batch.maxWait = .zero
         settings.batch.maxMessages = 10
         settings.retry.initial = .milliseconds(2)
         settings.retry.max = .milliseconds(10)
         change(&settings)
-        return try SinkRig(
-            SinkDefinition(
-                name: "s", type: "scripted", worker: settings, renderer: ConsoleRenderer(),
-                kind: .blocking { _ in ScriptedSink(script) }))
+        return SinkDefinition(name: "s", type: "scripted", worker: settings, renderer: ConsoleRenderer()) { _ in
+            ScriptedSink(script)
+        }
     }
 
     private func send(_ rig: SinkRig, _ numbers: Range<Int>, client: String = "c") throws {
@@ -44,7 +50,7 @@ import Testing
         let seen = Mutex<[[Int]]>([])
         let rig = try rig { numbers, _ in
             seen.withLock { $0.append(numbers) }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         try send(rig, 0..<95)
         await rig.settle()
@@ -54,95 +60,73 @@ import Testing
         rig.drain()
     }
 
-    @Test func `what another sink could not deliver comes before what has come since`() async throws {
-        let old = try rig { _, _ in .finished(.retryable(reason: "closed")) }
-        try send(old, 0..<50)
-        await eventually(60, "an attempt") { old.counters.retried > 0 }
+    @Test func `an edit keeps the rows in memory, their order and the counters`() async throws {
+        let rig = try rig { _, _ in WriteOutcome(.retryable(reason: "closed")) }
+        try send(rig, 0..<50)
+        await eventually(60, "an attempt") { rig.counters.retried > 0 }
         let seen = Mutex<[Int]>([])
-        let new = try rig { numbers, _ in
-            seen.withLock { $0 += numbers }
-            return .finished(.delivered)
-        }
-        new.worker.succeed(old.worker, until: .now + .seconds(30))
-        try send(new, 50..<70)
-        await eventually(60, "a turn of the new one") { new.worker.status().state == .connected }
-        try send(new, 70..<100)
-        old.worker.beginDrain(until: .now + .seconds(30))
-        await eventually(60, "all") { seen.withLock { $0.count } >= 100 }
+        try rig.edit(to: definition { _, _ in WriteOutcome(.retryable(reason: "still closed")) })
+        try send(rig, 50..<70)
+        try rig.edit(
+            to: definition { numbers, _ in
+                seen.withLock { $0 += numbers }
+                return WriteOutcome(.delivered)
+            })
+        try send(rig, 70..<100)
+        await eventually(60, "all") { rig.counters.success == 100 }
         #expect(seen.withLock { $0 } == Array(0..<100))
-        #expect(new.counters.success == 100)
-        #expect(new.counters.addsUp && old.counters.addsUp)
-        new.drain()
+        #expect(rig.counters.addsUp && rig.counters.received == 100)
+        rig.drain()
     }
 
-    /// The second one is replaced while it still waits for the first, which is slow and not stuck.
-    @Test func `a sink that is changed twice loses nothing and keeps the order`() async throws {
-        let isOpen = Atomic<Bool>(false)
+    @Test func `a disabled action keeps its rows in memory until it is enabled`() async throws {
+        let rig = try rig { _, _ in WriteOutcome(.retryable(reason: "closed")) }
+        try send(rig, 0..<50)
+        try rig.node.disable(rig.worker.id)
+        await eventually(60, "the sink to stop") {
+            rig.worker.status().nextAttempt == nil && rig.counters.inflight == 0
+        }
+        #expect(rig.node.runtime.sinks.isEmpty)
+        try rig.edit(to: definition { _, _ in WriteOutcome(.delivered) })
+        await eventually(60, "all") { rig.counters.success == 50 }
+        #expect(rig.drain() == 0)
+    }
+
+    @Test func `a failing batch is split until one row is left, which is skipped`() async throws {
         let seen = Mutex<[Int]>([])
-        @Sendable func take(_ numbers: [Int]) -> WriteOutcome {
+        let rig = try rig({
+            $0.batchesAreRequests = true
+            $0.batch.maxMessages = 64
+            $0.order = .client
+        }) { numbers, _ in
+            guard !numbers.contains(41) else { return WriteOutcome(.retryable(reason: "error", fault: .processing)) }
             seen.withLock { $0 += numbers }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
-        let first = try rig { numbers, _ in
-            while !isOpen.load(ordering: .relaxed) { usleep(1000) }
-            return take(numbers)
+        try send(rig, 0..<200)
+        await eventually(60, "the rows before it") { rig.counters.success == 41 }
+        await eventually(60, "the order to be the limit, or the receiver") { rig.worker.status().limiter != nil }
+        #expect(try rig.worker.skip("no such id") == [])
+        try rig.edit(
+            to: definition({
+                $0.batchesAreRequests = true
+                $0.order = .client
+                $0.retry.skipAfter = 2
+            }) { numbers, _ in
+                guard !numbers.contains(41) else {
+                    return WriteOutcome(.retryable(reason: "error", fault: .processing))
+                }
+                seen.withLock { $0 += numbers }
+                return WriteOutcome(.delivered)
+            })
+        try await eventually(60, "the row to be skipped") {
+            try send(rig, 1000..<1001, client: "other")
+            return rig.counters.failed == 1
         }
-        try send(first, 0..<10)
-        let second = try rig { numbers, _ in take(numbers) }
-        second.worker.succeed(first.worker, until: .now + .seconds(30))
-        first.worker.beginDrain(until: .now + .seconds(30))
-        try send(second, 10..<20)
-        let third = try rig { numbers, _ in take(numbers) }
-        third.worker.succeed(second.worker, until: .now + .seconds(30))
-        second.worker.beginDrain(until: .now + .seconds(30))
-        try send(third, 20..<30)
-        // Longer than a sink may be silent that is not waiting itself.
-        try await Task.sleep(for: .milliseconds(1500))
-        isOpen.store(true, ordering: .relaxed)
-        await eventually(60, "all") { seen.withLock { $0.count } >= 30 }
-        #expect(seen.withLock { $0 } == Array(0..<30))
-        third.drain()
-    }
-
-    @Test func `a sink whose time is up waits for the one before it, and passes its records on`() async throws {
-        let first = try rig { _, _ in .finished(.retryable(reason: "closed")) }
-        let second = try rig { _, _ in .finished(.retryable(reason: "closed")) }
-        let third = try rig { _, _ in .finished(.delivered) }
-        try send(first, 0..<50)
-        second.worker.succeed(first.worker, until: .now + .seconds(600))
-        third.worker.succeed(second.worker, until: .now + .seconds(600))
-        second.worker.beginDrain(until: .now)
-        await eventually(60, "some attempts") { first.counters.retried > 30 }
-        first.worker.beginDrain(until: .now)
-        await eventually(60, "all") { third.counters.success == 50 }
-        third.drain()
-    }
-
-    /// As when a rule file is moved away and back.
-    @Test func `a sink that ends already leaves its records to the first that takes its place`() async throws {
-        let old = try rig { _, _ in .finished(.retryable(reason: "closed")) }
-        try send(old, 0..<50)
-        old.worker.beginDrain(until: .now + .seconds(600))
-        await eventually(60, "an attempt") { old.counters.retried > 0 }
-        let seen = Mutex<[Int]>([])
-        @Sendable func take(_ numbers: [Int]) -> WriteOutcome {
-            seen.withLock { $0 += numbers }
-            return .finished(.delivered)
-        }
-        let new = try rig { numbers, _ in take(numbers) }
-        #expect(old.worker.lacksSuccessor)
-        #expect(new.worker.succeed(old.worker, until: .now + .seconds(600)))
-        old.worker.beginDrain(until: .now + .seconds(600))
-        try send(new, 50..<100)
-        await eventually(60, "all") { seen.withLock { $0.count } >= 100 }
-        #expect(seen.withLock { $0 } == Array(0..<100))
-        // One that comes too late does not wait for anything.
-        let late = try rig { numbers, _ in take(numbers) }
-        #expect(!late.worker.succeed(old.worker, until: .now + .seconds(600)))
-        try send(late, 100..<110)
-        await eventually(60, "those of the last one") { seen.withLock { $0.count } >= 110 }
-        new.drain()
-        late.drain()
+        await rig.settle()
+        #expect(seen.withLock { $0.filter { $0 < 1000 } } == Array(0..<41) + Array(42..<200))
+        #expect(rig.counters.addsUp)
+        rig.drain()
     }
 
     @Test func `what arrived of a batch that failed is not sent again`() async throws {
@@ -150,10 +134,10 @@ import Testing
         let rig = try rig { numbers, attempt in
             if attempt < 3, numbers.count > 1 {
                 seen.withLock { $0 += numbers.prefix(2) }
-                return .finished(.retryable(reason: "later"), delivered: 2)
+                return WriteOutcome(.retryable(reason: "later"), delivered: 2)
             }
             seen.withLock { $0 += numbers }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         try send(rig, 0..<100)
         await rig.settle()
@@ -167,9 +151,9 @@ import Testing
         let isOpen = Atomic<Bool>(false)
         let rig = try rig({ $0.order = .client }) { numbers, _ in
             guard let closed = numbers.firstIndex(where: { $0 >= 100 }), !isOpen.load(ordering: .relaxed) else {
-                return .finished(.delivered)
+                return WriteOutcome(.delivered)
             }
-            return .finished(
+            return WriteOutcome(
                 .obstructed(reason: "closed"), delivered: numbers.count, except: Array(closed..<numbers.count))
         }
         for number in 0..<5 { try rig.append([("n", .number(number))], client: "a") }
@@ -192,7 +176,7 @@ import Testing
             $0.maxBytes = 256 << 20
             $0.batch.maxMessages = 1000
         }) { numbers, _ in
-            numbers.contains(1) ? .finished(.retryable(reason: "no"), delivered: 0) : .finished(.delivered)
+            numbers.contains(1) ? WriteOutcome(.retryable(reason: "no"), delivered: 0) : WriteOutcome(.delivered)
         }
         try send(rig, 1..<2, client: "stuck")
         await eventually(60, "an attempt") { rig.counters.retried > 0 }
@@ -224,9 +208,9 @@ import Testing
             $0.onFull = policy
             $0.batch.maxMessages = 1
         }) { numbers, _ in
-            guard isOpen.load(ordering: .relaxed) else { return .finished(.retryable(reason: "closed")) }
+            guard isOpen.load(ordering: .relaxed) else { return WriteOutcome(.retryable(reason: "closed")) }
             seen.withLock { $0 += numbers }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         for start in stride(from: 0, to: 1000, by: 10) {
             try send(rig, start..<start + 10)
@@ -236,7 +220,9 @@ import Testing
             rig.worker.status().bufferedBytes <= 20_000
         }
         #expect(rig.counters.droppedQueueFull > 700)
-        await eventually(60, "the loss to be told") { rig.worker.status().trouble.loss?.queueFull ?? 0 > 0 }
+        await eventually(60, "the loss to be told") {
+            rig.worker.status().problems.contains { $0.message.contains("buffer is full") }
+        }
         isOpen.store(true, ordering: .relaxed)
         await rig.settle()
         #expect(rig.counters.addsUp)
@@ -258,7 +244,7 @@ import Testing
             hangs.store(true, ordering: .relaxed)
             gate.wait()
             gate.signal()
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         try send(rig, 0..<10)
         await eventually(60, "the write to hang") { hangs.load(ordering: .relaxed) }
@@ -279,13 +265,15 @@ import Testing
         let rig = try rig({
             $0.maxBytes = 10_000
             $0.onFull = .block
-        }) { _, _ in isOpen.load(ordering: .relaxed) ? .finished(.delivered) : .finished(.retryable(reason: "closed")) }
+        }) { _, _ in
+            isOpen.load(ordering: .relaxed) ? WriteOutcome(.delivered) : WriteOutcome(.retryable(reason: "closed"))
+        }
         var sent = 0
         while !rig.worker.isCongested, sent < 1000 {
             try send(rig, sent..<sent + 1)
             sent += 1
         }
-        #expect(rig.appender.isCongested)
+        #expect(rig.worker.isCongested)
         #expect(rig.counters.dropped == 0)
         isOpen.store(true, ordering: .relaxed)
         await rig.settle()
@@ -295,11 +283,13 @@ import Testing
     }
 
     @Test func `records that are too old expire`() async throws {
-        let rig = try rig({ $0.maxAge = .milliseconds(30) }) { _, _ in .finished(.retryable(reason: "closed")) }
+        let rig = try rig({ $0.maxAge = .milliseconds(30) }) { _, _ in WriteOutcome(.retryable(reason: "closed")) }
         try send(rig, 0..<25)
         await rig.settle()
         #expect(rig.counters.droppedExpired == 25)
-        await eventually(60, "the loss to be told") { rig.worker.status().trouble.loss?.expired ?? 0 > 0 }
+        await eventually(60, "the loss to be told") {
+            rig.worker.status().problems.contains { $0.message.contains("max_age") }
+        }
         #expect(rig.counters.addsUp)
         #expect(rig.worker.status().oldestAge == nil)
         rig.drain()
@@ -309,7 +299,7 @@ import Testing
         let seen = Mutex(0)
         let rig = try rig({ $0.batch.maxWait = .seconds(60) }) { numbers, _ in
             seen.withLock { $0 += numbers.count }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         try send(rig, 0..<7)
         #expect(rig.drain() == 0)
@@ -321,7 +311,7 @@ import Testing
     }
 
     @Test func `a drain that runs out of time says what is lost`() async throws {
-        let rig = try rig { _, _ in .finished(.retryable(reason: "closed")) }
+        let rig = try rig { _, _ in WriteOutcome(.retryable(reason: "closed")) }
         try send(rig, 0..<40)
         #expect(rig.drain(0.05) == 40)
         #expect(rig.counters.droppedStopped == 40)
@@ -334,7 +324,7 @@ import Testing
         let rig = try rig { _, _ in
             hangs.store(true, ordering: .relaxed)
             gate.wait()
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
         try send(rig, 0..<40)
         await eventually(60, "the write to hang") { hangs.load(ordering: .relaxed) }
@@ -350,10 +340,10 @@ import Testing
             $0.retry.maxAttempts = 2
         }) { numbers, attempt in
             switch numbers[0] % 4 {
-            case 0: .finished(.delivered)
-            case 1: .finished(.permanent(reason: "no"))
-            case 2: .finished(attempt == 1 ? .retryable(reason: "later") : .delivered)
-            default: .finished(.retryable(reason: "never"))
+            case 0: WriteOutcome(.delivered)
+            case 1: WriteOutcome(.permanent(reason: "no"))
+            case 2: WriteOutcome(attempt == 1 ? .retryable(reason: "later") : .delivered)
+            default: WriteOutcome(.retryable(reason: "never"))
             }
         }
         let isDone = Atomic(false)

@@ -140,7 +140,7 @@ package struct MessageInjector: Sendable {
     private static func publish(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Outcome? {
         let draft = prepared.draft
         let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
-        guard route.rules == nil || draft.bypassesRules || !shard.rules.isCongested else { return nil }
+        guard draft.bypassesRules || !shard.rules.isCongested(route.rules) else { return nil }
         let congestion = shard.context.congestion
         if congestion.isBroadcastBehind, withBytes(draft.topic, congestion.broadcastSessions) > 0 { return nil }
         if draft.qos > 0, congestion.isStorageRefusing,

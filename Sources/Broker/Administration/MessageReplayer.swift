@@ -1,5 +1,6 @@
+package import Dispatcher
 import RuleEngine
-package import Sinks
+import Sinks
 
 /// Gives archived messages to a rule or to a sink, as if they had just been published. Subscribers do not see them.
 package struct MessageReplayer: Sendable {
@@ -19,7 +20,7 @@ package struct MessageReplayer: Sendable {
     package enum Target: Sendable {
         case rule(id: String)
         /// It gets what `SELECT *` gives.
-        case sink(SinkWorker)
+        case sink(SinkHandle)
         /// Every rule, except those that archive.
         case allRules
     }

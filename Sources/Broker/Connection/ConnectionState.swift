@@ -44,9 +44,9 @@ struct PauseReasons: OptionSet {
     static let noRoom = PauseReasons(rawValue: 1 << 2)
     /// The client exceeds a rate limit.
     static let rateLimit = PauseReasons(rawValue: 1 << 3)
-    /// A shard, link, WAL or sink cannot keep up with its messages.
+    /// A shard, link or WAL cannot keep up with its messages.
     static let congestion = PauseReasons(rawValue: 1 << 4)
-    /// A full sink is among the causes of the congestion.
+    /// A sink of its messages' rules cannot keep up.
     static let fullSink = PauseReasons(rawValue: 1 << 5)
     /// The client does not read its responses.
     static let backlog = PauseReasons(rawValue: 1 << 6)

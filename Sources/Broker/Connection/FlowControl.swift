@@ -13,8 +13,8 @@ final class FlowControl {
     private let forwarding: (any NodeForwarding)?
     /// Paused until the shards, links and WAL have caught up.
     private var paused: [Connection] = []
-    /// Still paused, for a full sink.
-    private var pausedBySinks: [Connection] = []
+    /// Paused until the sinks of these rules have room, or the rules change.
+    private var pausedBySinks: [(rules: RuleSetRunner, installs: Int, connections: [Connection])] = []
     private var pausedByBroadcasts: [Connection] = []
     private var throttled: [Connection] = []
     /// Monotonic milliseconds at which the first throttled client may resume.
@@ -33,9 +33,16 @@ final class FlowControl {
     }
 
     /// Pauses a publisher after its current message.
-    /// - Parameter feedsSinks: whether rules see its message.
-    func pause(_ connection: Connection, feedsSinks: Bool) {
-        pause(connection, for: feedsSinks && rules.isCongested ? [.congestion, .fullSink] : .congestion)
+    /// - Parameter set: the rules that see its message. A sink may stay full for days, so it pauses only their publishers.
+    func pause(_ connection: Connection, feeding set: RuleSetRunner?) {
+        guard let set, rules.isCongested(set) else { return pause(connection, for: .congestion) }
+        guard !connection.pauseReasons.contains(.fullSink) else { return }
+        if let index = pausedBySinks.firstIndex(where: { $0.rules === set }) {
+            pausedBySinks[index].connections.append(connection)
+        } else {
+            pausedBySinks.append((set, rules.installs, [connection]))
+        }
+        connection.pause(for: .fullSink)
     }
 
     /// Pauses a publisher before its current message.
@@ -101,20 +108,14 @@ final class FlowControl {
         connection.pause(for: reasons)
     }
 
-    /// Shards, links and the WAL catch up within moments. A sink may stay full for days, so it pauses only its publishers.
     private func resumePaused() {
         if !isAnyBehind() {
-            let isSinkFull = rules.isCongested
-            let waiting = isSinkFull ? paused : pausedBySinks + paused
-            paused.removeAll(keepingCapacity: true)
-            if !isSinkFull { pausedBySinks = [] }
-            for connection in waiting {
-                if isSinkFull, connection.pauseReasons.contains(.fullSink) {
-                    pausedBySinks.append(connection)
-                } else {
-                    resume(connection, from: [.congestion, .fullSink, .noRoom])
-                }
-            }
+            for connection in exchange(&paused, with: []) { resume(connection, from: [.congestion, .noRoom]) }
+        }
+        while let index = pausedBySinks.firstIndex(where: {
+            $0.installs != rules.installs || !rules.isCongested($0.rules)
+        }) {
+            for connection in pausedBySinks.remove(at: index).connections { resume(connection, from: .fullSink) }
         }
         // Nothing else may wake the shard.
         if hasPaused { scheduler.wakeSoon() }

@@ -259,14 +259,14 @@ final class PublishHandler {
         _ connection: Connection
     ) -> Bool {
         let hadSubscribers = (cached ?? routes.read(message.topic, hash: hash))._withUnsafeGuaranteedRef { route in
-            if pipeline.isCongested(route, message) { flow.pause(connection, feedsSinks: route.rules != nil) }
+            if pipeline.isCongested(route, message) { flow.pause(connection, feeding: route.rules) }
             return pipeline.dispatch(message, &publication, route: route)
         }
         if pipeline.hasDeferred {
             // The publisher waits for the messages that rules derive from its own.
             let outcome = pipeline.publishDeferred()
             publication.storage.formUnion(outcome.storage)
-            if outcome.isCongested { flow.pause(connection, feedsSinks: true) }
+            if outcome.isCongested { flow.pause(connection, feeding: outcome.congestedRules) }
         }
         return hadSubscribers
     }

@@ -2,10 +2,11 @@ import Buffers
 package import Listeners
 package import Logging
 package import Replication
+import RowQueue
 import Storage
 import Synchronization
 
-/// A node without threads, sockets or sinks, on a manual clock and seeded random numbers, for deterministic tests. With
+/// A node without threads or sockets, on a manual clock and seeded random numbers, for deterministic tests. With
 /// ``NodeOptions/storage`` it has persistence, and with a cluster also links and a part in the session log. [ADR-0035]
 ///
 /// Nothing happens until the caller runs a tick. Not thread-safe.
@@ -19,9 +20,11 @@ package final class EmbeddedBroker {
 
     /// Shards that ``run()`` and ``advance(milliseconds:)`` skip, as if their threads were busy.
     package var suspendedShards: Set<Int> = []
+    /// Runs the sinks, and returns whether they have more to do at once.
+    var pollSinks: () -> Bool = { false }
     private let runtime: ManualRuntime
     private let wakeFlag = WakeFlag()
-    private let core: NodeCore
+    let core: NodeCore
     private let shards: [Shard]
     private var connectionCount: UInt64 = 0
     private var nextTimer: Int64
@@ -31,8 +34,17 @@ package final class EmbeddedBroker {
         try self.init(options, runtime: ManualRuntime(seed: seed), cluster: nil, logger: logger)
     }
 
-    package init(_ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger) throws
-    {
+    package convenience init(
+        _ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger
+    ) throws {
+        try self.init(options, runtime: runtime, cluster: cluster, logger: logger) { _ in }
+    }
+
+    /// - Parameter prepare: called before the stores are opened.
+    init(
+        _ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger,
+        prepare: (NodeCore) throws -> Void
+    ) throws {
         var options = options
         options.storage?.hasThreads = false
         self.runtime = runtime
@@ -44,7 +56,9 @@ package final class EmbeddedBroker {
         }
         shards = try core.makeShards(options)
         for shard in shards { shard.mailbox.wake = { [wakeFlag] in wakeFlag.isSet.store(true, ordering: .relaxed) } }
-        try core.openStorage(options)
+        core.rules.begin(shards)
+        try prepare(core)
+        try core.openStorage(options, hasThreads: false)
         try core.connect(options)
     }
 
@@ -55,7 +69,8 @@ package final class EmbeddedBroker {
         guard !exchange(&isClosed, with: true) else { return }
         sessionLog?.stop()
         for shard in shards { shard.end() }
-        core.persistence.close()
+        core.rules.begin([])
+        core.close()
     }
 
     // MARK: What an operator sees and does
@@ -140,11 +155,14 @@ package final class EmbeddedBroker {
     }
 
     private func runWoken() {
+        var hasMore: Bool
         repeat {
             if wakeFlag.isSet.exchange(false, ordering: .relaxed) { for index in runningShards { tick(index) {} } }
             core.persistence.store?.log.runWriter()
             sessionLog?.runTurns()
-        } while wakeFlag.isSet.load(ordering: .relaxed)
+            hasMore = pollSinks()
+            if core.queues.poll() { hasMore = true }
+        } while hasMore || wakeFlag.isSet.load(ordering: .relaxed)
     }
 
     private var runningShards: [Int] { shards.indices.filter { !suspendedShards.contains($0) } }

@@ -1,13 +1,13 @@
-package import Replication
-import ConfigSchema
 package import Access
 import Buffers
+import ConfigSchema
 import Glibc
 import Listeners
 package import Logging
 import MQTTCodec
+package import Replication
+import RowQueue
 import RuleEngine
-import Sinks
 import Storage
 import Synchronization
 
@@ -21,8 +21,6 @@ package final class BrokerNode: @unchecked Sendable {
     let settings: MQTTZone
     let core: NodeCore
     let peaks = StatisticPeaks()
-    /// What sinks have in the store.
-    let records = RecordStore()
     package let startedAt: Int64
     /// Empty until each of them can be woken. From any thread.
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
@@ -37,7 +35,6 @@ package final class BrokerNode: @unchecked Sendable {
     /// Settings that were changed since the start.
     let adoptedZone = Mutex<MQTTZone?>(nil)
     let closures = Mutex<Set<Closure>>([])
-    private let ruleSnapshot = Mutex(RuleSnapshot.empty)
 
     package init(_ options: NodeOptions, access: AccessControl? = nil, logger: Logger) {
         name = options.name
@@ -92,6 +89,7 @@ package final class BrokerNode: @unchecked Sendable {
             endThreads()
             // Nobody runs them: who stops the node must not wait for their answer.
             isBuilt.store(false, ordering: .releasing)
+            core.rules.begin([])
             throw error
         }
     }
@@ -101,11 +99,6 @@ package final class BrokerNode: @unchecked Sendable {
         loops = try shards.map { try ShardLoop(shard: $0, wakeupWindow: options.wakeupWindow) }
         build(shards)
         try core.openStorage(options)
-        if let store = persistence.store { try records.open(store) }
-        if let client = persistence.service?.client {
-            records.replicated.connect(to: SessionRowLog(client), logger: services.logger)
-            persistence.sinkConsumer = records.replicated
-        }
         try listen(options.listeners)
         for (index, loop) in loops.enumerated() {
             threads.append(try NamedThread("shard-\(index)", orThrow: TransportError.noThread) { loop.run() })
@@ -135,12 +128,9 @@ package final class BrokerNode: @unchecked Sendable {
     private func build(_ shards: [Shard]) {
         builtShards = shards
         isBuilt.store(true, ordering: .sequentiallyConsistent)
-        let rules = activeRules
+        core.rules.begin(shards)
         let zone = adoptedZone.withLock { $0 }
-        for shard in shards {
-            shard.install(rules)
-            if let zone { shard.adopt(zone) }
-        }
+        if let zone { for shard in shards { shard.adopt(zone) } }
     }
 
     /// Lets clients in. Once, unless ``start(_:accepts:)`` has done it.
@@ -194,6 +184,7 @@ package final class BrokerNode: @unchecked Sendable {
         }
         // What they have sent each other by that.
         forEachShard { $0.rules.handOver() }
+        core.queues.handOver(milliseconds: 3000, isFinal: true)
         sessionLog?.handOver()
     }
 
@@ -231,49 +222,10 @@ package final class BrokerNode: @unchecked Sendable {
         acceptor?.closeListeners()
         for shard in shards { shard.end() }
         drainSinks()
-        records.close()
-        persistence.close()
+        core.close()
     }
 
-    // MARK: Rules
-
-    /// Has the shards evaluate what waits for its rules and hand over the rows. Blocks for a tick of each, at most a
-    /// second; not to be called on a shard's thread.
-    func settleRules() {
-        for shard in shards {
-            let done = DoneSignal()
-            shard.execute { shard in
-                shard.rules.handOver()
-                done.signal()
-            }
-            done.wait(milliseconds: 1000)
-        }
-    }
-
-    /// Puts a set of rules in force on all shards: at once for new look-ups, with no message in between that sees half.
-    func install(_ snapshot: RuleSnapshot) {
-        let old = ruleSnapshot.withLock { current in
-            defer { current = snapshot }
-            return current
-        }
-        let kept = Set(snapshot.rules.map { ObjectIdentifier($0) })
-        let before = Set(old.rules.map { ObjectIdentifier($0) })
-        router.replaceRules(
-            removed: old.rules.filter { !kept.contains(ObjectIdentifier($0)) && $0.isEnabled },
-            added: snapshot.rules.filter { !before.contains(ObjectIdentifier($0)) && $0.isEnabled })
-        for shard in shards { shard.execute { $0.install(snapshot) } }
-    }
-
-    /// Calls `body` once every shard works with the rules that were installed before. On a shard's thread; at once
-    /// without shards.
-    func whenInstalled(_ body: @escaping @Sendable () -> Void) {
-        guard !shards.isEmpty else {
-            body()
-            return
-        }
-        let gate = Gate(count: shards.count, body)
-        for shard in shards { shard.execute { _ in gate.pass() } }
-    }
+    // MARK: Shards
 
     /// Has every shard do something, and waits until the WAL has it. Not for a shard's thread.
     func changeStored(_ body: @escaping @Sendable (Shard) -> Void) throws(ShardTimeout) {
@@ -287,7 +239,7 @@ package final class BrokerNode: @unchecked Sendable {
         return results
     }
 
-    var activeRules: RuleSnapshot { ruleSnapshot.withLock { $0 } }
+    var activeRules: RuleSnapshot { core.rules.active }
 
     // MARK: Figures
 

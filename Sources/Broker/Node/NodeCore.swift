@@ -2,15 +2,18 @@ import Access
 import Buffers
 import Cluster
 import Logging
+import RowQueue
 import Storage
 
-/// A node without its threads, sockets and sinks. A ``BrokerNode`` adds those, and an ``EmbeddedBroker`` runs it in one thread.
+/// A node without its threads and sockets. A ``BrokerNode`` adds those, and an ``EmbeddedBroker`` runs it in one thread.
 ///
 /// `@unchecked Sendable`: the variables are set before the shards run, and the members are thread-safe.
 final class NodeCore: @unchecked Sendable {
     let services: NodeServices
     let alarms: AlarmTable
     let persistence: PersistentNode
+    let queues: RowQueues
+    let rules: RuleDistributor
     /// Nil for a node without a mesh.
     private(set) var links: NodeLinks?
     private var persistentShards: [PersistentShard] = []
@@ -19,7 +22,10 @@ final class NodeCore: @unchecked Sendable {
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         services = NodeServices(options, access: access, runtime: runtime, logger: logger)
         alarms = AlarmTable(options.alarm, logger: logger)
-        persistence = PersistentNode(services, options: options, alarms: alarms)
+        queues = RowQueues(node: options.name, runtime: runtime)
+        queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
+        rules = RuleDistributor(router: services.router)
+        persistence = PersistentNode(services, options: options, rows: queues.shared, alarms: alarms)
     }
 
     /// Exchanges routes, messages and retained topics with the nodes that the mesh reaches. Before ``makeShards(_:)``.
@@ -63,15 +69,23 @@ final class NodeCore: @unchecked Sendable {
     }
 
     /// Opens the node's own WAL. Once the shards can be woken, and before they run. Blocks.
-    func openStorage(_ options: NodeOptions) throws(StorageError) {
+    func openStorage(_ options: NodeOptions, hasThreads: Bool = true) throws(StorageError) {
         links?.begin(linkedShards)
         try persistence.open(persistentShards, storage: options.storage)
+        queues.shared.connect(to: persistence.service)
+        try queues.open(persistence.store, hasThread: hasThreads)
     }
 
     /// Starts to take part in the links and the session log, once the shards run. Blocks.
     func connect(_ options: NodeOptions) throws(StorageError) {
         links?.open()
         try persistence.startSessionLog(settings: options.mqtt)
+    }
+
+    /// Closes the stores, once the shards and the sinks have ended.
+    func close() {
+        queues.close()
+        persistence.close()
     }
 
     /// Call it twice a second, and ``timerTick(on:)`` after it.

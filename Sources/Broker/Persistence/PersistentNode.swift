@@ -3,6 +3,7 @@ import Buffers
 import Cluster
 import Logging
 import Replication
+import RowQueue
 import Sessions
 import Storage
 import Synchronization
@@ -31,7 +32,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private let memoryLimit: Atomic<Int>
     private let isReplicant: Bool
 
-    init(_ services: NodeServices, options: NodeOptions, alarms: AlarmTable) {
+    init(_ services: NodeServices, options: NodeOptions, rows: SharedRowLog, alarms: AlarmTable) {
         self.services = services
         memoryLimit = Atomic(options.mqtt.totalQueueBytes)
         isReplicant = options.isReplicant
@@ -42,7 +43,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             SessionService(
                 name: services.name, directory: directory, durability: options.storage?.durability ?? .none,
                 files: options.storage?.files ?? SystemFiles(), hasThreads: options.storage?.hasThreads ?? true,
-                runtime: services.runtime, logger: services.logger)
+                rows: rows, runtime: services.runtime, logger: services.logger)
         }
         service?.delegate = self
     }
@@ -54,10 +55,6 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// One of the node's two stores has found the disk full.
     var isDiskFull: Bool { storageAlarms.wal.isDiskFull }
     var acceptsClients: Bool { services.conditions.state.admission == .accept }
-    var sinkConsumer: (any SinkQueueConsumer)? {
-        get { service?.consumer }
-        set { service?.consumer = newValue }
-    }
 
     /// Opens the node's own WAL, if there is one, and restores the retained messages. Before the shards' threads start.
     func open(_ shards: [PersistentShard], storage: StorageOptions?) throws(StorageError) {

@@ -1,9 +1,9 @@
 import Buffers
 import Cluster
+import Dispatcher
 import MQTTCodec
 import Replication
 import Sessions
-import Sinks
 import Storage
 
 /// One shard's ``SessionPersistence``: composes its components, and commits their writes at the end of a tick.
@@ -126,7 +126,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     private func updateCongestion(_ state: SessionLogState) {
         let congestion = context.congestion
         congestion.isLogBehind =
-            local?.store.log.isBehind == true || state.contains(.unverified)
+            local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.delaysRows
             || !state.isDisjoint(with: [.behind, .lacksFilters]) && !state.refusesWrites
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
@@ -298,6 +298,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         let earlier = held?.takeJournaledFlow(identifier, for: message)
         if let earlier { (message.id, core.rules.journaledMessages[earlier.id]) = (earlier.id, earlier.sinks) }
         flow = (message, earlier)
+        core.rules.noteExactlyOnce(message.id)
     }
 
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
@@ -369,6 +370,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func takeDelayed(_ id: MessageID, publish: () -> Bool) {
         let earlier = node.journaled.delayed[id]
         core.rules.journaledMessages[id] = earlier?.sinks
+        core.rules.noteExactlyOnce(id)
         deleteDelayed(id)
         writer.followsWAL = true
         if publish() { journal?.add(delayed: id, earlier: earlier) }

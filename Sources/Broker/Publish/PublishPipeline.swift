@@ -12,6 +12,8 @@ final class PublishPipeline {
         var hadSubscribers = true
         /// A message went to a destination that cannot keep up.
         var isCongested = false
+        /// Those of such a message, if one of their sinks is that destination.
+        var congestedRules: RuleSetRunner?
         var storage: StorageEffect = []
         var rejection: SpecialTopics.Rejection?
     }
@@ -89,7 +91,7 @@ final class PublishPipeline {
     @inline(__always)
     func isCongested(_ route: Route, _ message: MessageView) -> Bool {
         congestion.shards != 0 && (congestion.shards & route.remoteShards != 0 || !route.groups.isEmpty)
-            || route.rules != nil && rules.isCongested
+            || rules.isCongested(route.rules)
             || congestion.nodes != 0
                 && (congestion.nodes & route.remoteNodes != 0 || !route.groups.isEmpty || message.traits.isRetained)
     }
@@ -119,6 +121,7 @@ final class PublishPipeline {
         deferred.drain { message in
             let outcome = publishOne(message, isRewritable: true)
             total.isCongested = total.isCongested || outcome.isCongested
+            total.congestedRules = total.congestedRules ?? outcome.congestedRules
             total.storage.formUnion(outcome.storage)
             total.rejection = total.rejection ?? outcome.rejection
         }
@@ -139,7 +142,8 @@ final class PublishPipeline {
         return routes.route(for: view.topic)._withUnsafeGuaranteedRef { route in
             let hadSubscribers = dispatch(view, &publication, route: route)
             return Outcome(
-                hadSubscribers: hadSubscribers, isCongested: isCongested(route, view), storage: publication.storage)
+                hadSubscribers: hadSubscribers, isCongested: isCongested(route, view),
+                congestedRules: rules.isCongested(route.rules) ? route.rules : nil, storage: publication.storage)
         }
     }
 

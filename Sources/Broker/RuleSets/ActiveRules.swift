@@ -1,8 +1,9 @@
 package import ConfigSchema
-import Glibc
 package import Logging
 package import RuleFiles
-package import Sinks
+package import Dispatcher
+package import RowQueue
+import Sinks
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.
 ///
@@ -14,8 +15,6 @@ package final class ActiveRules: Sendable {
         /// Whether the node has a WAL for buffered rows.
         package var storesRows = true
         package var deadLetters = DeadLetterSettings()
-        /// How long a removed sink may go on delivering.
-        package var removalDrain = Duration.seconds(30)
 
         package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
     }
@@ -27,6 +26,7 @@ package final class ActiveRules: Sendable {
         package var removed: [String] = []
         /// Why sinks could not start, by sink id.
         package var failures: [String: String] = [:]
+        package var backlog: [BacklogChange] = []
 
         package init() {}
     }
@@ -35,136 +35,187 @@ package final class ActiveRules: Sendable {
     package struct Undelivered: Sendable {
         /// A stop loses those that take too long.
         package var inMemory = 0
-        /// These are delivered after a restart.
+        /// In the node's own WAL.
         package var onDisk = 0
+        /// In a session log that has no other core.
+        var inSessionLog = 0
+
+        /// These are delivered after a restart.
+        package var stored: Int { onDisk + inSessionLog }
+    }
+
+    /// Which of its cluster's rule sets it is.
+    package struct Generation: Sendable {
+        let clusterID: UInt64
+        let number: UInt64
+        /// By `rule:<id>` or `action:<id>`, the generation that has last changed it.
+        let objects: [String: UInt64]
+
+        package init(clusterID: UInt64, number: UInt64, objects: [String: UInt64] = [:]) {
+            self.clusterID = clusterID
+            self.number = number
+            self.objects = objects
+        }
     }
 
     private struct State {
         var installs = 0
         var rules: [InstalledRule] = []
-        var sinks = SinkSet()
+        var plan: SinkPlan?
+        /// By action id and content hash, the running sinks.
+        var prepared: [String: PreparedSink] = [:]
         var descriptions: [SinkDescription] = []
+        var backlogChanges: [BacklogChange] = []
     }
 
     package let runtime: SinkRuntime
-    private let node: BrokerNode
-    private let starter: SinkStarter
-    private let removalDrain: Duration
+    private let distributor: RuleDistributor
+    private let environment: SinkEnvironment
+    private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
     private let state = Guarded(State())
 
-    package init(node: BrokerNode, options: Options, logger: Logger) {
-        self.node = node
+    package convenience init(node: BrokerNode, options: Options, logger: Logger) {
+        self.init(node.core, options: options, logger: logger)
+    }
+
+    /// - Parameters:
+    ///   - poller: for a node without threads.
+    ///   - adapt: changes each sink before it starts.
+    init(
+        _ node: NodeCore, options: Options, poller: (any Poller)? = nil,
+        adapt: @escaping @Sendable (SinkDefinition) -> SinkDefinition = { $0 }, logger: Logger
+    ) {
+        self.adapt = adapt
         self.logger = logger
-        removalDrain = options.removalDrain
+        distributor = node.rules
+        DeadLetterOutlets.apply(options.deadLetters, to: node)
+        node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
-            records: node.records, deadLetters: DeadLetterOutlets.makeQueue(for: node, options.deadLetters),
-            publish: DeadLetterOutlets.makePublisher(for: node), logger: logger)
+            queues: node.queues, publish: DeadLetterOutlets.makePublisher(for: node.rules), poller: poller,
+            logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
-        environment.nodeName = node.name
+        environment.nodeName = node.services.name
         environment.setAlarm = { [alarms = node.alarms] name, message in
             if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }
         }
-        starter = SinkStarter(runtime: runtime, alarms: SinkAlarms(node.alarms), environment: environment)
-        runtime.replicated.observeFallback { [setAlarm = environment.setAlarm] isFallingBack in
-            setAlarm("rows_not_replicated", isFallingBack ? Self.fallbackMessage : nil)
-        }
+        self.environment = environment
     }
-
-    private static let fallbackMessage =
-        "the cores have no quorum or no disk space, so webhook rows are buffered on this node alone; "
-        + "start the missing cores or free disk space (sluice ctl cluster status), and keep this node's data directory"
 
     /// How many rule sets have been installed.
     package var installCount: Int { state.withLock { $0.installs } }
 
+    /// What the last installation did to queued rows, if there has been one since ``installCount`` had that value.
+    package func backlogChanges(since installs: Int) -> [BacklogChange] {
+        state.withLock { $0.installs > installs ? $0.backlogChanges : [] }
+    }
+
     /// Activates a rule set on all shards. Blocks while sinks start.
-    /// - Parameter mayFail: whether the rules may run without this action's sink.
+    /// - Parameters:
+    ///   - generation: nil outside a cluster.
+    ///   - mayFail: whether the rules may run without this action's sink.
     /// - Throws: if another sink cannot start; nothing has changed then.
-    package func install(_ loaded: LoadedRules, mayFail: (ActionDefinition) -> Bool) throws(SinkFailure) -> Changes {
+    package func install(_ loaded: LoadedRules, as generation: Generation? = nil, mayFail: (ActionDefinition) -> Bool)
+        throws(SinkFailure) -> Changes
+    {
         try state.withLock { state in
             Result { () throws(SinkFailure) in
                 var changes = Changes()
-                let sinks = try starter.start(
-                    loaded.definition, keeping: state.sinks.running, mayFail, &changes.failures)
+                let plan = plan(loaded, generation, reusing: state.plan)
+                let sinks = try prepare(plan, &state.prepared, mayFail, &changes.failures)
+                var manifest = plan.manifest
+                manifest.time = runtime.queues.runtime.read().wall
+                changes.backlog = runtime.queues.preview(manifest)
+                let installation = runtime.install(manifest, sinks: sinks)
+                changes.failures.merge(installation.failures) { $1 }
+                let handles = zip(plan.entries, installation.handles).compactMap { entry, handle in
+                    handle.map { (entry.key, $0) }
+                }
                 state.installs += 1
+                state.plan = plan
+                state.backlogChanges = changes.backlog
                 state.descriptions = SinkDescription.all(in: loaded.definition)
-                let builder = RuleBuilder(loaded.definition, sinks: sinks, generation: state.installs)
-                state.rules = builder.rules(replacing: state.rules, &changes)
-                state.sinks.replace(with: sinks, for: loaded, on: node, until: .now + removalDrain, logger) {
-                    [rules = state.rules] in
-                    node.install(RuleSnapshot(rules: rules))
+                state.rules = RuleBuilder(
+                    loaded.definition, sinks: Dictionary(handles) { $1 }, generation: state.installs
+                )
+                .rules(replacing: state.rules, &changes)
+                distributor.install(RuleSnapshot(rules: state.rules))
+                distributor.whenInstalled(installation.confirm)
+                for change in changes.backlog {
+                    logger.notice(
+                        "A change of the rules affects queued rows.", metadata: ["sink.change": "\(change.description)"]
+                    )
                 }
                 return changes
             }
         }.get()
     }
 
+    /// What installing the rules would do to the queued rows.
+    /// - Parameter load: called only if there are any.
+    package func preview(_ load: () -> LoadedRules) -> [BacklogChange] {
+        guard runtime.queues.hasRows else { return [] }
+        return runtime.queues.preview(plan(load(), nil, reusing: state.withLock { $0.plan }).manifest)
+    }
+
+    /// Without a cluster, the clock orders the rule sets across restarts.
+    private func plan(_ loaded: LoadedRules, _ generation: Generation?, reusing earlier: SinkPlan?) -> SinkPlan {
+        let own = Generation(clusterID: 0, number: UInt64(clamping: runtime.queues.runtime.read().wall))
+        return SinkPlan(loaded, generation: generation ?? own, environment: environment, reusing: earlier)
+    }
+
+    private func prepare(
+        _ plan: SinkPlan, _ running: inout [String: PreparedSink], _ mayFail: (ActionDefinition) -> Bool,
+        _ failures: inout [String: String]
+    ) throws(SinkFailure) -> [PreparedSink?] {
+        var prepared: [String: PreparedSink] = [:]
+        let sinks = try plan.entries.map { entry throws(SinkFailure) -> PreparedSink? in
+            guard entry.identity.isEnabled else { return nil }
+            let key = "\(entry.identity.id) \(entry.identity.content)"
+            do throws(SinkFailure) {
+                prepared[key] =
+                    if let known = running[key] { known } else { try runtime.prepare(adapt(entry.definition.get())) }
+            } catch {
+                guard entry.action.map(mayFail) == true else {
+                    throw SinkFailure("\(entry.identity.id): \(error.reason)")
+                }
+                failures[entry.identity.id] = error.reason
+            }
+            return prepared[key]
+        }
+        running = prepared
+        return sinks
+    }
+
     /// Delivers what the sinks have until the deadline, once the shards have stopped. Rows on disk stay for the next start.
     /// - Returns: the number of lost rows by sink.
     package func drain(until deadline: ContinuousClock.Instant) -> [(name: String, lost: Int)] {
-        let (running, retired) = workers
-        // A running sink may be waiting for its predecessor. Nothing takes over the rows of a removed one.
-        for worker in retired { worker.shortenDrain(to: deadline) }
-        return SinkRuntime.drain(running, until: deadline, keepsStored: true)
-            + SinkRuntime.drain(retired, until: deadline)
-    }
-
-    /// Logs the rows on disk whose sink does not exist. They are kept for a week, since a rule file may be broken only
-    /// for a while. Call it once the node has started.
-    package func reportUnclaimedRows() {
-        let week = 7 * 86_400
-        for (sink, count, since) in node.records.unclaimed(except: Set(workers.running.map(\.id))) {
-            let metadata: Logger.Metadata = ["sink.name": "\(sink)", "sink.records": "\(count)"]
-            if Int(time(nil)) - since > week {
-                node.records.discard(of: sink)
-                logger.error(
-                    "Rows on disk were for a sink that is not there any more; they are deleted.", metadata: metadata)
-            } else {
-                logger.warning(
-                    "Rows on disk are for a sink that is not there. They are delivered when there is one of that name again, and deleted after a week.",
-                    metadata: metadata)
-            }
-        }
+        runtime.stop(within: ContinuousClock.now.duration(to: deadline))
     }
 
     // MARK: Status
 
     /// Makes the counters include every message that was acknowledged before the call. Blocks for a tick of each shard.
-    package func settle() { node.settleRules() }
+    package func settle() { distributor.settle() }
 
     package var undelivered: Undelivered {
         settle()
-        let (running, retired) = workers
-        var sum = Undelivered()
-        func count(_ worker: SinkWorker) -> Int {
-            let counters = worker.status().counters
-            return max(0, counters.queuing + counters.inflight - worker.replicatedRows)
-        }
-        for worker in running {
-            if worker.isStored { sum.onDisk += count(worker) } else { sum.inMemory += count(worker) }
-        }
-        // The rows of a removed sink do not survive a restart, wherever they are.
-        for worker in retired where worker.status().state != .stopped { sum.inMemory += count(worker) }
-        return sum
+        return Undelivered(
+            inMemory: runtime.sinks.reduce(0) { $0 + $1.status().counters.inMemory },
+            onDisk: runtime.queues.queues.reduce(0) { $0 + $1.localSize.rows },
+            inSessionLog: runtime.queues.queues.reduce(0) { $0 + ($1.isReplicated ? 0 : $1.view.sharedRows ?? 0) })
     }
 
     /// The running sinks, then the removed ones that are still draining.
     package var sinkStatuses: [SinkStatus] {
-        let (running, retired) = workers
-        func statuses(_ workers: [SinkWorker]) -> [SinkStatus] {
-            workers.map { $0.status() }.sorted { ($0.type, $0.name) < ($1.type, $1.name) }
+        runtime.sinks.map { $0.status() }.sorted {
+            ($0.isDraining ? 1 : 0, $0.type, $0.name) < ($1.isDraining ? 1 : 0, $1.type, $1.name)
         }
-        return statuses(running) + statuses(retired).filter { $0.state != .stopped }
     }
 
     /// Sorted by id; also of the actions that are disabled or could not start.
     package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }
 
     /// In the order of the files.
-    package var ruleStatuses: [RuleStatus] { node.activeRules.rules.map(RuleStatus.init) }
-
-    private var workers: (running: [SinkWorker], retired: [SinkWorker]) {
-        state.withLock { ($0.sinks.running.values.map(\.worker), $0.sinks.retired.map(\.sink.worker)) }
-    }
+    package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }
 }

@@ -1,14 +1,15 @@
 import ConfigSchema
+import Dispatcher
+import RowQueue
 import RuleEngine
-import Sinks
 
 /// Connects the sinks' dead letters to the node: its alarms, and its message path for `dead_letter: {republish: …}`.
 enum DeadLetterOutlets {
-
     private static let alarm = "dead_letters_dropped"
 
-    static func makeQueue(for node: BrokerNode, _ limits: DeadLetterSettings) -> DeadLetterQueue {
-        DeadLetterQueue(records: node.records, limits: limits) { [alarms = node.alarms] losses in
+    static func apply(_ limits: DeadLetterSettings, to node: NodeCore) {
+        node.queues.deadLetters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) {
+            [alarms = node.alarms] losses in
             guard let losses else {
                 alarms.deactivate(alarm)
                 return
@@ -25,9 +26,9 @@ enum DeadLetterOutlets {
         }
     }
 
-    static func makePublisher(for node: BrokerNode) -> DeadLetterPublisher {
-        { [weak node] action, ruleID, row, templates in
-            guard let shard = node?.shards.first,
+    static func makePublisher(for rules: RuleDistributor) -> DeadLetterPublisher {
+        { [weak rules] action, ruleID, row, templates in
+            guard let shard = rules?.shards.first,
                 let made = try? action.message(row: row, event: RepublishEvent(), context: templates),
                 made.problem(maxTopicLevels: shard.context.settings.maxTopicLevels) == nil
             else { return false }

@@ -1,3 +1,4 @@
+import Dispatcher
 import RuleEngine
 import RuleFiles
 import Sinks
@@ -5,11 +6,11 @@ import Sinks
 /// Connects rule definitions to running sinks.
 struct RuleBuilder {
     private let definitions: [RuleDefinition]
-    private let sinks: [String: RunningSink]
+    private let sinks: [String: SinkHandle]
     private let disabled: Set<String>
     private let generation: Int
 
-    init(_ set: RuleSetDefinition, sinks: [String: RunningSink], generation: Int) {
+    init(_ set: RuleSetDefinition, sinks: [String: SinkHandle], generation: Int) {
         definitions = set.rules
         self.sinks = sinks
         disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
@@ -19,9 +20,14 @@ struct RuleBuilder {
     /// Unchanged rules are the same objects as in `previous`, with their counters.
     func rules(replacing previous: [InstalledRule], _ changes: inout ActiveRules.Changes) -> [InstalledRule] {
         let byID = Dictionary(previous.map { ($0.id, $0) }) { first, _ in first }
+        let handles = Set(sinks.values.map { ObjectIdentifier($0) })
         let rules = definitions.map { definition in
             let (running, content) = (byID[definition.id], contentHash(definition))
-            if let running, running.contentHash == content { return running }
+            if let running, running.contentHash == content,
+                running.workers.allSatisfy({ handles.contains(ObjectIdentifier($0)) })
+            {
+                return running
+            }
             if running == nil { changes.added.append(definition.id) } else { changes.changed.append(definition.id) }
             return makeRule(definition, running, content: content)
         }
@@ -36,11 +42,13 @@ struct RuleBuilder {
         for handling in definition.actions.map(\.onError) + [definition.onError] {
             if case .deadLetter(let id) = handling { ids.append(id) }
         }
-        return ids.reduce(definition.content.hash) { $0 + (disabled.contains($1) ? "off" : sinks[$1]?.content ?? "") }
+        return ids.reduce(definition.content.hash) {
+            $0 + (disabled.contains($1) ? "off" : sinks[$1].map { "\($0.queue.action.content)" } ?? "")
+        }
     }
 
     private func makeRule(_ definition: RuleDefinition, _ running: InstalledRule?, content: String) -> InstalledRule {
-        func sink(_ worker: SinkWorker, _ place: Int, _ name: String) -> InstalledAction {
+        func sink(_ worker: SinkHandle, _ place: Int, _ name: String) -> InstalledAction {
             let use = worker.use(
                 ruleID: definition.id, undefinedAs: definition.undefinedAs,
                 payloadEncoding: definition.payloadEncoding, place: place, generation: generation)
@@ -59,10 +67,10 @@ struct RuleBuilder {
                     letters.append(nil)
                     continue
                 }
-                action = sinks[id].map { sink($0.worker, place, item.name) } ?? .missing(name: item.name)
+                action = sinks[id].map { sink($0, place, item.name) } ?? .missing(name: item.name)
             case .console:
                 guard let console = sinks[item.name] else { continue }
-                action = sink(console.worker, place, item.name)
+                action = sink(console, place, item.name)
             }
             actions.append(item.when.map { .guarded($0, action) } ?? action)
             letters.append(deadLetter(item.onError, definition, place: -2 - place))
@@ -89,9 +97,9 @@ struct RuleBuilder {
         // An event that makes a rule fail often has a binary payload. It is counted apart from the rule's other uses
         // of the same sink.
         let encoding = definition.payloadEncoding == .utf8 ? .auto : definition.payloadEncoding
-        let use = sink.worker.use(
+        let use = sink.use(
             ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: encoding, place: place,
             generation: generation)
-        return InstalledDeadLetter(worker: sink.worker, use: use, name: id)
+        return InstalledDeadLetter(worker: sink, use: use, name: id)
     }
 }

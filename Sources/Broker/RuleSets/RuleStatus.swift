@@ -1,4 +1,4 @@
-import Sinks
+import Dispatcher
 
 /// A rule as administration shows it: what it is and what it has counted.
 ///

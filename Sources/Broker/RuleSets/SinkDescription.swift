@@ -11,6 +11,8 @@ package struct SinkDescription: Sendable {
     package var isEnabled = true
     /// The rule that it is written in.
     package var owner: String?
+    /// The `name` of an inline action.
+    package var alias: String?
     package var url: String?
     package var retention: String?
     /// The rules that use it, and the topics of their FROM.
@@ -54,7 +56,7 @@ extension SinkDescription {
     private init(_ action: ActionDefinition) {
         self.init(
             type: action.type, name: action.name, origin: action.origin.description, isEnabled: action.isEnabled,
-            owner: action.owner, url: action.sinkType.maskedURL(action.configuration),
+            owner: action.owner, alias: action.inlineName, url: action.sinkType.maskedURL(action.configuration),
             retention: action.sinkType.retention(action.configuration))
     }
 }

@@ -1,8 +1,8 @@
 import Buffers
+import Dispatcher
 import MQTTCodec
 import RuleEngine
 import RuleFiles
-import Sinks
 import Synchronization
 import Topics
 
@@ -67,8 +67,8 @@ final class InstalledRule: Sendable {
     }
 
     /// The sinks that it uses.
-    var workers: [SinkWorker] {
-        let used = actions.compactMap { action -> SinkWorker? in
+    var workers: [SinkHandle] {
+        let used = actions.compactMap { action -> SinkHandle? in
             if case .sink(let worker, _, _) = action.unguarded { worker } else { nil }
         }
         return used + (actionLetters + [deadLetter]).compactMap { $0?.worker }
@@ -92,7 +92,7 @@ final class InstalledRule: Sendable {
 /// An action of a rule in force.
 enum InstalledAction: Sendable {
     /// A sink that buffers and delivers on its own.
-    case sink(SinkWorker, use: RuleUse, name: String)
+    case sink(SinkHandle, use: RuleUse, name: String)
     case republish(RepublishAction, name: String)
     /// One that can't run on this node, for a secret that it lacks or a file that it can't open: its rows fail.
     case missing(name: String)
@@ -121,7 +121,7 @@ enum InstalledAction: Sendable {
 
 /// The action that an `on_error` names.
 struct InstalledDeadLetter: Sendable {
-    let worker: SinkWorker
+    let worker: SinkHandle
     let use: RuleUse
     let name: String
 }

@@ -1,4 +1,4 @@
-import Sinks
+import Dispatcher
 
 /// Writes the rows of disk-buffered sinks to the WAL. [ADR-0018]
 protocol RowStore: AnyObject {

@@ -1,5 +1,6 @@
+import Dispatcher
+import RowQueue
 import RuleEngine
-import Sinks
 
 /// One rule on one shard: its counters and its hands into the sinks.
 final class RuleRunner {
@@ -33,7 +34,7 @@ final class RuleRunner {
     /// The sender of what this rule republishes.
     let publisher: Publisher
 
-    init(_ rule: InstalledRule, appender: (SinkWorker) -> SinkAppender) {
+    init(_ rule: InstalledRule, appender: (SinkHandle) -> SinkAppender) {
         func action(_ installed: InstalledAction) -> Action {
             switch installed {
             case .sink(let sink, let use, _): .sink(appender(sink), use)

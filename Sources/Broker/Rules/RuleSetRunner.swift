@@ -1,5 +1,5 @@
+import Dispatcher
 import RuleEngine
-import Sinks
 
 /// The rules of one topic on one shard: evaluated together, so that the payload is scanned once.
 final class RuleSetRunner {
@@ -15,8 +15,11 @@ final class RuleSetRunner {
     /// Whether one of them feeds a sink that has its rows in the log.
     let isStored: Bool
     /// Its sinks with `buffer.replicate: always`.
-    private let strictSinks: [SinkWorker]
+    private let strictSinks: [SinkHandle]
     let requiresReplication: Bool
+    /// Its sinks that may ask publishers to wait, and whether one did at that tick.
+    private let congestibleSinks: [SinkHandle]
+    private var congestion = (tick: -1, isCongested: false)
 
     /// - Parameter mayWait: whether somebody keeps it for as long as messages may wait for it.
     init(group: RuleGroup, runners: [RuleRunner], mayWait: Bool) {
@@ -26,6 +29,7 @@ final class RuleSetRunner {
         consumes = runners.contains { $0.rule.consumes }
         isStored = runners.contains { $0.rule.workers.contains(where: \.isStored) }
         strictSinks = runners.flatMap(\.rule.workers).filter(\.requiresReplication)
+        congestibleSinks = runners.flatMap(\.rule.workers).filter(\.canCongest)
         requiresReplication = !strictSinks.isEmpty
         members = .allocate(capacity: runners.count)
         _ = members.initialize(from: runners.map(Unmanaged.passUnretained))
@@ -33,6 +37,12 @@ final class RuleSetRunner {
 
     /// Whether a QoS 1 or 2 message is to be refused, because its rows must be replicated and cannot be.
     var refusesMessages: Bool { strictSinks.contains(where: \.refusesRows) }
+
+    @inline(__always)
+    func isCongested(at tick: Int) -> Bool {
+        if congestion.tick != tick { congestion = (tick, congestibleSinks.contains(where: \.isCongested)) }
+        return congestion.isCongested
+    }
 
     deinit { members.deallocate() }
 

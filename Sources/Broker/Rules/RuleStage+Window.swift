@@ -1,6 +1,6 @@
 import Buffers
+import Dispatcher
 import RuleEngine
-import Sinks
 
 /// When rules are evaluated: at once, or under load a window of some milliseconds together.
 extension RuleStage {
@@ -56,6 +56,7 @@ extension RuleStage {
     /// Evaluates and gives to the sinks' workers what has gathered, unless it may gather on. At the end of each tick.
     @inline(__always)
     func endTick(now: Int64) {
+        tick &+= 1
         if now < windowEnd, isBatching, !dirtyAppenders.contains(where: \.isFull) {
             due = backlog.isEmpty && dirtyAppenders.isEmpty ? .max : windowEnd
         } else {
@@ -94,6 +95,7 @@ extension RuleStage {
     func handOver() {
         evaluateBacklog()
         if !journaledMessages.isEmpty { journaledMessages = [:] }
+        if !exactlyOnceMessages.isEmpty { exactlyOnceMessages.removeAll(keepingCapacity: true) }
         due = .max
         guard !dirtyAppenders.isEmpty else { return }
         if storesRows, let rowStore {
@@ -105,7 +107,7 @@ extension RuleStage {
         dirtyAppenders.removeAll(keepingCapacity: true)
     }
 
-    /// Whether a sink asks its publishers to wait.
+    /// Whether a sink of these rules asks its publishers to wait.
     @inline(__always)
-    var isCongested: Bool { canCongest && blockingAppenders.contains { $0.isCongested } }
+    func isCongested(_ set: RuleSetRunner?) -> Bool { set?.isCongested(at: tick) ?? false }
 }

@@ -1,8 +1,9 @@
 import Buffers
+import Dispatcher
 import Logging
 import MQTTCodec
+import RowQueue
 import RuleEngine
-import Sinks
 import Synchronization
 import Topics
 
@@ -15,17 +16,21 @@ final class RuleStage {
     private let rows = RowList()
     let event = MessageEvent()
     /// What sinks are told of the event under evaluation.
-    private var record = RecordContext(
-        timestamp: 0, clientID: Bytes(start: nil, count: 0), topic: Bytes(start: nil, count: 0))
+    private var record = RowEvent(timestamp: 0)
     private var snapshot = RuleSnapshot.empty
     private var runners: [ObjectIdentifier: RuleRunner] = [:]
     /// This shard's end of each sink that its rules use.
     private var appenders: [ObjectIdentifier: SinkAppender] = [:]
     /// Those with something to hand over at the end of the tick.
     var dirtyAppenders: [SinkAppender] = []
-    /// Those of sinks that may ask publishers to wait.
-    var blockingAppenders: [SinkAppender] = []
-    var canCongest = false
+    /// The sinks with `buffer.replicate: always`.
+    private var strictSinks: [SinkHandle] = []
+    /// Rises with each tick, after which a sink's congestion may have changed.
+    var tick = 0
+    /// Rises with each rule set.
+    private(set) var installs = 0
+    /// The messages of this tick that are published again if the node is fenced before the session log has recorded them.
+    var exactlyOnceMessages: Set<MessageID> = []
     /// Whether a sink has its rows in the log.
     private(set) var storesRows = false
     /// An acknowledgement waits for the rows of what is in the backlog.
@@ -100,25 +105,23 @@ final class RuleStage {
         storesRows = workers.contains(where: \.isStored)
         let used = Set(workers.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
-        listBlockingAppenders()
-        // A sink that is full asks publishers to wait, also before a rule has used it on this shard.
-        for worker in workers where worker.canCongest { _ = appender(of: worker) }
+        strictSinks = workers.filter(\.requiresReplication)
+        installs += 1
     }
 
-    private func appender(of worker: SinkWorker) -> SinkAppender {
+    private func appender(of worker: SinkHandle) -> SinkAppender {
         if let known = appenders[ObjectIdentifier(worker)] { return known }
         let made = worker.makeAppender()
         appenders[ObjectIdentifier(worker)] = made
         // A route may show a new rule before the shard has heard of it.
         if made.isStored { storesRows = true }
-        if made.canCongest { listBlockingAppenders() }
         return made
     }
 
-    private func listBlockingAppenders() {
-        blockingAppenders = appenders.values.filter(\.canCongest)
-        canCongest = !blockingAppenders.isEmpty
-    }
+    /// Whether rows that must be replicated have to wait for earlier ones, which are on their way into the shared log.
+    var delaysRows: Bool { strictSinks.contains(where: \.delaysRows) }
+
+    func noteExactlyOnce(_ id: MessageID) { if storesRows { exactlyOnceMessages.insert(id) } }
 
     // MARK: Rules by topic
 
@@ -157,13 +160,13 @@ final class RuleStage {
     }
 
     /// The sink counts a row that it cannot render.
-    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to worker: SinkWorker) {
+    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to worker: SinkHandle) {
         evaluateBacklog()
         (event.kind, event.message, event.receiver) = (.messagePublish, message, nil)
         context.arena.reset()
         rows.removeAll()
         guard case .passed(1...) = rule.evaluate(event, in: context, rows: rows) else { return }
-        var record = RecordContext(
+        var record = RowEvent(
             timestamp: context.nowNanoseconds / 1_000_000,
             clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
         record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
@@ -179,10 +182,12 @@ final class RuleStage {
     func run(
         _ set: RuleSetRunner, event: any EventColumns, message: MessageView?, clientID: Bytes, topic: Bytes
     ) {
-        record = RecordContext(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
+        record = RowEvent(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
         if let message {
             record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
+            record.isExactlyOnce =
+                !exactlyOnceMessages.isEmpty && self.event.receiver == nil && exactlyOnceMessages.contains(message.id)
         }
         context.arena.reset()
         var position = 0
@@ -309,7 +314,10 @@ final class RuleStage {
     ) {
         switch action {
         case .sink(let appender, let use):
-            if !journaledMessages.isEmpty, journaledSinks(of: message)?.contains(appender.sink) == true { return }
+            if !journaledMessages.isEmpty, journaledSinks(of: message)?.isDisjoint(with: appender.storedNames) == false
+            {
+                return
+            }
             if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
         case .republish(let action):
             let succeeded = republish(action, runner, row: row, event: event, message: message)

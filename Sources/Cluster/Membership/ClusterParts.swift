@@ -92,7 +92,7 @@ package protocol ClusterMesh: MeshLinks {
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 6
+    package static let level: UInt32 = 7
     /// Members can be replaced in one step.
     static let replaceMember: UInt32 = 2
     /// Settings can be changed together.
@@ -101,6 +101,8 @@ package enum ClusterFeatures {
     package static let managementAPI: UInt32 = 6
     /// Sessions are in the session log. Nodes of earlier versions are refused.
     static let sessionLog: UInt32 = 6
+    /// Any core may send a queue's replicated rows, under a lease.
+    package static let rowLeases: UInt32 = 7
 }
 
 /// What a node is started with.

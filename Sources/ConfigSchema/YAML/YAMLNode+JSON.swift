@@ -13,14 +13,22 @@ extension YAMLNode {
         return result
     }
 
-    private func writeJSON(to result: inout String, sortedKeys: Bool) {
+    /// As `canonicalJSON`, with references in place of their values.
+    package var writtenJSON: String {
+        var result = ""
+        writeJSON(to: &result, sortedKeys: true, asWritten: true)
+        return result
+    }
+
+    private func writeJSON(to result: inout String, sortedKeys: Bool, asWritten: Bool = false) {
         switch content {
+        case .scalar where asWritten && !replacements.isEmpty: result += jsonQuoted(uninterpolated ?? "")
         case .scalar(let text): result += Self.scalarJSON(text, scalar ?? .null)
         case .sequence(let items):
             result += "["
             for (index, item) in items.enumerated() {
                 if index > 0 { result += "," }
-                item.writeJSON(to: &result, sortedKeys: sortedKeys)
+                item.writeJSON(to: &result, sortedKeys: sortedKeys, asWritten: asWritten)
             }
             result += "]"
         case .mapping(let entries):
@@ -28,7 +36,7 @@ extension YAMLNode {
             for (index, entry) in (sortedKeys ? entries.sorted { $0.name < $1.name } : entries).enumerated() {
                 if index > 0 { result += "," }
                 result += jsonQuoted(entry.name) + ":"
-                entry.value.writeJSON(to: &result, sortedKeys: sortedKeys)
+                entry.value.writeJSON(to: &result, sortedKeys: sortedKeys, asWritten: asWritten)
             }
             result += "}"
         }

@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import Dispatch
+import Dispatcher
 import Glibc
 import Sinks
 import Synchronization
@@ -16,9 +17,9 @@ final class LocalArchive: Sendable {
         (directory, self.rules) = (ArchiveFile.root(in: dataDirectory), rules)
     }
 
-    var sinks: [(archive: ArchiveSink, worker: SinkWorker)] {
-        rules.sinkStatuses.compactMap { status in
-            rules.runtime.worker(status.id).flatMap { worker in worker.archive.map { ($0, worker) } }
+    var sinks: [(archive: ArchiveSink, worker: SinkHandle)] {
+        rules.runtime.sinks.filter { !$0.queue.isRemoved }.sorted { $0.id < $1.id }.compactMap { sink in
+            (sink.controls as? ArchiveSink).map { ($0, sink) }
         }
     }
 

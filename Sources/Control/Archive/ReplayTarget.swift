@@ -1,10 +1,10 @@
 import Broker
 import Buffers
 import ConfigSchema
+import Dispatcher
 import MQTTCodec
 import RuleEngine
 import RuleFiles
-import Sinks
 
 /// Where a replay's messages go.
 struct ReplayTarget: Sendable {
@@ -63,7 +63,7 @@ struct ReplayTarget: Sendable {
         switch kind {
         case .topic: return passesRules ? .allRules : nil
         case .rule(let id): target = .rule(id: id)
-        case .action(let id): target = runtime.worker(id).map { .sink($0) }
+        case .action(let id): target = runtime.sink(id).map { .sink($0) }
         }
         guard let target, MessageReplayer(node).isValid(target) else {
             throw ControlError(.rejected, "the target is disabled, was removed, or is an archive")

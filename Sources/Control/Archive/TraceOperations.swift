@@ -1,6 +1,7 @@
 import Archive
 import Broker
 import JSONTree
+import RowQueue
 import RuleFiles
 import Sinks
 
@@ -140,7 +141,7 @@ package enum TraceOperations {
         }
         var filter = DeadLetterFilter()
         filter.id = id
-        try plane.rules.active.runtime.deadLetters.forEachPage(matching: filter) { page in
+        try plane.rules.active.runtime.queues.deadLetters.forEachPage(matching: filter) { page in
             steps += page.map {
                 Step(
                     stage: .sink, time: $0.time, node: plane.nodeName, subject: $0.sink, outcome: "dead letter",

@@ -1,5 +1,6 @@
 import Broker
 import Cluster
+import RowQueue
 
 /// The steps of `cluster leave`: check that the other cores have the sessions and retained messages, redirect the clients, flush, leave.
 struct ClusterLeave {
@@ -30,6 +31,7 @@ struct ClusterLeave {
         var notes = prepare(wasDiscovering: wasDiscovering)
         do throws(ControlError) {
             if !isImmediate {
+                plane.rules.active.runtime.queues.handOver(milliseconds: 30_000, isFinal: false)
                 sessions.flush()
                 // Moving the clients may have taken half a minute.
                 try checkOtherCores(sessions)
@@ -58,11 +60,14 @@ struct ClusterLeave {
         let rows = plane.rules.active.undelivered
         if rows.inMemory + rows.onDisk > 0 {
             notes.append(
-                "\(rows.inMemory + rows.onDisk) records wait in its sinks: "
+                "\(rows.inMemory + rows.onDisk) rows are queued in its sinks: "
                     + (stops
                         ? "it delivers them as it stops, and those on disk at its next start"
                         : "stop the node when sluice ctl sinks list shows none")
             )
+        }
+        if case let count = plane.rules.active.runtime.queues.deadLetters.ownCount, count > 0 {
+            notes.append("\(count) dead letters are on this node alone: sluice ctl dlq list")
         }
         return notes + archiveNotes
     }

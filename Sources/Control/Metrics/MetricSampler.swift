@@ -3,7 +3,7 @@ import Broker
 import Buffers
 import DequeModule
 import Dispatch
-import Sinks
+import Dispatcher
 import Synchronization
 
 /// Events per second.
@@ -93,7 +93,9 @@ final class MetricSampler: Sendable {
     private func read(at time: Int) {
         let sinks = rules.sinkStatuses
         let (totals, gauges) = (totals(sinks), Dictionary(uniqueKeysWithValues: node.statistics))
-        let (deadLetters, cpuSeconds) = (rules.runtime.deadLetters.size.count, HostStatus.withoutOpenFiles.cpuSeconds)
+        let (deadLetters, cpuSeconds) = (
+            rules.runtime.queues.deadLetters.size.count, HostStatus.withoutOpenFiles.cpuSeconds
+        )
         state.withLock { state in
             let now = MonotonicClock.milliseconds
             let seconds = max(1, Double(now - state.lastRead) / 1000)

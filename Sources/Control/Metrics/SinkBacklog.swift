@@ -1,3 +1,4 @@
+import Dispatcher
 import Sinks
 
 /// The rows of some sinks that have no outcome yet: queued, waiting for a retry, or in flight.

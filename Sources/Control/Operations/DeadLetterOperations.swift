@@ -1,5 +1,6 @@
 import Broker
-import Sinks
+import Dispatcher
+import RowQueue
 
 /// All conditions must hold. A time is a duration before the present, such as `2h`, or RFC 3339.
 package struct DeadLetterQuery: ControlMessage {
@@ -17,6 +18,8 @@ package struct DeadLetterQuery: ControlMessage {
     /// For showing: by node, only letters with a lower number.
     package var before: [String: UInt64]?
     package var dryRun: Bool?
+    /// For replaying: the sink that gets them instead of their own.
+    package var to: String?
     /// Nil where all nodes are asked: the leader then answers for the letters of replicated rows.
     package var replicated: Replicated?
 
@@ -44,13 +47,13 @@ package struct DeadLetterQuery: ControlMessage {
 
     /// Whether `id` is a number that each node has for a letter of its own.
     package var hasLocalNumber: Bool {
-        id.flatMap { UInt64($0) }.map { $0 < DeadLetter.firstReplicatedNumber } ?? false
+        id.flatMap { UInt64($0) }.map { DeadLetter.isLocal(number: $0) } ?? false
     }
 
     fileprivate var summary: String {
         [
             ("id", id), ("sink", sink), ("cause", cause), ("exact_cause", exactCause), ("since", since),
-            ("until", until), ("limit", limit?.description),
+            ("until", until), ("limit", limit?.description), ("to", to),
             ("dry_run", dryRun == true ? "true" : nil),
         ]
         .compactMap { name, value in value.map { "\(name)=\($0)" } }.joined(separator: " ")
@@ -131,7 +134,7 @@ package enum DeadLetterOperations {
             for letter in page {
                 let known = groups[[letter.sink, letter.cause]]
                 groups[[letter.sink, letter.cause]] = Group(
-                    sink: letter.sink, sinkName: known?.sinkName ?? SinkOperations.displayName(of: letter.sink),
+                    sink: letter.sink, sinkName: known?.sinkName ?? SinkNames.displayName(of: letter.sink),
                     cause: letter.cause, count: (known?.count ?? 0) + 1,
                     firstAt: known?.firstAt ?? Int(letter.time),
                     lastAt: Int(letter.time), error: letter.reason, response: caller.seesPayloads ? letter.response : ""
@@ -161,14 +164,14 @@ package enum DeadLetterOperations {
         try forEachPage(query, plane) { page in
             let page = page.filter { $0.number < query.before?[plane.node.name] ?? .max }
             count += page.count
-            latest = (latest + page).suffix(limit)
+            latest = (latest + page).sorted { $0.number < $1.number }.suffix(limit)
             var bytes = latest.reduce(0) { $0 + ($1.request.body?.count ?? 0) }
             while latest.count > 1, bytes > maxShownBytes { bytes -= latest.removeFirst().request.body?.count ?? 0 }
         }
         let records = latest.map {
             DeadLetterRecord(
                 number: $0.number, id: $0.deliveryID, messageId: $0.messageID, at: Int($0.time), sink: $0.sink,
-                sinkName: SinkOperations.displayName(of: $0.sink),
+                sinkName: SinkNames.displayName(of: $0.sink),
                 rule: $0.ruleID,
                 cause: $0.cause, error: $0.reason, attempts: $0.attempts, status: $0.status, location: $0.location,
                 response: $0.response, request: RequestRecord($0.request))
@@ -192,7 +195,8 @@ package enum DeadLetterOperations {
             throw ControlError(.invalid, "the limit is a number from 1 to \(maxReplayLimit)")
         }
         let replay = try plane.rules.active.runtime.replay(
-            filter(query, plane), limit: query.limit ?? .max, isDryRun: query.dryRun == true)
+            filter(query, plane), to: query.to.map { try SinkOperations.sink($0, plane).id },
+            limit: query.limit ?? .max, isDryRun: query.dryRun == true)
         guard query.id == nil || replay.replayed > 0 || !replay.skipped.isEmpty else { throw notFound }
         return Replayed(
             replayed: replay.replayed, skipped: replay.skipped.values.reduce(0, +), reasons: replay.skipped,
@@ -211,7 +215,7 @@ package enum DeadLetterOperations {
     private static func purgeLocally(_ plane: ControlPlane, _ query: DeadLetterQuery) throws -> Purged {
         var count = 0
         try forEachPage(query, plane) { page throws(SinkFailure) in
-            if query.dryRun != true { try plane.rules.active.runtime.deadLetters.remove(page.map(\.number)) }
+            if query.dryRun != true { try plane.rules.active.runtime.queues.deadLetters.remove(page) }
             count += page.count
         }
         return Purged(purged: count, dryRun: query.dryRun == true)
@@ -223,7 +227,7 @@ package enum DeadLetterOperations {
         _ query: DeadLetterQuery, _ plane: ControlPlane, _ body: ([DeadLetter]) throws(SinkFailure) -> Void
     ) throws {
         var isFound = false
-        try plane.rules.active.runtime.deadLetters.forEachPage(matching: filter(query, plane)) {
+        try plane.rules.active.runtime.queues.deadLetters.forEachPage(matching: filter(query, plane)) {
             page throws(SinkFailure) in
             isFound = true
             try body(page)
@@ -232,18 +236,39 @@ package enum DeadLetterOperations {
         guard isFound || query.id == nil else { throw notFound }
     }
 
+    /// Includes removed actions.
+    private static func sinks(named name: String, _ plane: ControlPlane) throws(ControlError) -> Set<String> {
+        let active = plane.rules.active
+        let letters = active.runtime.queues.deadLetters
+        let removed = letters.removedActions
+        var ids = SinkNames.find(name, among: active.sinkDescriptions).map(\.id)
+        ids += SinkNames.find(name, amongIDs: removed.map(\.id)) + removed.filter { $0.name == name }.map(\.id)
+        if ids.isEmpty {
+            do {
+                ids = SinkNames.find(name, amongIDs: Array(try letters.countsBySink(includesRemoved: true).keys))
+            } catch {
+                throw ControlError(.failed, error.reason)
+            }
+        }
+        guard !ids.isEmpty else {
+            throw SinkNames.notFound(name, among: Set(active.sinkDescriptions.map(\.id) + removed.map(\.id)).sorted())
+        }
+        return Set(ids)
+    }
+
     private static func filter(_ query: DeadLetterQuery, _ plane: ControlPlane) throws(ControlError) -> DeadLetterFilter
     {
         // An unset shell variable must not turn a filter into "all".
-        for (name, value) in [("sink", query.sink), ("cause", query.cause), ("exact_cause", query.exactCause)]
+        for (name, value) in [
+            ("sink", query.sink), ("to", query.to), ("cause", query.cause), ("exact_cause", query.exactCause),
+        ]
         where value == "" {
             throw ControlError(.invalid, "\(name) is empty")
         }
         var filter = DeadLetterFilter()
         filter.id = query.id
         filter.isReplicatedOnly = query.replicated == .only
-        let running = Set(plane.rules.active.sinkStatuses.flatMap { [$0.id, $0.name] })
-        filter.sink = query.sink.map { SinkOperations.names(for: $0).first(where: running.contains) ?? $0 }
+        filter.sinks = try query.sink.map { name throws(ControlError) in try sinks(named: name, plane) }
         filter.cause = query.cause
         filter.exactCause = query.exactCause
         filter.since =

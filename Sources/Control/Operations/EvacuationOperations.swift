@@ -81,7 +81,7 @@ package enum EvacuationOperations {
             node: plane.node.name, state: status.phase, available: !status.isDraining && !status.hasLeft,
             clients: status.clients,
             sessions: status.sessions, moved: status.moved, undelivered: status.undelivered,
-            stored: status.phase == .drained ? plane.rules.active.undelivered.onDisk : 0, rate: status.order?.rate,
+            stored: status.phase == .drained ? plane.rules.active.undelivered.stored : 0, rate: status.order?.rate,
             to: addresses.isEmpty ? status.targets : addresses)
     }
 

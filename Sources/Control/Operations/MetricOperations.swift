@@ -120,9 +120,9 @@ package enum MetricOperations {
 
     package static let report = ControlOperation<Empty, MetricsReport>.query("metrics.report") { plane, caller, none in
         let (node, access, summary) = (plane.node, plane.access.access, plane.rules.summary)
-        let (letters, members) = (plane.rules.active.runtime.deadLetters, plane.cluster?.memberCounts)
+        let (letters, members) = (plane.rules.active.runtime.queues.deadLetters, plane.cluster?.memberCounts)
         let (size, losses, snapshots) = (letters.size, letters.losses, plane.cluster?.logSnapshots)
-        let sinks = try SinkOperations.list.body(plane, caller, none)
+        let sinks = try SinkOperations.list.body(plane, caller, .init())
         return MetricsReport(
             node: node.name, version: node.version, uptimeMs: Int(node.uptimeMilliseconds), host: .current,
             gauges: try statistics.body(plane, caller, none), counters: try counters.body(plane, caller, none),

@@ -97,7 +97,8 @@ package enum OverviewOperations {
         return Part(
             node: node(plane), rates: try MetricOperations.current.body(plane, caller, none).rates,
             queued: backlog.rows, oldestAgeMs: backlog.oldestAgeMs,
-            deadLetters: plane.rules.active.runtime.deadLetters.size.count, alarms: Array(alarms.prefix(maxAlarms)))
+            deadLetters: plane.rules.active.runtime.queues.deadLetters.size.count,
+            alarms: Array(alarms.prefix(maxAlarms)))
     }.with(peerTimeout: .seconds(1))
 
     private static func node(_ plane: ControlPlane) -> Overview.Node {
@@ -114,7 +115,7 @@ package enum OverviewOperations {
 
     private static func archives(_ plane: ControlPlane) -> [Overview.ArchiveEntry] {
         plane.rules.active.sinkDescriptions.filter { $0.type == ArchiveSink.typeName && $0.isEnabled }
-            .map { .init(name: SinkOperations.displayName(of: $0.id), retention: $0.retention ?? "") }
+            .map { .init(name: SinkNames.displayName(of: $0.id), retention: $0.retention ?? "") }
             .sorted { $0.name < $1.name }
     }
 }

@@ -1,9 +1,10 @@
-import Sinks
+import Dispatcher
+import RowQueue
 
 /// Lets any node answer for the dead letters of replicated rows, which the leader of the session log has.
 enum ReplicatedLetterAccess {
     static let isLeader = ControlOperation<Empty, Bool>.query("dlq.leader") { plane, _, _ in
-        plane.rules.active.runtime.replicated.isServing
+        plane.rules.active.runtime.queues.deadLetters.hasShared
     }
 
     /// Runs an operation on this node's letters and, if the query asks for it, on the leader's replicated ones.
@@ -11,8 +12,10 @@ enum ReplicatedLetterAccess {
         _ operation: ControlOperation<DeadLetterQuery, Response>, _ query: DeadLetterQuery, _ plane: ControlPlane,
         _ caller: Caller, local: () throws -> Response, merge: (_ local: Response, _ replicated: Response) -> Response
     ) throws -> Response {
-        let rows = plane.rules.active.runtime.replicated
-        guard query.replicated == .included, rows.isReplicated, !rows.isServing else { return try local() }
+        let queues = plane.rules.active.runtime.queues
+        guard query.replicated == .included, queues.shared.conditions.contains(.replicated),
+            !queues.deadLetters.hasShared
+        else { return try local() }
         guard let leader = try plane.gather(isLeader, Empty(), as: caller).answers.first(where: \.value)?.node else {
             throw ControlError(
                 .unavailable,

@@ -1,6 +1,8 @@
 import Buffers
 import ConfigSchema
+import Dispatcher
 package import JSONTree
+import RowQueue
 package import RuleFiles
 import Sinks
 
@@ -190,10 +192,10 @@ package enum RuleObjectOperations {
         guard let action = try plane.rules.editor.compile(draft: draft).actions.first else {
             throw ControlError(.rejected, "the webhook has no URL")
         }
-        let runtime = SinkRuntime(logger: plane.logger)
-        let worker = try runtime.start(action.sinkDefinition(dataDirectory: "/", stores: false))
-        defer { withExtendedLifetime(runtime) { _ = SinkRuntime.drain([worker], until: .now) } }
-        return try SinkOperations.sendTest(worker, row: request.row?.text, caller)
+        return try SinkRuntime.withSink(action.sinkDefinition(dataDirectory: "/", stores: false), logger: plane.logger)
+        {
+            sink throws(SinkFailure) in try SinkOperations.sendTest(sink, row: request.row?.text, caller)
+        }
     }
 
     private static func edit(

@@ -1,6 +1,7 @@
 import Broker
 import Cluster
 import ConfigSchema
+import RowQueue
 import RuleFiles
 
 /// The running rules, and rule files as a whole.
@@ -23,6 +24,18 @@ package enum RuleOperations {
         /// One sentence for each of them.
         package var notes: [String]?
         package var warnings: [String]?
+        /// What it does to rows that are queued; nil if it affects none.
+        package var queuedRows: [QueuedRows]?
+    }
+
+    package struct QueuedRows: ControlMessage {
+        package var action: String
+        /// `changed`, `disabled`, `removed` or `resumed`.
+        package var effect: String
+        package var rows: Int
+        /// The action's new id, if it gets one.
+        package var target: String?
+        package var message: String
     }
 
     package struct File: ControlMessage {
@@ -128,8 +141,9 @@ package enum RuleOperations {
                     + (report.sinkFailure.map { $0 + "\n" } ?? ""))
         }
         let changes = report.changes
-        let change = Change(
+        var change = Change(
             generation: report.generation, added: changes.added, changed: changes.changed, removed: changes.removed)
+        change.add(changes.backlog)
         if let heldBack = report.heldBack {
             throw ControlError(.conflict, "the rule files were applied only in part: \(heldBack)\n\(change.summary)")
         }
@@ -204,9 +218,28 @@ extension RuleOperations.Change {
         self.init(
             generation: Int(applied.generation), added: difference.added, changed: difference.changed,
             removed: difference.removed)
+        add(applied.backlog)
+    }
+
+    fileprivate mutating func add(_ backlog: [BacklogChange]) {
+        guard !backlog.isEmpty else { return }
+        queuedRows = backlog.map {
+            .init(
+                action: $0.action, effect: $0.effect.rawValue, rows: $0.rows, target: $0.target, message: $0.description
+            )
+        }
     }
 
     package var summary: String {
         "Rules of generation \(generation) are active: \(added.count) added, \(changed.count) changed, \(removed.count) removed."
+            + (queuedRows ?? []).map { "\n" + $0.message }.joined()
+    }
+}
+
+extension ControlPlane {
+    /// - Returns: with the result, the queued rows that a change of the rules during `body` has affected.
+    package func countingAffectedRows<Result>(_ body: () throws -> Result) rethrows -> (Result, rows: Int) {
+        let installs = rules.active.installCount
+        return (try body(), rules.active.backlogChanges(since: installs).reduce(0) { $0 + $1.rows })
     }
 }

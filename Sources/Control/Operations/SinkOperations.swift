@@ -1,8 +1,9 @@
 import Broker
+import Dispatcher
+import RowQueue
 import RuleFiles
-import Sinks
 
-/// One node's sinks. A sink is named by `type:name`, by its name, or by the name of the short form that made it.
+/// One node's sinks, which are named as ``SinkNames`` says.
 package enum SinkOperations {
     package struct PauseRequest: ControlMessage {
         package var id: String
@@ -25,18 +26,54 @@ package enum SinkOperations {
         }
     }
 
+    package struct SkipRequest: ControlMessage {
+        package var id: String
+        /// The `webhook-id` of a failing request; nil for all stuck rows.
+        package var webhookId: String?
+        /// Nil lets a node that has no such row ask the one that sends the replicated rows.
+        package var isLocal: Bool?
+
+        package init(id: String, webhookId: String?, isLocal: Bool? = nil) {
+            self.id = id
+            self.webhookId = webhookId
+            self.isLocal = isLocal
+        }
+    }
+
+    package struct Skipped: ControlMessage {
+        package var id: String
+        /// Their `webhook-id`s.
+        package var skipped: [String]
+    }
+
     package struct TestResult: ControlMessage {
         @Nullable package var request: RequestRecord?
         package var response: AttemptRecord
     }
 
     static let all: [any AnyControlOperation] = [
-        list, show, summaries, deliveries, pause, test, BufferLoadReporter.operation,
+        list, show, summaries, deliveries, pause, skip, test, BufferLoadReporter.operation,
     ]
 
-    package static let list = ControlOperation<Empty, [SinkRecord]>.query("sinks.list") { plane, caller, _ in
+    package struct ListRequest: ControlMessage {
+        /// Has the sinks that have had nothing to send connect to their receivers, so that a later answer has their state.
+        package var probes: Bool?
+
+        /// Adds the disabled actions that have rows.
+        package var includesDisabled: Bool?
+
+        package init(probes: Bool? = nil, includesDisabled: Bool? = nil) {
+            self.probes = probes
+            self.includesDisabled = includesDisabled
+        }
+    }
+
+    package static let list = ControlOperation<ListRequest, [SinkRecord]>.query("sinks.list") {
+        plane, caller, request in
+        if request.probes == true { for sink in plane.rules.active.runtime.sinks { sink.probe() } }
         plane.rules.active.settle()
-        return plane.rules.active.sinkStatuses.map { record($0, plane, caller) }
+        let disabled = request.includesDisabled == true ? disabledQueues(plane).filter { $0.clusterRows > 0 } : []
+        return (plane.rules.active.sinkStatuses + disabled.map(SinkStatus.init)).map { record($0, plane, caller) }
     }
 
     package static let show = ControlOperation<Target, SinkRecord>.query("sinks.show") { plane, caller, sink in
@@ -60,19 +97,45 @@ package enum SinkOperations {
     package static let pause = ControlOperation<PauseRequest, PauseRequest>.change(
         "sinks.pause", audit: { "\($0.id) \($0.paused)" }
     ) { plane, _, request in
-        let worker = try worker(request.id, plane)
-        worker.setPaused(request.paused)
-        try plane.rules.active.runtime.replicated.flush()
-        return PauseRequest(id: worker.id, paused: request.paused)
+        let queue = try disabledQueue(request.id, plane) ?? sink(request.id, plane).queue
+        let id = queue.action.id
+        guard plane.rules.active.runtime.queues.setPaused(request.paused, queue) else {
+            throw ControlError(
+                .unavailable,
+                "\(id) is \(request.paused ? "paused" : "resumed") on this node, but a majority of the cores has not confirmed it\n"
+                    + "Next: sluice ctl cluster status; the other nodes follow when there is one")
+        }
+        return PauseRequest(id: id, paused: request.paused)
+    }
+
+    /// Makes failing rows dead letters, so that the rows behind them are sent.
+    package static let skip: ControlOperation<SkipRequest, Skipped> = .change(
+        "sinks.skip", audit: { "\($0.id) \($0.webhookId ?? "")" }
+    ) { plane, caller, request in
+        let sink = try sink(request.id, plane)
+        var ids = try sink.skip(request.webhookId)
+        if ids.isEmpty, request.isLocal != true, let sender = sink.status().sender, sender != plane.nodeName {
+            ids = try plane.run(
+                skip, SkipRequest(id: sink.id, webhookId: request.webhookId, isLocal: true), as: caller, on: sender
+            ).skipped
+        }
+        guard !ids.isEmpty else {
+            let what = request.webhookId.map { "no failing request with the webhook-id \($0)" } ?? "no stuck row"
+            throw ControlError(
+                .notFound,
+                "\(sink.id) has \(what)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(sink.id)' shows as a retry"
+            )
+        }
+        return Skipped(id: sink.id, skipped: ids)
     }
 
     /// Sends one real request. A refusal by the receiver is a result, not an error.
     package static let test = ControlOperation<TestRequest, TestResult>.change("sinks.test", audit: \.id) {
         plane, caller, request in
-        try sendTest(worker(request.id, plane), row: request.row, caller)
+        try sendTest(sink(request.id, plane), row: request.row, caller)
     }
 
-    static func sendTest(_ worker: SinkWorker, row: String?, _ caller: Caller) throws(SinkFailure) -> TestResult {
+    static func sendTest(_ worker: SinkHandle, row: String?, _ caller: Caller) throws(SinkFailure) -> TestResult {
         let (request, attempt) = try worker.sendTest(row: row ?? sampleRow)
         return TestResult(request: request.map(RequestRecord.init), response: AttemptRecord(attempt, caller))
     }
@@ -80,39 +143,36 @@ package enum SinkOperations {
     private static let sampleRow =
         #"{"clientid":"sluice-test","event":"message.publish","payload":"{\"test\":true}","qos":0,"topic":"sluice/test"}"#
 
-    /// The names that a sink may have if the user calls it `name`.
-    static func names(for name: String) -> [String] {
-        [name] + RuleObjectDocument.ruleIDs(forName: name).dropFirst().map { $0 + "~1" }
-    }
-
-    /// What the user calls a sink: the name of a short form or of an action, or `<rule> #<n>` for an inline action.
-    static func displayName(of id: String) -> String {
-        let name = String(id.drop { $0 != ":" }.dropFirst())
-        if let suffix = shortFormSuffixes.first(where: name.hasSuffix) { return String(name.dropLast(suffix.count)) }
-        return name.replacing("~", with: " #")
-    }
-
-    private static let shortFormSuffixes = names(for: "").dropFirst()
-
     private static func record(_ sink: SinkStatus, _ plane: ControlPlane, _ caller: Caller) -> SinkRecord {
         SinkRecord(sink, rates: sink.isDraining ? .zero : plane.monitor.rates("sink:\(sink.id)"), caller)
     }
 
-    static func status(_ id: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
-        let sinks = plane.rules.active.sinkStatuses
-        for name in names(for: id) {
-            if let sink = sinks.first(where: { $0.id == name || $0.name == name }) { return sink }
-        }
-        throw ControlError(
-            .notFound,
-            "there is no sink \"\(id)\"; the sinks are: \(sinks.prefix(50).map(\.id).joined(separator: ", "))")
+    /// Also of a removed sink that is still delivering.
+    static func status(_ name: String, _ plane: ControlPlane) throws(ControlError) -> SinkStatus {
+        let named = plane.rules.active.runtime.sinks.filter { $0.id == name }
+        if let found = named.first(where: { !$0.queue.isRemoved }) ?? named.first { return found.status() }
+        if let queue = disabledQueue(name, plane), queue.clusterRows > 0 { return SinkStatus(disabled: queue) }
+        return try sink(name, plane).status()
     }
 
-    private static func worker(_ id: String, _ plane: ControlPlane) throws(ControlError) -> SinkWorker {
-        let id = try status(id, plane).id
-        guard let worker = plane.rules.active.runtime.worker(id) else {
-            throw ControlError(.conflict, "\(id) was removed and is draining")
+    private static func disabledQueues(_ plane: ControlPlane) -> [ActionQueue] {
+        plane.rules.active.runtime.queues.queues.filter { !$0.isRemoved && !$0.action.isEnabled }
+    }
+
+    private static func disabledQueue(_ name: String, _ plane: ControlPlane) -> ActionQueue? {
+        let found = SinkNames.find(name, among: plane.rules.active.sinkDescriptions)
+        return found.count == 1 ? disabledQueues(plane).first { $0.action.id == found[0].id } : nil
+    }
+
+    static func sink(_ name: String, _ plane: ControlPlane) throws(ControlError) -> SinkHandle {
+        let active = plane.rules.active
+        if let sink = active.runtime.sink(name) { return sink }
+        let described = try SinkNames.one(name, among: active.sinkDescriptions)
+        guard let sink = active.runtime.sink(described.id) else {
+            throw ControlError(
+                .notFound,
+                "\(described.id) is not running: " + (described.isEnabled ? "it could not start" : "it is disabled"))
         }
-        return worker
+        return sink
     }
 }

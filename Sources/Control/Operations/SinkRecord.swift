@@ -1,5 +1,6 @@
+import Dispatcher
 import FoundationEssentials
-import Sinks
+import RowQueue
 
 /// A sink with one node's counters.
 package struct SinkRecord: ControlMessage {
@@ -26,6 +27,12 @@ package struct SinkRecord: ControlMessage {
     package var rules: [Use]
     /// Nil for a sink that sends no requests.
     package var requests: Requests?
+    /// The rows without an outcome on all nodes. Nil from a node of an earlier version.
+    package var clusterQueued: Int?
+    /// The core that sends the replicated rows.
+    package var sender: String?
+    /// What keeps queued rows from being sent sooner: `order`, `receiver`, `rate_limit`, `breaker` or `pause`.
+    package var limitedBy: String?
 
     package struct Use: ControlMessage {
         package var id: String
@@ -48,30 +55,25 @@ package struct SinkRecord: ControlMessage {
 
 extension SinkRecord {
     init(_ sink: SinkStatus, rates: Rates, _ caller: Caller) {
-        var flags: [String] = []
-        if sink.trouble.loss != nil {
-            flags.append(sink.trouble.losesRows ? "losing rows" : "losing rows to dead letters")
-        }
-        if sink.trouble.holdsPublishers { flags.append("holding publishers") }
-        let reason: String? = if case .disconnected(let text) = sink.state { text } else { nil }
         let requests = sink.deliveries.map(\.statistics).map {
             Requests(
-                responses: Dictionary(uniqueKeysWithValues: $0.statusClasses),
+                responses: Dictionary(uniqueKeysWithValues: $0.responses),
                 bounds: DeliveryStatistics.bounds.map { Double($0) / 1e6 },
                 buckets: $0.buckets, totalSeconds: Double($0.totalMicroseconds) / 1e6)
         }
         self.init(
-            id: sink.id, type: sink.type, name: sink.name, status: sink.state.name, statusReason: reason,
+            id: sink.id, type: sink.type, name: sink.name, status: sink.isDisabled ? "disabled" : sink.state.name,
+            statusReason: sink.state.reason,
             draining: sink.isDraining,
-            paused: sink.isPaused, concurrencyLimit: sink.concurrencyLimit, problems: sink.trouble.phrases,
-            flags: flags,
+            paused: sink.isPaused, concurrencyLimit: sink.concurrencyLimit, problems: sink.problems.map(\.message),
+            flags: sink.problems.map(\.flag),
             metrics: Dictionary(uniqueKeysWithValues: sink.counters.named), rates: rates,
             bufferedBytes: sink.bufferedBytes,
             oldestAgeMs: sink.oldestAge.map { Int($0 / .milliseconds(1)) },
             lastError: caller.seesPayloads ? sink.lastError : nil,
             lastRefusal: sink.deliveries?.lastRefusal.map { AttemptRecord($0, caller) },
             rules: sink.rules.map { Use(id: $0.ruleID, metrics: Dictionary(uniqueKeysWithValues: $0.counters.named)) },
-            requests: requests)
+            requests: requests, clusterQueued: sink.clusterRows, sender: sink.sender, limitedBy: sink.limiter?.rawValue)
     }
 }
 

@@ -1,5 +1,7 @@
-import Buffers
 import Broker
+import Buffers
+import Dispatcher
+import RowQueue
 import RuleFiles
 import Sinks
 
@@ -40,7 +42,7 @@ package struct SinkSummary: ControlMessage {
 
     /// All conditions must hold.
     package struct Query: ControlMessage {
-        /// As ``SinkOperations`` takes it.
+        /// As ``SinkNames`` takes it.
         package var id: String?
         package var type: String?
         /// A part of the id, the name, the URL or a rule's id, in any letter case.
@@ -69,12 +71,14 @@ extension SinkSummary {
     static func parts(_ query: Query, _ plane: ControlPlane, _ caller: Caller) throws -> [Part] {
         let sinks = try select(query, from: plane.rules.active.sinkDescriptions, caller)
         let statuses = Dictionary(grouping: plane.rules.active.sinkStatuses, by: \.id)
-        let deadLetters = try plane.rules.active.runtime.deadLetters.countsBySink()
+        let deadLetters = try plane.rules.active.runtime.queues.deadLetters.countsBySink()
+        let idle = plane.rules.active.runtime.queues.idleRows
         let catalog = plane.rules.editor.catalog
         return sinks.map { sink in
             let owner = sink.owner.flatMap { catalog.entries["rule:\($0)"]?.document }
             let running = statuses[sink.id]?.first { !$0.isDraining }
-            var summary = SinkSummary(sink, running, SinkBacklog(statuses[sink.id] ?? []))
+            var summary = SinkSummary(sink, running, SinkBacklog(running.map { [$0] } ?? []))
+            if running == nil { summary.queued = idle[sink.id] ?? 0 }
             summary.webhook = owner?.kind == .webhook ? owner?.name : nil
             summary.rate = plane.monitor.rates("sink:\(sink.id)").current
             summary.deadLetters = deadLetters[sink.id] ?? 0
@@ -88,14 +92,7 @@ extension SinkSummary {
         guard [query.id, query.type, query.search].allSatisfy({ $0?.utf8.count ?? 0 <= maxQueryBytes }) else {
             throw ControlError(.invalid, "an id, a type and a search have at most \(maxQueryBytes) bytes")
         }
-        var sinks = all
-        if let id = query.id {
-            let found = SinkOperations.names(for: id).compactMap { name in
-                all.first { $0.id == name || $0.name == name }
-            }
-            guard let sink = found.first else { throw ControlError(.notFound, "there is no sink \"\(id)\"") }
-            sinks = [sink]
-        }
+        var sinks = try query.id.map { id throws(ControlError) in [try SinkNames.one(id, among: all)] } ?? all
         if let type = query.type, !type.isEmpty {
             let name = SinkRegistry.type(named: type)?.name ?? type
             sinks = sinks.filter { $0.type == name }
@@ -104,13 +101,12 @@ extension SinkSummary {
         return sinks.filter { sink in
             // Repeated searches would reveal a hidden path.
             let url = caller.seesCredentials ? sink.url : sink.url.map(ViewerRedaction.origin(of:))
-            return ([sink.id, SinkOperations.displayName(of: sink.id), url ?? ""] + sink.rules).contains {
+            return ([sink.id, SinkNames.displayName(of: sink.id), url ?? ""] + sink.rules).contains {
                 $0.lowercased().hasSubstring(search)
             }
         }
     }
 
-    /// - Parameter backlog: includes the rows of a predecessor that is still draining.
     private init(_ sink: SinkDescription, _ running: SinkStatus?, _ backlog: SinkBacklog) {
         let counters = running?.counters ?? SinkCounters()
         let reason: String? =
@@ -120,10 +116,10 @@ extension SinkSummary {
             default: nil
             }
         self.init(
-            id: sink.id, type: sink.type, name: SinkOperations.displayName(of: sink.id), webhook: nil,
+            id: sink.id, type: sink.type, name: SinkNames.displayName(of: sink.id), webhook: nil,
             origin: APIRuleSet.isOrigin(sink.origin) ? "API" : sink.origin, url: sink.url, rules: sink.rules,
             topics: sink.topics, status: (running?.state ?? .stopped).name, statusReason: reason,
-            paused: running?.isPaused ?? false, problems: running?.trouble.phrases ?? [], queued: backlog.rows,
+            paused: running?.isPaused ?? false, problems: running?.problems.map(\.message) ?? [], queued: backlog.rows,
             oldestAgeMs: backlog.oldestAgeMs, nextAttemptMs: running?.nextAttempt.map { Int($0 / .milliseconds(1)) },
             success: counters.success, failed: counters.failed, dropped: counters.dropped, retried: counters.retried,
             rate: 0, deadLetters: 0)

@@ -1,9 +1,10 @@
 import Dispatch
-import Sinks
+import Dispatcher
+import RowQueue
 import Synchronization
 
-/// Tells all nodes how full the leader's replicated buffers are, while one is a quarter full or more. `on_full: block` and
-/// archive replays slow down by it on the nodes that take the messages.
+/// While a member runs version 0.2, the leader sends all replicated rows, and tells the other nodes in this way how full its
+/// buffers are. `on_full: block` and archive replays slow down by it on the nodes that take the messages.
 final class BufferLoadReporter: Sendable {
     private static let interval = DispatchTimeInterval.milliseconds(200)
     /// The leader may have died.
@@ -22,14 +23,19 @@ final class BufferLoadReporter: Sendable {
     static let operation = ControlOperation<[Report], Empty>.query("sinks.loads", .administer) { plane, _, reports in
         plane.bufferLoads.state.withLock { state in
             state.receivedAt = .now
-            plane.rules.active.runtime.setLeaderLoads(Dictionary(reports.map { ($0.sink, $0.load) }) { $1 })
+            plane.rules.active.runtime.queues.setReleasedLoads(full: Set(reports.filter(\.load.isFull).map(\.sink)))
         }
         return Empty()
     }.with(peerTimeout: .milliseconds(500))
 
     struct Report: ControlMessage {
         let sink: String
-        let load: BufferLoad
+        let load: Load
+    }
+
+    struct Load: ControlMessage {
+        let bytes: Int
+        let isFull: Bool
     }
 
     func start(_ plane: ControlPlane) {
@@ -43,12 +49,14 @@ final class BufferLoadReporter: Sendable {
     func stop() { queue.sync { state.withLock { $0.isStopped = true } } }
 
     private func report(_ plane: ControlPlane) {
-        let runtime = plane.rules.active.runtime
-        let reports = runtime.bufferLoads.map { Report(sink: $0, load: $1) }
+        let queues = plane.rules.active.runtime.queues
+        let reports = queues.releasedLoads.map {
+            Report(sink: $0.sinkID, load: Load(bytes: $0.health.bytes, isFull: $0.health.isFull))
+        }
         let isDue = state.withLock { state in
             if let time = state.receivedAt, .now - time > Self.maxReportAge {
                 state.receivedAt = nil
-                runtime.setLeaderLoads([:])
+                queues.setReleasedLoads(full: [])
             }
             return exchange(&state.hasReported, with: !reports.isEmpty) || !reports.isEmpty
         }

@@ -3,6 +3,7 @@ import Cluster
 import ConfigSchema
 import Glibc
 import Logging
+import RowQueue
 import RuleFiles
 import Sinks
 import Synchronization
@@ -92,7 +93,7 @@ final class ClusterRules: RuleSource {
         }
         current.withLock { $0.installed = committed }
         do throws(SinkFailure) {
-            return try installer.install(installer.compile(cluster), as: committed) { _ in true }
+            return try installer.install(installer.compile(cluster), as: committed, in: cluster.clusterID) { _ in true }
         } catch {
             installer.report(error)
             return ActiveRules.Changes()

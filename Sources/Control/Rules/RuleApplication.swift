@@ -8,6 +8,8 @@ struct RuleApplication {
     /// With `--prune`: the removal of the files of former members.
     let orphanRemovals: [RuleCommit]
     let result: RuleEditor.Applied
+    /// The state after the commits.
+    let outcome: MetaState
 
     /// - Throws: if the files are invalid, or conflict with another owner's objects.
     init(
@@ -43,6 +45,7 @@ struct RuleApplication {
         do throws(MetaFailure) { for change in [commit] + orphanRemovals { try trial.apply(change) } } catch {
             throw ControlError(error)
         }
+        outcome = trial
         let returned = trial.rules.objects.filter {
             $0.value.owner != RuleOwner.applied && state.rules.objects[$0.key]?.owner == RuleOwner.applied
         }

@@ -57,7 +57,7 @@ package final class RuleDeployment: Sendable {
         } else {
             source = StandaloneRules(local, installer, status, alarms: node.alarms)
         }
-        editor = RuleEditor(source, compiler: installer.compiler, follower: follower)
+        editor = RuleEditor(source, installer: installer, follower: follower)
     }
 
     package var active: ActiveRules { installer.active }

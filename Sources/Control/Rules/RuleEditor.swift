@@ -1,6 +1,8 @@
+import Broker
 package import Cluster
 import ConfigSchema
 import Dispatch
+package import RowQueue
 import RuleFiles
 import Synchronization
 
@@ -28,6 +30,7 @@ package final class RuleEditor: Sendable {
         /// Objects that the applied files give up and a node's files still define; they run as written there.
         package var returned: [OwnedRuleObject] = []
         package var warnings: [String] = []
+        package var backlog: [BacklogChange] = []
     }
 
     package struct ApplyOptions: Sendable {
@@ -50,14 +53,16 @@ package final class RuleEditor: Sendable {
     private static let maxRace = Duration.seconds(10)
 
     private let source: any RuleSource
+    private let installer: RuleInstaller
     private let compiler: RuleCompiler
     private let follower: StateFollower
     private let apiEdits = DispatchQueue(label: "rule-edits")
     private let cachedCatalog = Mutex<RuleCatalog?>(nil)
 
-    init(_ source: any RuleSource, compiler: RuleCompiler, follower: StateFollower) {
+    init(_ source: any RuleSource, installer: RuleInstaller, follower: StateFollower) {
         self.source = source
-        self.compiler = compiler
+        self.installer = installer
+        compiler = installer.compiler
         self.follower = follower
     }
 
@@ -76,6 +81,7 @@ package final class RuleEditor: Sendable {
         try retrying { state throws(ControlError) in
             let plan = try RuleApplication(files, options, to: state, compiler)
             var applied = plan.result
+            applied.backlog = installer.active.preview { installer.compile(plan.outcome).loaded }
             guard !options.isDryRun else { return applied }
             applied.generation = try commit(plan.commit)
             // A former member may have come back meanwhile.
@@ -148,11 +154,13 @@ package final class RuleEditor: Sendable {
     /// Makes an earlier generation the newest.
     package func rollBack(to number: UInt64, by: String) throws(ControlError) -> Applied {
         let before = source.store.state.rules
+        let installs = installer.active.installCount
         let generation = try stored { store throws(MetaFailure) in
             try store.rollBack(to: number, expected: before.number, by: by)
         }
         return Applied(
-            generation: generation, difference: Difference(from: before.objects, to: source.store.state.rules.objects))
+            generation: generation, difference: Difference(from: before.objects, to: source.store.state.rules.objects),
+            backlog: installer.active.backlogChanges(since: installs))
     }
 
     private func commit(_ commit: RuleCommit) throws(ControlError) -> UInt64 {

@@ -2,8 +2,8 @@ import Broker
 import Cluster
 import ConfigSchema
 import Logging
+import RowQueue
 import RuleFiles
-import Sinks
 import Synchronization
 
 /// Hands compiled rules to the broker, numbers the generations, and reports the objects that cannot run on this node.
@@ -57,9 +57,15 @@ final class RuleInstaller: Sendable {
     ///   - generation: the cluster's; nil counts up.
     ///   - mayFail: whether the rules may run without this action's sink.
     func install(
-        _ rules: CommittedRules, as generation: RuleGeneration?, mayFail: (ActionDefinition) -> Bool
+        _ rules: CommittedRules, as generation: RuleGeneration?, in clusterID: UInt64 = 0,
+        mayFail: (ActionDefinition) -> Bool
     ) throws(SinkFailure) -> ActiveRules.Changes {
-        let changes = try active.install(rules.loaded, mayFail: mayFail)
+        let changes = try active.install(
+            rules.loaded,
+            as: generation.map {
+                .init(clusterID: clusterID, number: $0.number, objects: $0.objects.mapValues(\.generation))
+            },
+            mayFail: mayFail)
         compiler.remember(referencedFiles: rules.files)
         state.withLock { state in
             state.definitions = rules.loaded.definition

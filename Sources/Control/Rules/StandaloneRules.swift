@@ -2,6 +2,7 @@ import Broker
 import Cluster
 import ConfigSchema
 import Glibc
+import RowQueue
 import RuleFiles
 import Sinks
 import Synchronization

@@ -34,12 +34,22 @@ struct Route: Sendable {
     /// Where EMQX departs from the usual code or status.
     var notFoundCode = ControlError.Kind.notFound.rawValue
     var duplicateStatus = 409
-    let handler: @Sendable (APIRequest) throws -> HTTPReply
+    var handler: @Sendable (APIRequest) throws -> HTTPReply
 
     func with<Value>(_ property: WritableKeyPath<Route, Value>, _ value: Value) -> Route {
         var route = self
         route[keyPath: property] = value
         return route
+    }
+
+    /// Adds a header with the number of queued rows that the request's change of the rules affects.
+    var countingAffectedRows: Route {
+        guard method != .get else { return self }
+        return with(\.handler) { [handler] request in
+            var (reply, rows) = try request.plane.countingAffectedRows { try handler(request) }
+            if rows > 0 { reply.headers["sluice-affected-rows"] = "\(rows)" }
+            return reply
+        }
     }
 }
 

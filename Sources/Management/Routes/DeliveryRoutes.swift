@@ -9,6 +9,10 @@ enum DeliveryRoutes {
         var enable = true
         var status: String
     }
+    struct Skip: ControlMessage {
+        /// Nil for all stuck rows.
+        var webhookId: String?
+    }
     struct DeadLetterChange: ControlMessage {
         var node: String?
         var id: String?
@@ -19,6 +23,8 @@ enum DeliveryRoutes {
         var until: String?
         /// Only for a replay: per node, the oldest first.
         var limit: Int?
+        /// Only for a replay: the action that gets them instead of their own.
+        var to: String?
         var dryRun: Bool?
     }
 
@@ -27,7 +33,9 @@ enum DeliveryRoutes {
     private static let metrics: [Route] = [
         .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
         .get("/bridges", "List all sinks, in the shape of EMQX before 5.4") { request -> [Bridge] in
-            let sinks = try request.gather(SinkOperations.list, Empty()).flatMap(\.value).filter { !$0.draining }
+            let sinks = try request.gather(SinkOperations.list, .init(probes: true)).flatMap(\.value).filter {
+                !$0.draining
+            }
             return Dictionary(grouping: sinks, by: \.id).sorted { $0.key < $1.key }.map {
                 Bridge(type: $1[0].type, name: $1[0].name, status: ObjectRoutes.status($1.map(\.status)))
             }
@@ -61,6 +69,14 @@ enum DeliveryRoutes {
         .change(.post, "/actions/{id}/resume", "Continue delivering", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
+        .send(.post, "/actions/{id}/skip", "Make rows that keep failing dead letters", body: Skip.self) {
+            request, skip in
+            try request.rejectMembers(except: ["webhook_id"])
+            let answers = try request.gather(
+                SinkOperations.skip, .init(id: request["id"], webhookId: skip.webhookId, isLocal: true))
+            return try request.listing(
+                answers.map { try JSONValue(record: $0.value).adding(["node": .string($0.node)]) }, next: Int?.none)
+        },
     ]
 
     private static let deadLetters: [Route] = [
@@ -77,6 +93,7 @@ enum DeliveryRoutes {
         },
         .send(.post, "/dead_letters/purge", "Delete the matching dead letters", body: DeadLetterChange.self) {
             guard $1.limit == nil else { throw ControlError(.rejected, "only a replay takes \"limit\"") }
+            guard $1.to == nil else { throw ControlError(.rejected, "only a replay takes \"to\"") }
             return try change(DeadLetterOperations.purge, $1, $0)
         },
     ]
@@ -131,16 +148,17 @@ enum DeliveryRoutes {
         _ operation: ControlOperation<DeadLetterQuery, Response>, _ change: DeadLetterChange, _ request: APIRequest
     ) throws -> Listing<JSONValue> {
         try request.rejectMembers(except: [
-            "node", "id", "sink", "cause", "exact_cause", "since", "until", "limit", "dry_run",
+            "node", "id", "sink", "cause", "exact_cause", "since", "until", "limit", "to", "dry_run",
         ])
         guard change.node != nil || !DeadLetterQuery(id: change.id).hasLocalNumber || request.plane.members.count == 1
         else {
             throw ControlError(.rejected, "each node numbers its own dead letters\nNext: add \"node\"")
         }
-        let query = DeadLetterQuery(
+        var query = DeadLetterQuery(
             id: change.id, sink: change.sink, cause: change.cause, exactCause: change.exactCause, since: change.since,
             until: change.until, limit: change.limit,
             dryRun: change.dryRun)
+        query.to = change.to
         let results = try request.gather(operation, query, on: change.node).map {
             try JSONValue(record: $0.value).adding(["node": .string($0.node)])
         }

@@ -30,7 +30,7 @@ enum ObjectRoutes {
     private static func routes(_ kind: Kind) -> [Route] {
         let (collection, noun) = ("/" + kind.root, (kind == .action ? "an " : "a ") + kind.rawValue)
         let item = collection + (kind == .webhook ? "/{name}" : "/{id}")
-        return [
+        let routes: [Route] = [
             .get(collection, "List the \(kind.root)") { try described($0.run(Objects.list, .init(kinds: [kind])), $0) },
             .send(.post, collection, "Create \(noun)", status: 201, body: JSONValue.self) {
                 request, body -> JSONValue in
@@ -56,6 +56,7 @@ enum ObjectRoutes {
                 try $0.run(Objects.enable, .init(key: key(kind, $0), enable: $0.boolean("enable") == true))
             },
         ]
+        return routes.map(\.countingAffectedRows)
     }
 
     private static func key(_ kind: Kind, _ request: APIRequest) throws(ControlError) -> ObjectKey {
@@ -81,7 +82,7 @@ enum ObjectRoutes {
 
     /// The definitions, with the state of their sinks on all nodes.
     private static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
-        let nodes = try request.gather(SinkOperations.list, Empty())
+        let nodes = try request.gather(SinkOperations.list, .init(probes: true))
         let actions = objects.first?.kind == .connector ? try request.run(Objects.list, .init(kinds: [.action])) : []
         return objects.map { object in
             let isEnabled = object.definition["enable"]?.boolean ?? true

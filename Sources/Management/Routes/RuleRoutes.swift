@@ -21,7 +21,7 @@ enum RuleRoutes {
         "revision", "metrics", "rate", "last_error",
     ]
 
-    static let all = rules + trials + editing.map { $0.with(\.isStrict, true) }
+    static let all = rules.map(\.countingAffectedRows) + trials + editing.map { $0.with(\.isStrict, true) }
 
     private static let rules: [Route] = [
         .get(

@@ -1,12 +1,13 @@
 import Buffers
 import DequeModule
+import RowQueue
 import Sessions
 
 /// A node's numbered batches from their submission to their confirmation. A new leader is sent all of them again.
 struct BatchStream {
     struct Batch {
         let number: UInt64
-        let commands: [UInt8]
+        var commands: [UInt8]
         /// The node's own WAL must have come this far before the batch leaves.
         let walSequence: UInt64
         /// Is told of the confirmation.
@@ -48,6 +49,25 @@ struct BatchStream {
             confirmed = batch.number
             bytes -= batch.commands.count
             body(batch)
+        }
+    }
+
+    /// The node was fenced, so the log ignores the QoS 2 flows and delayed messages in these batches, and their messages are
+    /// published again. Their rows would arrive twice, with different ids.
+    mutating func removeExactlyOnceRows() {
+        rewind()
+        for index in batches.indices {
+            let commands = batches[index].commands
+            var kept: [UInt8] = []
+            commands.withUnsafeBytes { all in
+                var input = StoredReader(all)
+                while !input.isAtEnd, case let rest = input.rest, let command = Command(&input) {
+                    if case .sink(let row) = command, row.isExactlyOnce { continue }
+                    kept += rest.dropLast(input.rest.count)
+                }
+            }
+            bytes -= commands.count - kept.count
+            batches[index].commands = kept
         }
     }
 

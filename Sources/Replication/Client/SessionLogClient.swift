@@ -1,4 +1,5 @@
 package import Buffers
+import RowQueue
 package import Sessions
 package import Storage
 import Synchronization
@@ -30,6 +31,7 @@ package final class SessionLogClient: @unchecked Sendable {
     unowned(unsafe) var delegate: (any SessionLogDelegate)!
 
     private let runtime: any Runtime
+    private let rows: SharedRowLog
     private let lock = Monitor()
     private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
     private var registration: Registration
@@ -56,7 +58,8 @@ package final class SessionLogClient: @unchecked Sendable {
     private var wal: (log: SegmentLog, waiter: LogWaiter)?
     private let events = OutputBuffer()
 
-    init(name: String, runtime: any Runtime) {
+    init(name: String, rows: SharedRowLog, runtime: any Runtime) {
+        self.rows = rows
         self.runtime = runtime
         registration = Registration(run: runtime.random(), name: name)
         progressAt = runtime.now
@@ -176,6 +179,7 @@ package final class SessionLogClient: @unchecked Sendable {
             clusterID = id
             members = memberCount
             self.membership = membership
+            rows.update(state.rowConditions, clusterID: id)
         }
     }
 
@@ -246,6 +250,7 @@ package final class SessionLogClient: @unchecked Sendable {
     private func restart() {
         registration.generation += 1
         registration.firstFreshBatch = stream.nextNumber
+        stream.removeExactlyOnceRows()
         (isRegistered, lastGrant) = (false, 0)
         leader?.isServing = false
         delegate.dropDelayedMessages()
@@ -376,6 +381,7 @@ package final class SessionLogClient: @unchecked Sendable {
         if stream.bytes > Self.highWaterMark { next.insert(.behind) }
         if stream.bytes > 4 * Self.highWaterMark { next.insert(.overfull) }
         if flags.exchange(next.rawValue, ordering: .acquiringAndReleasing) != next.rawValue {
+            rows.update(next.rowConditions, clusterID: clusterID ?? 0)
             delegate.stateChanged(to: next)
         }
     }

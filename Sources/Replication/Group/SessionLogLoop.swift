@@ -71,7 +71,10 @@ final class SessionLogLoop {
         } else {
             replica.syncIfDue(log, now: now)
         }
+        replica.shareRows()
+        let wasServing = server?.term != nil
         if replica.isCurrent { server?.endRound(awaiting: awaitedSequence, now: now) } else { endServer() }
+        if !wasServing, server?.term != nil { service.rows.setLeading(true) }
         if server?.needsRepair == true {
             endServer()
             replica.markDamaged()
@@ -167,6 +170,7 @@ final class SessionLogLoop {
         }
         (group, log, role, awaitedSequence) = (nil, nil, .undecided, 0)
         replica?.restart()
+        replica?.shareRows()
     }
 
     private func openReplica() throws(StorageError) -> SessionReplica {
@@ -174,7 +178,8 @@ final class SessionLogLoop {
             try replica.reopen()
             return replica
         }
-        let opened = try SessionReplica(folder, delegate: service.delegate, waiter: waiter, logger: logger)
+        let opened = try SessionReplica(
+            folder, delegate: service.delegate, rows: service.rows, waiter: waiter, logger: logger)
         replica = opened
         return opened
     }
@@ -303,14 +308,14 @@ final class SessionLogLoop {
         assert(server == nil && replica.isCurrent, "One server at a time runs, on a current store.")
         server = SessionServer(
             replica.machine, proposer: Proposer(log: log, raft: group?.raft), postbox: service,
-            delegate: service.delegate,
-            consumer: service.consumer, runtime: runtime, logger: logger)
+            delegate: service.delegate, runtime: runtime, logger: logger)
     }
 
     private func endServer() {
         guard let server else { return }
         server.stop()
         self.server = nil
+        service.rows.setLeading(false)
         service.client.lost(.local)
     }
 }

@@ -29,7 +29,6 @@ final class NodeUpdates: SessionObserver {
     private var groupMembers = GroupMemberFeed()
     private var unsent: UnsentReader
     private let time: any TimeSource
-    private var sinkRows: [(queue: StoredQueue, positions: Range<UInt64>)] = []
 
     init(_ machine: SessionMachine, time: any TimeSource) {
         self.machine = machine
@@ -85,10 +84,7 @@ final class NodeUpdates: SessionObserver {
     func add(_ request: UnsentRequest) { unsent.add(request) }
 
     /// Follows the store's commit.
-    /// - Returns: the sinks' new rows.
-    func endRound(term: UInt64, send: (OutputBuffer, Endpoint) -> Void) -> [(
-        queue: StoredQueue, positions: Range<UInt64>
-    )] {
+    func endRound(term: UInt64, send: (OutputBuffer, Endpoint) -> Void) {
         for node in nodes.values { feeder.sendGrants(to: node) }
         feeder.feedScheduled(nodes)
         if feeder.mayRead { unsent.answer(nodes, now: time.now) }
@@ -106,7 +102,6 @@ final class NodeUpdates: SessionObserver {
             }
         }
         filterChanges.removeAll()
-        return exchange(&sinkRows, with: [])
     }
 
     /// The version of the filters that every node has, unless it is fenced.
@@ -200,13 +195,5 @@ final class NodeUpdates: SessionObserver {
             !state.isFenced && (nodes[run].map { $0.report.filterVersion == 0 } ?? isReachable(run))
         }
         awaitedVersion = max(awaitedVersion, unroutedFilters[filter] ?? (isAnyUnknown ? filterVersion : 0))
-    }
-
-    func appended(toSinkQueue queue: StoredQueue, position: UInt64) {
-        if let index = sinkRows.lastIndex(where: { $0.queue === queue }) {
-            sinkRows[index].positions = sinkRows[index].positions.lowerBound..<position + 1
-        } else {
-            sinkRows.append((queue, position..<position + 1))
-        }
     }
 }

@@ -20,7 +20,6 @@ final class SessionServer {
     private let proposer: Proposer
     private unowned let postbox: any Postbox
     private unowned let delegate: any SessionLogDelegate
-    private let consumer: (any SinkQueueConsumer)?
     private let logger: Logger
     private let updates: NodeUpdates
     private let time: any TimeSource
@@ -42,11 +41,13 @@ final class SessionServer {
 
     init(
         _ machine: SessionMachine, proposer: Proposer, postbox: any Postbox, delegate: any SessionLogDelegate,
-        consumer: (any SinkQueueConsumer)?, runtime: any Runtime, logger: Logger
+        runtime: any Runtime, logger: Logger
     ) {
         time = runtime
         token = runtime.random()
-        (self.machine, self.proposer, self.consumer, self.logger) = (machine, proposer, consumer, logger)
+        self.machine = machine
+        self.proposer = proposer
+        self.logger = logger
         self.postbox = postbox
         self.delegate = delegate
         updates = NodeUpdates(machine, time: runtime)
@@ -61,7 +62,6 @@ final class SessionServer {
     func stop() {
         machine.observer = nil
         updates.feeder.cancel()
-        if term != nil { consumer?.endServing() }
     }
 
     /// A proposal was refused, or its outcome is unknown. Another server has to begin, so that the nodes send again.
@@ -130,15 +130,10 @@ final class SessionServer {
     /// Follows the store's commit.
     /// - Parameter sequence: what the WAL must have before the nodes are told; 0 if the Raft log has it.
     func endRound(awaiting sequence: UInt64, now: Int64) {
-        let wasServing = term != nil
-        if !wasServing, updates.barrierToken == token {
-            term = machine.position.sequence
-            consumer?.beginServing(machine.store)
-        }
+        if term == nil, updates.barrierToken == token { term = machine.position.sequence }
         if updates.hasMembershipChanged { disconnectFenced() }
-        let rows = updates.endRound(term: term ?? 0) { held.append((sequence, $0, $1)) }
+        updates.endRound(term: term ?? 0) { held.append((sequence, $0, $1)) }
         guard let term else { return }
-        if wasServing { for (queue, positions) in rows { consumer?.appended(to: queue, positions) } }
         answerGreetings(awaiting: sequence)
         announce(term: term, now: now)
         while let first = held.first, first.sequence <= machine.store.acknowledgeable {

@@ -1,5 +1,6 @@
 import Buffers
 import Logging
+import RowQueue
 import Sessions
 import Storage
 
@@ -33,14 +34,19 @@ final class SessionReplica {
 
     private let folder: SessionFolder
     private unowned let delegate: any SessionLogDelegate
+    private let rows: SharedRowLog
+    private var sharesRows = false
     private let waiter: LogWaiter
     private let logger: Logger
 
-    init(_ folder: SessionFolder, delegate: any SessionLogDelegate, waiter: LogWaiter, logger: Logger)
+    init(
+        _ folder: SessionFolder, delegate: any SessionLogDelegate, rows: SharedRowLog, waiter: LogWaiter, logger: Logger
+    )
         throws(StorageError)
     {
         (self.folder, self.waiter, self.logger) = (folder, waiter, logger)
         self.delegate = delegate
+        self.rows = rows
         (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
     }
 
@@ -68,6 +74,7 @@ final class SessionReplica {
 
     func close() {
         guard !exchange(&isClosed, with: true) else { return }
+        shareRows()
         machine.store.close()
         sync.take()?.wait()
     }
@@ -77,6 +84,19 @@ final class SessionReplica {
         guard isClosed else { return }
         (machine, isDamaged) = try Self.open(folder, delegate, waiter, health)
         isClosed = false
+    }
+
+    /// Lets the row queues read the store for as long as it is current, and tells them of new rows. Follows each commit.
+    func shareRows() {
+        let grown = machine.takeGrownRowQueues()
+        let isReadable = isCurrent && !isClosed
+        if exchange(&sharesRows, with: isReadable) == isReadable {
+            if isReadable, !grown.isEmpty { rows.appended(to: grown) }
+        } else if isReadable {
+            rows.open(machine.store, queues: machine.rowQueues)
+        } else {
+            rows.close()
+        }
     }
 
     /// The log is known to continue the store.

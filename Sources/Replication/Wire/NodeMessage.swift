@@ -23,6 +23,8 @@ enum MessageKind: UInt8 {
     case probe = 19
     /// A flag follows.
     case probeAnswer = 20
+    /// What a node says about its queues of rows follows.
+    case rowReport = 21
 
     var isForLeader: Bool { rawValue < Self.announcement.rawValue }
 

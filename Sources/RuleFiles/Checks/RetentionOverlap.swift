@@ -1,5 +1,5 @@
 import ConfigSchema
-import Sinks
+import Dispatcher
 
 /// `${field}` in a path matches any text, so retention by age or size would also delete other actions' files in that folder.
 enum RetentionOverlap {

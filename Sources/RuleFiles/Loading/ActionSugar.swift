@@ -20,7 +20,16 @@ enum ActionItem {
 
 /// Reads the forms that an entry of `actions` can have, and splits short objects into connector and action.
 enum ActionSugar {
-    private static let forms = ["use", "function", "webhook", "http", "file", "archive", "republish", "console"]
+    private static let inlineForms = ["webhook", "http", "file", "archive"]
+    private static let forms = ["use", "function"] + inlineForms + ["republish", "console"]
+
+    /// Takes the `name` out of an inline action, where it stands beside its form or inside it.
+    static func removingName(from node: YAMLNode) -> (rest: YAMLNode, removed: YAMLNode?) {
+        guard let form = inlineForms.first(where: { node.entry($0) != nil }) else { return (node, nil) }
+        guard node.entry("name") == nil else { return node.removing("name") }
+        guard let name = node[form]?["name"] else { return (node, nil) }
+        return (node.changing(form) { $0.removing("name").0 }, name)
+    }
 
     /// Nil after a report.
     static func item(_ node: YAMLNode, _ context: inout ReadContext) -> ActionItem? {

@@ -1,4 +1,5 @@
 import ConfigSchema
+import Dispatcher
 import RuleEngine
 import Sinks
 

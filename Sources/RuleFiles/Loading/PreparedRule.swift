@@ -58,7 +58,7 @@ struct PreparedRule {
         for (index, node) in nodes.enumerated() {
             // A URL is split where it ends up, so references are replaced first. What is missing breaks the action alone.
             var missing: [ConfigProblem] = []
-            let node = interpolator.resolve(node, &missing)
+            let (node, inlineName) = ActionSugar.removingName(from: interpolator.resolve(node, &missing))
             guard let item = context.under("\(index + 1)", { ActionSugar.item(node, &$0) }) else {
                 missing.forEach { context.report($0) }
                 continue
@@ -74,10 +74,28 @@ struct PreparedRule {
             items.append(Item(item: item, name: name, when: node["when"], onError: node["on_error"]))
             if case .inline(let type, let action, let connector, let place) = item {
                 addObjects(type, name, action, connector, place, missing)
+                actions[actions.count - 1].inlineName = inlineName.flatMap { read(name: $0, &context) }
             } else {
                 missing.forEach { context.report($0) }
             }
         }
+    }
+
+    private func read(name node: YAMLNode, _ context: inout ReadContext) -> String? {
+        guard let name = node.text, !node.isNull, (1...255).contains(name.utf8.count),
+            !name.unicodeScalars.contains(where: { $0.value <= 0x20 || $0.value == 0x7F || $0 == ":" || $0 == "~" })
+        else {
+            context.report(
+                node.problem(.badValue, "an action's name has 1 to 255 bytes, without a space, \":\" or \"~\""))
+            return nil
+        }
+        guard !actions.contains(where: { $0.inlineName == name }) else {
+            context.report(
+                node.problem(
+                    .conflict, "another action of this rule is named \"\(name)\"", hint: "give each its own name"))
+            return nil
+        }
+        return name
     }
 
     private mutating func addObjects(

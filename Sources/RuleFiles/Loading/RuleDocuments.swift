@@ -15,6 +15,8 @@ struct RawObject {
     var extensions: Bool
     /// The rule an inline action stands in.
     var owner: String?
+    /// The `name` of an inline action.
+    var inlineName: String?
     /// What its text has wrong before it is read.
     var problems: [ConfigProblem] = []
     /// See ``RuleDefinition/takesOnlyDenials``.

@@ -220,7 +220,7 @@ package struct RuleFileLoader {
             // What the connector is counts, not its name: rows follow an action that is renamed together with it, or moved out of its rule.
             content: DefinitionContent(
                 object.type, node.removing("connector").0.canonicalJSON, connector?.content.hash ?? "",
-                "\(object.extensions)"))
+                "\(object.extensions)"), inlineName: object.inlineName)
         // The data directory itself holds the node's users and settings.
         if options.isRestricted, let path = type.outputPath(action.configuration),
             path.text?.hasPrefix("files/") != true

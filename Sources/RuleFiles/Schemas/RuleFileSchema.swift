@@ -65,8 +65,11 @@ package enum RuleFileSchema {
         guard let type = SinkRegistry.type(named: type) else {
             preconditionFailure("Short forms name registered types.")
         }
-        return described(type.actionFields).filter { $0.name != DeliveryFields.connector.name }
+        return described(type.actionFields).filter { $0.name != DeliveryFields.connector.name } + [inlineName]
     }
+
+    private static let inlineName = key(
+        "name", .scalar, "Names an inline action, so that its queued rows follow it through any edit.")
 
     private static var webhookKeys: [any ConfigField] {
         HTTPParameterFields.all.fields + inline("http") + HTTPConnectorFields.all.fields
@@ -92,7 +95,7 @@ package enum RuleFileSchema {
             key("archive", .object(named: "archive", inline("archive")), "Writes each row to an archive."),
             key("console", .object(ConsoleFields.all), "Prints each row."),
         ]
-        return .anyOf([.scalar, .object(named: "action", commonActionKeys + forms)])
+        return .anyOf([.scalar, .object(named: "action", commonActionKeys + forms + [inlineName])])
     }
 
     private static let when = key("when", .scalar, "A condition that a row must meet to reach this action.")

@@ -1,5 +1,7 @@
 import Buffers
 import ConfigSchema
+import Dispatcher
+import RowQueue
 import RuleEngine
 import Sinks
 
@@ -79,7 +81,7 @@ struct RuleTrialRenderer {
         _ action: ActionDefinition, _ row: Value, _ templates: TemplateContext, _ seen: inout RuleTrialResult
     ) throws(EvaluationError) {
         let directory = "/data/"
-        let renderer: any RecordRenderer
+        let renderer: any RowRenderer
         do throws(SinkFailure) { renderer = try action.sinkDefinition(dataDirectory: "/data").renderer } catch {
             seen.unrendered.append((action.id, error.reason))
             return

@@ -1,4 +1,5 @@
 package import Buffers
+package import RowQueue
 
 /// What a node asks of the ``SessionMachine``. A command names a session by its epoch, and does nothing unless the node
 /// still holds the session under that epoch. `Bytes` point into the encoded batch.
@@ -29,7 +30,7 @@ package enum Command {
     case retain(Bytes)
     case delay(key: Bytes, value: Bytes)
     case undelay(key: Bytes)
-    case sink(SinkCommand)
+    case sink(RowCommand)
     /// The next command is skipped unless it is the next step of that import.
     case importStep(source: UInt64, number: UInt64)
     /// All steps of the import are skipped from here on.
@@ -102,9 +103,7 @@ package enum Command {
             begin(16, bytes: key)
             buffer.append(counted: value)
         case .undelay(let key): begin(17, bytes: key)
-        case .sink(let command):
-            buffer.append(18 as UInt8)
-            command.encode(to: buffer)
+        case .sink(let command): command.append(to: buffer)
         case .importStep(let source, let number):
             begin(19, source)
             buffer.append(littleEndian: number)
@@ -147,8 +146,8 @@ package enum Command {
         case 15: self = .retain(input.counted())
         case 16: self = .delay(key: input.counted(), value: input.counted())
         case 17: self = .undelay(key: input.counted())
-        case 18:
-            guard let command = SinkCommand(&input) else { return nil }
+        case RowCommand.kind:
+            guard let command = RowCommand(&input) else { return nil }
             self = .sink(command)
         case 19: self = .importStep(source: input.integer(), number: input.integer())
         case 20: self = .importEnd(source: input.integer())

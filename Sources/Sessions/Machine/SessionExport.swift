@@ -1,4 +1,5 @@
 package import Buffers
+import RowQueue
 package import Storage
 
 /// Turns a machine's state into the commands that import it into another machine, always in the same order.
@@ -24,7 +25,8 @@ package enum SessionExport {
             }
         }
         // The sinks' table names rows by their positions, which change, so only the rows are taken along.
-        for (_, queue) in machine.sinks.byID.sorted(by: { $0.key < $1.key }) {
+        for (_, queue) in machine.sinks.byID.sorted(by: { $0.key < $1.key })
+        where !queue.name.dropFirst().elementsEqual(ReservedQueue.control) {
             try withBytes(Array(queue.name.dropFirst()), store.metadata(of: queue)) {
                 name, metadata throws(StorageError) in
                 if !metadata.isEmpty { try emit(.sink(.setMetadata(queue: name, metadata))) }

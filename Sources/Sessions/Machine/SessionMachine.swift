@@ -90,6 +90,14 @@ package final class SessionMachine {
         return digest.value
     }
 
+    /// The queues of the sinks' rows.
+    package var rowQueues: [StoredQueue] { Array(sinks.byID.values) }
+
+    /// Those of them that have got entries since the last call.
+    package func takeGrownRowQueues() -> [StoredQueue] {
+        sinks.grown.isEmpty ? [] : Array(exchange(&sinks.grown, with: [:]).values)
+    }
+
     // MARK: Applying
 
     /// Writes what has been applied to the store, as one atomic commit.

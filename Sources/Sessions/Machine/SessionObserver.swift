@@ -1,5 +1,4 @@
 package import Buffers
-package import Storage
 
 /// Hears what applying an entry does, before it is committed to the store. The leader tells the nodes of it. An observer
 /// must not change the machine, apart from ``SessionState/feed``.
@@ -27,5 +26,4 @@ package protocol SessionObserver: AnyObject {
     func changed(filter: FilterKey, isPresent: Bool)
     /// Follows the change of the filters, if there was one.
     func subscribed(to filter: FilterKey)
-    func appended(toSinkQueue queue: StoredQueue, position: UInt64)
 }

@@ -2,6 +2,7 @@ import Archive
 import Buffers
 import Dispatch
 import Logging
+import RowQueue
 
 /// Finishes an archive's files and applies its retention, off the writing thread.
 ///

@@ -1,6 +1,8 @@
 import Archive
 import Buffers
+package import Dispatcher
 import Logging
+package import RowQueue
 import Synchronization
 
 /// Writes the managed archive.
@@ -44,7 +46,11 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         lock.withLock { _ in (self.writer, self.keeper) = (writer, keeper) }
     }
 
-    package func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
+    package var controls: (any Sendable)? { self }
+
+    package func write(_ batch: SinkBatch, completion: WriteCompletion) { completion(write(batch)) }
+
+    private func write(_ batch: SinkBatch) -> WriteOutcome {
         let rows = (0..<batch.count).map { index in
             let record = batch[index]
             return ArchiveWriter.Row(
@@ -57,9 +63,9 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
             do throws(ArchiveError) { try writer.append(rows, committed: &committed, now: wallTime) } catch {
                 // Retention may make room.
                 keeper?.wake()
-                return .finished(.retryable(reason: error.description), delivered: committed)
+                return WriteOutcome(.retryable(reason: error.description), delivered: committed)
             }
-            return .finished(.delivered)
+            return WriteOutcome(.delivered)
         }
     }
 

@@ -1,6 +1,8 @@
 import Archive
 import Buffers
 import ConfigSchema
+import Dispatcher
+import RowQueue
 import RuleEngine
 
 /// `actions.archive`, which the short form `archive.<name>` becomes.
@@ -37,6 +39,8 @@ struct ArchiveSinkType: SinkType {
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
 
+    func destination(_ action: SinkConfiguration) -> String { folder(action) }
+
     func retention(_ action: SinkConfiguration) -> String? {
         let limits = action.values[Fields.retention]
         return [limits.node(Fields.maxAge), limits.node(Fields.maxBytes)].compactMap { $0?.text }.joined(
@@ -68,7 +72,7 @@ struct ArchiveSinkType: SinkType {
         worker.readBufferAndBatch(values, environment)
         return SinkDefinition(
             name: action.name, type: name, worker: worker, renderer: ArchiveRenderer(directory: settings.directory),
-            kind: .blocking { ArchiveSink(settings, logger: $0) })
+            makeSink: { ArchiveSink(settings, logger: $0.logger) })
     }
 
     private func folder(_ action: SinkConfiguration) -> String {
@@ -76,7 +80,7 @@ struct ArchiveSinkType: SinkType {
     }
 }
 
-private final class ArchiveRenderer: RecordRenderer {
+private final class ArchiveRenderer: RowRenderer {
     private let directory: String
 
     init(directory: String) { self.directory = directory }
@@ -88,7 +92,7 @@ private final class ArchiveRenderer: RecordRenderer {
         return RenderedParts()
     }
 
-    func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? {
+    func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? {
         .line(path: directory, text: Array(body.dropLast()))
     }
 }

@@ -1,4 +1,6 @@
 package import ConfigSchema
+package import Dispatcher
+package import RowQueue
 package import RuleEngine
 
 /// What the sinks' worker does for every type: queueing, batching, retrying.
@@ -12,7 +14,7 @@ package enum DeliveryFields {
         "dead_letter", .any, aliases: ["fallback_actions"], hotReload: true,
         doc: "The actions that get the dead letters, instead of the node's queue.")
     static let rateLimit = Field(
-        "rate_limit", .rate, default: .infinity, hotReload: true, doc: "Requests, on each node.")
+        "rate_limit", .rate, default: .infinity, hotReload: true, doc: "Requests, on each node that sends them.")
     static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
     static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "For searching.")
     static let createdAt = IgnoredField("created_at", because: "files have their own times")
@@ -48,6 +50,9 @@ package enum DeliveryFields {
                 guard case .int(let count) = scalar, count >= 1 else { return nil }
                 return .at(Int(count))
             }, default: .infinity, doc: "Bounded by buffer.max_age all the same.")
+        package static let skipAfter = Field(
+            "skip_after", .int(2...1_000_000),
+            doc: "A row that fails so often while other rows of its destination are delivered becomes a dead letter.")
         package static let respectRetryAfter = Field(
             "respect_retry_after", .bool, default: true, doc: "Whether the server may name the pause.")
         package static let maximumRetryAfter = Field(
@@ -55,7 +60,7 @@ package enum DeliveryFields {
         static let all = FieldSet(
             "retry",
             [
-                onStatus, onNetworkError, onAuthError, initial, maximum, multiplier, jitter, maximumAttempts,
+                onStatus, onNetworkError, onAuthError, initial, maximum, multiplier, jitter, maximumAttempts, skipAfter,
                 respectRetryAfter,
                 maximumRetryAfter,
             ]

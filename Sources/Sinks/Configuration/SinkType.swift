@@ -1,4 +1,6 @@
 package import ConfigSchema
+package import Dispatcher
+package import RowQueue
 
 /// An action of a rule file, read by its type's fields.
 package struct SinkConfiguration: Sendable {
@@ -88,6 +90,10 @@ package protocol SinkType: Sendable {
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode?
     /// The path, or path template, of the files that the action writes.
     func outputPath(_ action: SinkConfiguration) -> YAMLNode?
+    /// Where its rows go, as written. An edit that keeps it keeps the queue.
+    func destination(_ action: SinkConfiguration) -> String
+    /// What may select an account there, as written.
+    func credentials(_ action: SinkConfiguration) -> String
     /// Where the action sends its requests, with placeholders as written and secrets masked.
     func maskedURL(_ action: SinkConfiguration) -> String?
     /// The limits on what the action keeps, as written.
@@ -103,6 +109,8 @@ extension SinkType {
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
     package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
+    package func destination(_ action: SinkConfiguration) -> String { outputPath(action)?.writtenJSON ?? "" }
+    package func credentials(_ action: SinkConfiguration) -> String { "" }
     package func maskedURL(_ action: SinkConfiguration) -> String? { nil }
     package func retention(_ action: SinkConfiguration) -> String? { nil }
     package func outputPath(_ action: SinkConfiguration) -> YAMLNode? { nil }

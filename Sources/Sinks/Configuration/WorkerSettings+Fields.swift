@@ -1,4 +1,5 @@
 import ConfigSchema
+import Dispatcher
 import RuleEngine
 
 /// Reads ``DeliveryFields``. A sink type calls the methods for the fields that it has.
@@ -46,6 +47,7 @@ extension WorkerSettings {
         retry.multiplier = retries[Fields.multiplier]
         retry.jitter = retries[Fields.jitter]
         retry.maxAttempts = retries[Fields.maximumAttempts].finite
+        retry.skipAfter = retries[Fields.skipAfter]
         retry.respectsRetryAfter = retries[Fields.respectRetryAfter]
         retry.maxRetryAfter = retries[Fields.maximumRetryAfter]
     }

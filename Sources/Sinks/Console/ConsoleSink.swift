@@ -1,9 +1,11 @@
 package import Buffers
+package import Dispatcher
 internal import Glibc
+import RowQueue
 package import RuleEngine
 
 /// Makes the console's lines: `[rule action] <rule id> <row as JSON>`.
-package final class ConsoleRenderer: RecordRenderer {
+package final class ConsoleRenderer: RowRenderer {
     /// A longer line is cut, so that one message cannot flood a terminal.
     private static let maximumLine = 64 * 1024
 
@@ -36,7 +38,9 @@ final class ConsoleSink: Sink {
 
     init(descriptor: Int32 = STDOUT_FILENO) { self.descriptor = descriptor }
 
-    func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
+    func write(_ batch: SinkBatch, completion: WriteCompletion) { completion(write(batch)) }
+
+    private func write(_ batch: SinkBatch) -> WriteOutcome {
         buffer.removeAll()
         for index in 0..<batch.count { buffer.append(batch[index].body) }
         while !buffer.isEmpty {
@@ -48,10 +52,10 @@ final class ConsoleSink: Sink {
                 poll(&ready, 1, 1000)
             } else if errno != EINTR {
                 // What was written cannot be taken back: to try again would show lines twice.
-                return .finished(.permanent(reason: "cannot write to the console: \(errorText(errno))"))
+                return WriteOutcome(.permanent(reason: "cannot write to the console: \(errorText(errno))"))
             }
         }
-        return .finished(.delivered)
+        return WriteOutcome(.delivered)
     }
 }
 
@@ -62,7 +66,7 @@ extension SinkDefinition {
     ) -> SinkDefinition {
         SinkDefinition(
             name: name, type: "console", worker: worker.inOrder(.total), renderer: ConsoleRenderer(),
-            kind: .blocking { _ in ConsoleSink(descriptor: descriptor) })
+            makeSink: { _ in ConsoleSink(descriptor: descriptor) })
     }
 }
 
@@ -72,6 +76,7 @@ extension WorkerSettings {
         var settings = WorkerSettings.file
         settings.maxBytes = 1 << 20
         settings.batch.maxWait = .zero
+        settings.storesRemovedRows = false
         return settings
     }()
 }

@@ -1,4 +1,6 @@
 import ConfigSchema
+import Dispatcher
+import RowQueue
 
 /// `actions.disk_log`: EMQX's keys for a file sink. [EMQX disk_log]
 struct DiskLogSinkType: SinkType {

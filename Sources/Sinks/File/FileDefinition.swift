@@ -1,3 +1,6 @@
+package import Dispatcher
+package import RowQueue
+
 extension SinkDefinition {
     /// Lines in files.
     /// - Throws: what is wrong with the settings, in words.
@@ -9,7 +12,8 @@ extension SinkDefinition {
         return SinkDefinition(
             name: name, type: "file", worker: worker.inOrder(renderer.constantTarget == nil ? .target : .total),
             renderer: renderer,
-            kind: .blocking { logger in FileSink(settings, path) { $0.log(logger, sink: name) } })
+            makeSink: { context in FileSink(settings, path) { [logger = context.logger] in $0.log(logger, sink: name) }
+            })
     }
 }
 

@@ -1,5 +1,7 @@
 internal import Buffers
+import Dispatcher
 internal import Glibc
+import RowQueue
 internal import Synchronization
 
 /// Runs a file sink's compression and retention on a thread of its own, so that neither delays a write.

@@ -1,5 +1,6 @@
 internal import Buffers
 internal import Glibc
+import RowQueue
 internal import RuleEngine
 
 /// Where a file sink writes: a directory that the operator wrote out, and below it a pattern.

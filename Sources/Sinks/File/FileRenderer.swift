@@ -1,10 +1,12 @@
 package import Buffers
+package import Dispatcher
 internal import Glibc
+package import RowQueue
 package import RuleEngine
 internal import Synchronization
 
 /// Makes a file sink's records: the path as far as it differs between records, and the line with its line feed.
-package final class FileRenderer: RecordRenderer {
+package final class FileRenderer: RowRenderer {
     let path: FilePath
     private let template: Template?
     private let format: FileFormat
@@ -46,7 +48,7 @@ package final class FileRenderer: RecordRenderer {
         return RenderedParts(target: line - start)
     }
 
-    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? {
+    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? {
         .line(path: path(target: target), text: Array(body.dropLast()))
     }
 

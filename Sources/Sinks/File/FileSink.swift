@@ -1,5 +1,7 @@
 internal import Buffers
+import Dispatcher
 internal import Glibc
+import RowQueue
 
 /// Appends lines to files.
 ///
@@ -59,7 +61,9 @@ final class FileSink: Sink {
         }
     }
 
-    func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
+    func write(_ batch: SinkBatch, completion: WriteCompletion) { completion(write(batch, now: batch.startedAt)) }
+
+    private func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
         attempt = batch.attempt
         appended = 0
         committed = 0
@@ -82,15 +86,15 @@ final class FileSink: Sink {
                 appended = index + 1
             }
             try commit()
-            guard let obstacle else { return .finished(.delivered) }
-            return .finished(.obstructed(reason: obstacle.text), delivered: batch.count, except: obstructed)
+            guard let obstacle else { return WriteOutcome(.delivered) }
+            return WriteOutcome(.obstructed(reason: obstacle.text), delivered: batch.count, except: obstructed)
         } catch {
-            return .finished(
+            return WriteOutcome(
                 .retryable(reason: rollBack(error)), delivered: committed, except: obstructed.filter { $0 < committed })
         }
     }
 
-    private func add(_ record: SinkRecord, _ now: Int64) throws(FileError) {
+    private func add(_ record: RowFrame, _ now: Int64) throws(FileError) {
         let current = try file(for: record, now)
         guard now >= current.nextRotation, schedule.mustRotate(current, adding: record.body.count) else {
             return try append(record, to: current, now)
@@ -101,7 +105,7 @@ final class FileSink: Sink {
         try append(record, to: try file(for: record, now), now)
     }
 
-    private func append(_ record: SinkRecord, to file: OpenFile, _ now: Int64) throws(FileError) {
+    private func append(_ record: RowFrame, to file: OpenFile, _ now: Int64) throws(FileError) {
         if file.isEmpty { file.period = schedule.period(of: schedule.now) }
         file.lastWrite = now
         if touched.last !== file, !touched.contains(where: { $0 === file }) { touched.append(file) }
@@ -175,7 +179,7 @@ final class FileSink: Sink {
 
 // Open files.
 extension FileSink {
-    private func file(for record: SinkRecord, _ now: Int64) throws(FileError) -> OpenFile {
+    private func file(for record: RowFrame, _ now: Int64) throws(FileError) -> OpenFile {
         let target = record.target
         if let last, target.elementsEqual(last.target), now - last.file.lastCheck < 1_000_000_000 { return last.file }
         let name = target.isEmpty ? path.constant ?? "" : String(decoding: target, as: UTF8.self)

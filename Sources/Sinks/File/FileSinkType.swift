@@ -1,5 +1,7 @@
 import Buffers
 import ConfigSchema
+import Dispatcher
+import RowQueue
 import RuleEngine
 
 /// `actions.file`.

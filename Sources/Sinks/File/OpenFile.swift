@@ -1,5 +1,6 @@
 internal import Buffers
 internal import Glibc
+import RowQueue
 internal import RuleEngine
 
 /// A file that a sink appends lines to. Confined to the sink's thread.

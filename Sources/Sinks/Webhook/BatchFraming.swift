@@ -1,4 +1,6 @@
 import Buffers
+import Dispatcher
+import RowQueue
 import RuleEngine
 
 /// Joins the bodies of several rows into one well-formed body.
@@ -16,8 +18,8 @@ struct BatchFraming {
 
     /// Whether the record can be a part of a batch. With `ndjson` it may be several lines of JSON, as an Elasticsearch
     /// bulk action is.
-    func accepts(_ record: SinkRecord) -> Bool {
-        guard requiresJSON, RecordOrigin(record).storage != .body, !Self.isJSON(record.body) else { return true }
+    func accepts(_ record: RowFrame) -> Bool {
+        guard requiresJSON, RowStorage(of: record) != .body, !Self.isJSON(record.body) else { return true }
         let lines = Self.lines(of: record.body)
         return format == .ndjson && !lines.isEmpty && lines.allSatisfy { Self.isJSON(Bytes(rebasing: $0)) }
     }

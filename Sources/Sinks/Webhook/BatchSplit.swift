@@ -1,3 +1,5 @@
+import Dispatcher
+
 /// Finds the rows at fault in a refused batch, by sending it again in halves and in order. Pure.
 ///
 /// A row fails only after it was refused alone. That takes fewer than two requests per row.
@@ -31,9 +33,9 @@ struct BatchSplit {
     /// The batch's outcome if sending stops here.
     /// - Parameter verdict: for the rows that are still to be sent.
     func outcome(rest verdict: Verdict, batchCount: Int) -> WriteOutcome {
-        guard refused.count < batchCount else { return .finished(.permanent(reason: reason)) }
+        guard refused.count < batchCount else { return WriteOutcome(.permanent(reason: reason)) }
         let done = next?.first ?? batchCount
-        return .finished(
+        return WriteOutcome(
             next == nil ? .delivered : verdict, delivered: done, except: refused.filter { $0 < done }.sorted(),
             refusal: reason)
     }

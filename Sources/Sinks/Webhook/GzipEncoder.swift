@@ -1,5 +1,6 @@
 import Buffers
 import CZlib
+import RowQueue
 
 /// Compresses bodies with one reusable zlib stream. Confined to one thread.
 package final class GzipEncoder {

@@ -1,6 +1,8 @@
 import Buffers
 import ConfigSchema
+import Dispatcher
 import HTTPClient
+import RowQueue
 import RuleEngine
 
 /// Fetches and caches an access token with the client credentials grant, one request at a time. Confined to the HTTP
@@ -9,6 +11,8 @@ final class OAuth2Tokens {
     struct Failure: Error {
         let reason: String
         let response: [UInt8]
+        /// When the token service may be asked again, in monotonic nanoseconds.
+        var retryAt: Int64?
     }
 
     private let connector: HTTPConnector
@@ -16,13 +20,14 @@ final class OAuth2Tokens {
     private let form = OutputBuffer()
     private let timeout: Duration
     private var token: (text: String, renewAt: Int64)?
+    private let maxRetryAfter: Duration
+    private var lastFailure: Failure?
     private var waiters: [(Result<String, Failure>) -> Void] = []
 
     init(_ oauth: OAuth2Settings, _ settings: WebhookSettings, receiver: HTTPAddress, _ loop: HTTPLoop)
         throws(SinkFailure)
     {
-        let address: HTTPAddress
-        do { address = try HTTPAddress(oauth.tokenURL) } catch { throw SinkFailure("token_url: \(error.reason)") }
+        let address = try oauth.address
         var endpoint = settings.endpoint(address)
         endpoint.version = .auto
         // The receiver's `verify_none` and client certificate are not meant for another server.
@@ -30,6 +35,7 @@ final class OAuth2Tokens {
         if let file = oauth.caFile { endpoint.tls.caFile = file }
         connector = HTTPConnector(endpoint, on: loop)
         timeout = settings.totalTimeout
+        maxRetryAfter = settings.maxRetryAfter
         var options = HTTPTransfer.Options()
         options.method = "POST"
         options.connectTimeout = settings.connectTimeout
@@ -51,6 +57,9 @@ final class OAuth2Tokens {
     /// Nil if there is none or it is about to expire.
     var current: String? { token.flatMap { MonotonicClock.nanoseconds < $0.renewAt ? $0.text : nil } }
 
+    /// The last failure, for as long as the token service has asked not to be called.
+    var refusal: Failure? { lastFailure.flatMap { MonotonicClock.nanoseconds < $0.retryAt ?? 0 ? $0 : nil } }
+
     /// Calls `completion` later, with a new token.
     /// - Returns: false if no request could be started.
     func fetch(_ completion: @escaping (Result<String, Failure>) -> Void) -> Bool {
@@ -61,7 +70,7 @@ final class OAuth2Tokens {
         return true
     }
 
-    /// The receiver answered 401 to this token.
+    /// The receiver has refused this token.
     func invalidate(_ text: String) {
         if token?.text == text { token = nil }
     }
@@ -73,7 +82,12 @@ final class OAuth2Tokens {
     private func read(_ response: HTTPResponse) -> Result<String, Failure> {
         func failure(_ reason: String, showsBody: Bool = false) -> Result<String, Failure> {
             let body = showsBody ? Array(response.body.prefix(DeliveryAttempt.capturedLength)) : []
-            return .failure(Failure(reason: "no OAuth2 token: \(reason)", response: body))
+            let delay = response.retryAfter.map { min($0, maxRetryAfter).nanoseconds }
+            let failure = Failure(
+                reason: "no OAuth2 token: \(reason)", response: body,
+                retryAt: delay.map(MonotonicClock.nanoseconds.addingSaturating))
+            lastFailure = failure
+            return .failure(failure)
         }
         guard let status = response.status else { return failure(response.failure?.reason ?? "no response") }
         guard (200...299).contains(status) else { return failure("HTTP status \(status)", showsBody: true) }

@@ -1,10 +1,16 @@
 import Buffers
+import Dispatcher
 import HTTPClient
 import RuleEngine
 
 /// Decides what a response means for its rows. A final status decides, whatever happened to the transfer afterwards.
 /// Confined to the HTTP loop's thread.
 final class ResponseJudge {
+    /// What the delivery log counts responses by.
+    static let classes = ["none", "2xx", "3xx", "4xx", "5xx"]
+
+    static func classIndex(of status: Int?) -> Int { status.map { min(max($0 / 100, 2), 5) - 1 } ?? 0 }
+
     private let policy: HTTPRetryPolicy
     private let condition: RowCondition?
     private lazy var context = EvaluationContext(node: "")
@@ -20,7 +26,8 @@ final class ResponseJudge {
         guard let status = response.status else {
             let reason = response.failure?.reason ?? "the response has no final status"
             let isRetried = policy.retriesTransportFailures && response.failure?.isInvalidRequest != true
-            return isRetried ? .retryable(reason: reason) : .permanent(reason: reason)
+            let fault: Verdict.Fault = response.failure?.isConnectFailure == true ? .noConnection : .noResponse
+            return isRetried ? .retryable(reason: reason, fault: fault) : .permanent(reason: reason)
         }
         let outcome = policy.outcome(of: .status(status))
         if outcome == .success, condition == nil { return .delivered }
@@ -28,8 +35,12 @@ final class ResponseJudge {
         switch outcome {
         case .success:
             guard let problem = conditionProblem(response, status) else { return .delivered }
-            return .retryable(reason: "\(reason), \(problem)", after: response.retryAfter)
-        case .recoverable: return .retryable(reason: reason, after: response.retryAfter)
+            return .retryable(reason: "\(reason), \(problem)", after: response.retryAfter, fault: .processing)
+        case .recoverable:
+            let after = response.retryAfter
+            return .retryable(
+                reason: reason, after: after,
+                fault: status == 429 || after != nil ? .overload : status == 500 ? .processing : .receiver)
         case .unauthorized: return .paused(reason: reason)
         // The receiver may still be working on an earlier attempt with the same idempotency key.
         case .unrecoverable where status == 409 && attempt > 1:

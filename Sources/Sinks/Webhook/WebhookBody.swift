@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 import RuleEngine
 
 /// Renders one row's body in the form that the method and the content type call for.

@@ -194,6 +194,14 @@ package enum HTTPActionFields {
         static let secret = Field("secret", .secret, .required, doc: "whsec_ and base64, or any text.")
         static let previousSecret = Field("previous_secret", .secret, doc: "Signs too, during a rotation.")
         static let all = FieldSet("sign", [scheme, secret, previousSecret]) { values, context in
+            if values[scheme] == .standard, WebhookSigner.looksEncoded(values[secret].revealed) {
+                context.report(
+                    values.problem(
+                        .conflict,
+                        "the secret looks like base64 but lacks whsec_, so its text is the key; Standard Webhooks libraries decode it",
+                        severity: .warning,
+                        hint: "put whsec_ in front of it, unless the receiver uses the text as it is", at: secret))
+            }
             if values[scheme] == .github, values[previousSecret]?.isEmpty == false {
                 context.report(
                     values.problem(

@@ -1,5 +1,6 @@
 import Buffers
 import HTTPClient
+import RowQueue
 import RuleEngine
 
 /// A webhook's configured headers. A record holds only those that depend on its row. No value can end its line.

@@ -1,10 +1,12 @@
 package import Buffers
+package import Dispatcher
 import HTTPClient
+package import RowQueue
 package import RuleEngine
 import Synchronization
 
 /// Renders rows into records, and records into requests. The wire, `rules test` and dead letters all use it.
-package final class WebhookRenderer: RecordRenderer {
+package final class WebhookRenderer: RowRenderer {
     package let settings: WebhookSettings
     let url: WebhookURL
     private let headers: WebhookHeaders
@@ -50,7 +52,7 @@ package final class WebhookRenderer: RecordRenderer {
         headers.fill(lines, recordLines: recordLines)
     }
 
-    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RecordPreview? {
+    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? {
         let (url, lines) = (OutputBuffer(), HeaderLines())
         buildHead(target: target, headers: headers, url: url, into: lines)
         return .request(

@@ -1,17 +1,19 @@
 import Buffers
+import Dispatcher
 import HTTPClient
+import RowQueue
 
 /// A reusable transfer with the batch that it is delivering. Confined to the HTTP loop's thread.
 final class WebhookRequest {
     let transfer: HTTPTransfer
     /// Nil while idle.
-    var batch: SinkBatch?
+    var write: (batch: SinkBatch, completion: WriteCompletion)?
     /// The positions in the batch that the current request carries.
     var rows: [Int] = []
     /// Set once the batch is sent in parts.
     var split: BatchSplit?
     var redirects = 0
-    /// Whether this attempt was already repeated after a 401.
+    /// Whether this attempt was already repeated with a new token.
     var hasRenewedToken = false
     /// The OAuth2 token of the current request, and whether it was fetched for this request.
     var token: (text: String, isNew: Bool)?
@@ -27,11 +29,31 @@ final class WebhookRequest {
 
     init(_ transfer: HTTPTransfer) { self.transfer = transfer }
 
-    /// The request that was built last, for the delivery log.
-    func built(method: HTTPMethod) -> AttemptCapture.Request {
-        AttemptCapture.Request(
-            method: method, url: transfer.url.bytes, headers: transfer.headers.bytes, body: plainBody ?? body,
-            isCompressed: plainBody != nil)
+    /// The request that was built last, for the delivery log. A compressed body is shown as plain.
+    func built(_ describers: Describers) -> AttemptCapture.Request {
+        (
+            transfer.url.bytes, transfer.headers.bytes, plainBody ?? body,
+            plainBody == nil ? describers.plain : describers.compressed
+        )
+    }
+
+    struct Describers {
+        let plain: AttemptCapture.Describer
+        let compressed: AttemptCapture.Describer
+
+        init(_ method: HTTPMethod) {
+            func describer(hiding name: String?) -> AttemptCapture.Describer {
+                { url, headers, body in
+                    let lines = HeaderLines()
+                    lines.append(lines: headers)
+                    return RequestPreview(
+                        method: method.rawValue.uppercased(), url: String(decoding: url, as: UTF8.self),
+                        headers: lines.fields.filter { $0.name != name }, body: body)
+                }
+            }
+            plain = describer(hiding: nil)
+            compressed = describer(hiding: "Content-Encoding")
+        }
     }
 
     /// Builds the request for ``rows``. Generated headers are added only where no header of that name is configured.

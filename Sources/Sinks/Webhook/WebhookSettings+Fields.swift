@@ -1,5 +1,6 @@
 import ConfigSchema
 import HTTPClient
+import RowQueue
 import RuleEngine
 
 extension WebhookSettings {

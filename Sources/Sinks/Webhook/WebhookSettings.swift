@@ -1,5 +1,7 @@
 package import ConfigSchema
+package import Dispatcher
 package import HTTPClient
+package import RowQueue
 package import RuleEngine
 
 package enum HTTPMethod: String, Sendable, CaseIterable {
@@ -42,6 +44,12 @@ package struct OAuth2Settings: Sendable {
     package var audience: String?
     package var caFile: String?
     package var credentialsPlace = CredentialsPlace.header
+
+    var address: HTTPAddress {
+        get throws(SinkFailure) {
+            do { return try HTTPAddress(tokenURL) } catch { throw SinkFailure("token_url: \(error.reason)") }
+        }
+    }
 }
 
 package enum WebhookAuthentication: Sendable {
@@ -82,6 +90,8 @@ package struct WebhookSettings: Sendable {
     package var signer: WebhookSigner?
     package var compresses = false
     package var maxRedirects = 0
+    /// The longest delay that a token service may ask for.
+    var maxRetryAfter = Duration.seconds(3600)
     /// What variables and files brought into the rule files.
     package var interpolatedSecrets: SecretValues?
 
@@ -124,6 +134,12 @@ package struct WebhookSettings: Sendable {
             + secrets.map { $0.replacing("/", with: "\\/") }
     }
 
+    /// What depends on the node.
+    func check() throws(SinkFailure) {
+        do { try tls.checkFiles() } catch { throw SinkFailure(error.reason) }
+        if case .oauth2(let oauth) = authentication { _ = try oauth.address }
+    }
+
     /// How to connect to an address with these settings.
     func endpoint(_ address: HTTPAddress) -> HTTPEndpoint {
         var endpoint = HTTPEndpoint(address)
@@ -135,6 +151,8 @@ package struct WebhookSettings: Sendable {
     }
 }
 
+extension HTTPLoop: Poller {}
+
 extension SinkDefinition {
     /// A webhook. [EMQX rule-sql: http action]
     /// - Throws: what is wrong with the settings.
@@ -142,17 +160,23 @@ extension SinkDefinition {
         _ name: String, _ settings: WebhookSettings, worker: WorkerSettings = .webhook
     ) throws(SinkFailure) -> SinkDefinition {
         var (settings, worker) = (settings, worker)
+        settings.maxRetryAfter = worker.retry.respectsRetryAfter ? worker.retry.maxRetryAfter : .zero
         // Neither a form nor a request without a body has room for a second row.
         if !settings.method.hasBody || settings.bodyFormat == .form { worker.batch.maxMessages = 1 }
         if worker.batch.isJoined, worker.batch.format == .ndjson {
             settings.defaultContentType = "application/x-ndjson"
         }
         let renderer = try WebhookRenderer(settings)
-        return SinkDefinition(
-            name: name, type: "http", worker: worker, renderer: renderer,
-            kind: .http { [batches = worker.batch] context throws(SinkFailure) in
-                try WebhookSink(renderer, batches, context)
-            })
+        var definition = SinkDefinition(name: name, type: "http", worker: worker, renderer: renderer) {
+            [batches = worker.batch] context throws(SinkFailure) in try WebhookSink(renderer, batches, context)
+        }
+        definition.thread = SharedThread("sink-webhooks") { () throws(SinkFailure) in
+            do throws(HTTPSetupError) { return try HTTPLoop() } catch { throw SinkFailure(error.reason) }
+        }
+        definition.check = { () throws(SinkFailure) in try renderer.settings.check() }
+        definition.responseClasses = ResponseJudge.classes
+        definition.origin = renderer.url.address.origin
+        return definition
     }
 }
 

@@ -2,6 +2,7 @@ import Buffers
 package import ConfigSchema
 import Cryptography
 import HTTPClient
+package import RowQueue
 import RuleEngine
 
 /// Signs requests with HMAC-SHA256.
@@ -33,6 +34,11 @@ package struct WebhookSigner: Sendable {
             guard !key.isEmpty else { throw SinkFailure("the signing secret is empty") }
             return SecretKey(key)
         }
+    }
+
+    /// Whether a secret without the prefix is base64 of a key's usual length.
+    static func looksEncoded(_ secret: String) -> Bool {
+        secret.utf8.count >= 20 && ByteEncodings.decodeBase64(Array(secret.utf8)) != nil
     }
 
     /// Adds the signature's headers. A configured header of the same name wins, and is what gets signed.

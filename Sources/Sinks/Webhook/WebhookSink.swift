@@ -1,12 +1,15 @@
 import Buffers
+import Dispatcher
 import HTTPClient
+import RowQueue
 
 /// Delivers batches as HTTP requests. One attempt of a batch may take several: for a token, after a redirect, or in
-/// parts after a refusal. Confined to the HTTP loop's thread.
+/// parts after a refusal. A step returns the outcome, or nil if a request is running. Confined to the HTTP loop's thread.
 final class WebhookSink: Sink {
     private let renderer: WebhookRenderer
     private let settings: WebhookSettings
-    private let context: HTTPSinkContext
+    private let log: DeliveryLog
+    private let describers: WebhookRequest.Describers
     private let connector: HTTPConnector
     private let framing: BatchFraming?
     private let judge: ResponseJudge
@@ -15,31 +18,51 @@ final class WebhookSink: Sink {
     private lazy var mask = renderer.mask
     private var requests: [WebhookRequest] = []
     private var idle: [WebhookRequest] = []
+    private var probing: HTTPTransfer?
     /// Whether the last response came over a shared HTTP/2 connection.
     private var multiplexes = false
 
     /// `success_when` needs the whole body, and a bulk API lists every row in it.
     private static let maxConditionBodyBytes = 4 << 20
 
-    init(_ renderer: WebhookRenderer, _ batches: BatchSettings, _ context: HTTPSinkContext) throws(SinkFailure) {
+    init(_ renderer: WebhookRenderer, _ batches: BatchSettings, _ context: SinkContext) throws(SinkFailure) {
         self.renderer = renderer
-        self.context = context
+        guard let loop = context.poller as? HTTPLoop else { preconditionFailure("Webhooks run on the HTTP loop.") }
+        log = context.log
+        describers = WebhookRequest.Describers(renderer.settings.method)
         settings = renderer.settings
-        do { try settings.tls.checkFiles() } catch { throw SinkFailure(error.reason) }
-        connector = HTTPConnector(settings.endpoint(renderer.url.address), on: context.loop)
+        connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings.bodyFormat)
         judge = ResponseJudge(settings)
         gzip = settings.compresses ? try GzipEncoder() : nil
         if case .oauth2(let oauth) = settings.authentication {
-            tokens = try OAuth2Tokens(oauth, settings, receiver: renderer.url.address, context.loop)
+            tokens = try OAuth2Tokens(oauth, settings, receiver: renderer.url.address, loop)
         }
     }
 
     var maxInflight: Int { multiplexes ? .max : settings.poolSize ?? .max }
 
-    func write(_ batch: SinkBatch, now: Int64) -> WriteOutcome {
-        guard let request = idle.popLast() ?? makeRequest() else { return .finished(Self.outOfMemory) }
-        request.batch = batch
+    var connectsOnOpen: Bool { false }
+
+    func probe(completion: @escaping (String?) -> Void) {
+        var options = HTTPTransfer.Options()
+        options.connectsOnly = true
+        options.connectTimeout = settings.connectTimeout
+        do throws(HTTPTransfer.StartError) {
+            let transfer = try HTTPTransfer(connector, options)
+            transfer.url.append(renderer.url.address.url)
+            transfer.completion = { [unowned self] response in
+                probing = nil
+                completion(response.failure?.reason)
+            }
+            try transfer.start(body: nil, timeout: settings.connectTimeout)
+            probing = transfer
+        } catch { completion(Self.outOfMemory.reason) }
+    }
+
+    func write(_ batch: SinkBatch, completion: WriteCompletion) {
+        guard let request = idle.popLast() ?? makeRequest() else { return completion(WriteOutcome(Self.outOfMemory)) }
+        request.write = (batch, completion)
         request.rows.removeAll(keepingCapacity: true)
         var invalid: [Int] = []
         for row in 0..<batch.count {
@@ -47,16 +70,19 @@ final class WebhookSink: Sink {
         }
         if !invalid.isEmpty {
             let reason = "the body is not JSON, which a batch needs"
-            for row in invalid { record(unsent(batch, [row], .permanent(reason: reason)), [row], batch) }
+            for row in invalid { record(unsent(batch, [row], .permanent(reason: reason)), batch) }
             request.split = BatchSplit(sending: request.rows, refused: invalid, reason: reason)
         }
-        return release(request, unlessStarted: sendNextPart(request, batch))
+        if let outcome = sendNextPart(request, batch) { finish(request, outcome) }
     }
 
     func close() {
         // Releasing a transfer cancels it.
         for request in requests { request.transfer.completion = nil }
-        (requests, idle, tokens) = ([], [], nil)
+        requests = []
+        idle = []
+        tokens = nil
+        probing = nil
         connector.close()
     }
 
@@ -64,7 +90,7 @@ final class WebhookSink: Sink {
 
     private static let outOfMemory = Verdict.retryable(reason: "no memory for a request")
 
-    private func sendNextPart(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
+    private func sendNextPart(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         if let split = request.split {
             guard let rows = split.next else { return split.outcome(rest: .delivered, batchCount: batch.count) }
             request.rows = rows
@@ -72,37 +98,37 @@ final class WebhookSink: Sink {
         request.redirects = 0
         request.token = tokens?.current.map { ($0, false) }
         guard let tokens, request.token == nil else { return send(request, batch) }
-        let isFetching = tokens.fetch { [unowned self] result in
-            report(request, batch, sendWithNewToken(result, request, batch))
-        }
-        return isFetching ? .started : conclude(unsent(batch, request.rows, Self.outOfMemory), request, batch)
+        if let refusal = tokens.refusal { return sendWithNewToken(.failure(refusal), request, batch) }
+        let isFetching = tokens.fetch { [unowned self] in report(request, sendWithNewToken($0, request, batch)) }
+        return isFetching ? nil : conclude(unsent(batch, request.rows, Self.outOfMemory), request, batch)
     }
 
     private func sendWithNewToken(
         _ result: Result<String, OAuth2Tokens.Failure>, _ request: WebhookRequest, _ batch: SinkBatch
-    ) -> WriteOutcome {
+    ) -> WriteOutcome? {
         switch result {
         case .success(let token):
             mask = renderer.mask.adding([token])
             request.token = (token, true)
             return send(request, batch)
         case .failure(let failure):
-            var attempt = unsent(batch, request.rows, .retryable(reason: failure.reason))
+            let delay = failure.retryAt.map { Duration.nanoseconds(max(1, $0 - MonotonicClock.nanoseconds)) }
+            var attempt = unsent(batch, request.rows, .retryable(reason: failure.reason, after: delay))
             attempt.rawResponse = failure.response
             return conclude(attempt, request, batch)
         }
     }
 
-    private func send(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
+    private func send(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         request.build(batch, renderer, framing, gzip)
         return start(request, batch)
     }
 
-    private func start(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
+    private func start(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         let verdict: Verdict
         do throws(HTTPTransfer.StartError) {
             try request.transfer.start(body: request.body, timeout: settings.totalTimeout)
-            return .started
+            return nil
         } catch {
             switch error {
             case .outOfMemory: verdict = Self.outOfMemory
@@ -115,11 +141,16 @@ final class WebhookSink: Sink {
 
     // MARK: Responses
 
-    private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
+    private func handle(_ response: HTTPResponse, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         var attempt = makeAttempt(batch, request.rows, judge.verdict(response, attempt: batch.attempt), sent: request)
         attempt.status = response.status
-        attempt.timings = response.timings
+        attempt.responseClass = ResponseJudge.classIndex(of: response.status)
+        attempt.timings.read(response.timings)
         attempt.wasSent = response.failure?.isInvalidRequest != true
+        if case .permanent = attempt.verdict {
+            attempt.cause =
+                response.status.map { "HTTP \($0)" } ?? (attempt.wasSent ? "network_error" : Self.unsentCause)
+        }
         attempt.rawResponse = Array(response.body.prefix(DeliveryAttempt.capturedLength))
         if response.status != 200 { attempt.rawLocation = response.header("location").map { String($0.prefix(2048)) } }
         if response.status != nil, connector.endpoint.mayMultiplex { multiplexes = response.isHTTP2 }
@@ -130,9 +161,9 @@ final class WebhookSink: Sink {
             request.transfer.url.append(url)
             return start(request, batch)
         }
-        if response.status == 401, let token = request.token {
+        if response.status == 401 || response.status == 403, let token = request.token {
             tokens?.invalidate(token.text)
-            // A cached token may have been revoked, so the request is repeated at once with a new one.
+            // A cached token may have expired or been revoked, so the request is repeated at once with a new one.
             if !token.isNew, !request.hasRenewedToken {
                 request.hasRenewedToken = true
                 return sendNextPart(request, batch)
@@ -151,15 +182,15 @@ final class WebhookSink: Sink {
     }
 
     /// Records the attempt, and continues with the next part if the batch is sent in parts.
-    private func conclude(_ attempt: DeliveryAttempt, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome {
-        record(attempt, request.rows, batch)
+    private func conclude(_ attempt: DeliveryAttempt, _ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
+        record(attempt, batch)
         // One row that the receiver cannot read must not take the others with it.
         if request.split == nil, request.rows.count > 1, case .permanent(let reason) = attempt.verdict,
             [400, 413, 422].contains(attempt.status)
         {
             request.split = BatchSplit(sending: request.rows, reason: reason)
         }
-        guard let split = request.split else { return .finished(attempt.verdict) }
+        guard let split = request.split else { return WriteOutcome(attempt.verdict) }
         switch attempt.verdict {
         case .delivered: request.split?.advance(isRefused: false)
         // Unsendable rows of one batch share their URL and headers, so splitting them cannot help.
@@ -169,40 +200,43 @@ final class WebhookSink: Sink {
         return sendNextPart(request, batch)
     }
 
-    private func record(_ attempt: DeliveryAttempt, _ rows: [Int], _ batch: SinkBatch) {
-        context.log.record(attempt)
-        batch.lastAttempt = attempt
-        if case .permanent = attempt.verdict, rows.count == 1 { batch.refusals[batch[rows[0]].id] = attempt }
+    private func record(_ attempt: DeliveryAttempt, _ batch: SinkBatch) {
+        log.record(attempt)
+        batch.note(attempt)
     }
 
     private func makeAttempt(_ batch: SinkBatch, _ rows: [Int], _ verdict: Verdict, sent request: WebhookRequest? = nil)
         -> DeliveryAttempt
     {
-        let origin = RecordOrigin(batch[rows[0]])
-        return DeliveryAttempt(
-            id: batch.id(of: rows), messageID: origin.messageID, rows: rows.count,
-            number: batch.attempt, time: WallClock.microseconds / 1000, verdict: verdict,
-            capture: AttemptCapture(request?.built(method: settings.method), origin), mask: mask)
+        var attempt = DeliveryAttempt(
+            id: batch.id(of: rows), messageID: batch[rows[0]].messageID, rows: rows.count, number: batch.attempt,
+            time: WallClock.microseconds / 1000, verdict: verdict)
+        attempt.capture = AttemptCapture(request?.built(describers), firstRow: batch[rows[0]])
+        attempt.mask = mask
+        return attempt
     }
+
+    private static let unsentCause = "invalid_request"
 
     /// An attempt that never reached the receiver.
     private func unsent(_ batch: SinkBatch, _ rows: [Int], _ verdict: Verdict) -> DeliveryAttempt {
         var attempt = makeAttempt(batch, rows, verdict)
         attempt.wasSent = false
+        attempt.cause = Self.unsentCause
         return attempt
     }
 
     // MARK: The pool of requests
 
-    private func report(_ request: WebhookRequest, _ batch: SinkBatch, _ outcome: WriteOutcome) {
-        context.report(batch, release(request, unlessStarted: outcome))
+    private func report(_ request: WebhookRequest, _ outcome: WriteOutcome?) {
+        if let outcome { finish(request, outcome) } else { request.write?.completion.noteFollowUp() }
     }
 
-    private func release(_ request: WebhookRequest, unlessStarted outcome: WriteOutcome) -> WriteOutcome {
-        guard case .finished = outcome else { return outcome }
-        (request.batch, request.split, request.hasRenewedToken) = (nil, nil, false)
+    private func finish(_ request: WebhookRequest, _ outcome: WriteOutcome) {
+        request.split = nil
+        request.hasRenewedToken = false
         idle.append(request)
-        return outcome
+        request.write.take()?.completion(outcome)
     }
 
     private func makeRequest() -> WebhookRequest? {
@@ -216,10 +250,20 @@ final class WebhookSink: Sink {
         guard let transfer = try? HTTPTransfer(connector, options) else { return nil }
         let request = WebhookRequest(transfer)
         transfer.completion = { [unowned self, unowned request] response in
-            guard let batch = request.batch else { return }
-            report(request, batch, handle(response, request, batch))
+            if let batch = request.write?.batch { report(request, handle(response, request, batch)) }
         }
         requests.append(request)
         return request
+    }
+}
+
+extension DeliveryAttempt.Timings {
+    fileprivate mutating func read(_ timings: HTTPTimings) {
+        resolved = timings.resolved
+        connected = timings.connected
+        tlsDone = timings.tlsDone
+        requestStarted = timings.requestStarted
+        firstByte = timings.firstByte
+        total = timings.total
     }
 }

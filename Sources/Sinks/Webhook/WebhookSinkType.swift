@@ -1,4 +1,6 @@
 import ConfigSchema
+import Dispatcher
+import RowQueue
 import RuleEngine
 
 /// `actions.http` and `connectors.http`. [EMQX http action]
@@ -59,6 +61,24 @@ struct WebhookSinkType: SinkType {
             warn(batch.node, "forms cannot be batched, so each row is sent alone", "remove batch, or send JSON")
         }
         return problems
+    }
+
+    func destination(_ action: SinkConfiguration) -> String {
+        [
+            action.requiredConnector.node(HTTPConnectorFields.url),
+            action.values[HTTPActionFields.parameters].node(Parameters.path),
+        ]
+        .compactMap { $0?.writtenJSON }.joined()
+    }
+
+    func credentials(_ action: SinkConfiguration) -> String {
+        [
+            action.requiredConnector.node(HTTPConnectorFields.auth),
+            action.requiredConnector.node(HTTPConnectorFields.headers),
+            action.values[HTTPActionFields.parameters].node(Parameters.headers),
+            action.values.node(HTTPActionFields.sign),
+        ]
+        .compactMap { $0?.writtenJSON }.joined()
     }
 
     func maskedURL(_ action: SinkConfiguration) -> String? {

@@ -1,5 +1,6 @@
 import Buffers
 import HTTPClient
+import RowQueue
 import RuleEngine
 
 /// A webhook's URL: the connector's, joined with the action's path.

@@ -9,6 +9,11 @@ package struct ListedMessage: Sendable {
 }
 
 extension DurableStore {
+    /// By id, the position after each queue's last committed message, all at one moment.
+    package func ends(of queues: [UInt64]) -> [UInt64: UInt64] {
+        lock.withLock { Dictionary(queues.map { ($0, index.queues[$0]?.committed ?? 0) }) { first, _ in first } }
+    }
+
     /// Up to `limit` messages from `position` on, without disk access.
     package func list(_ queue: StoredQueue, from position: UInt64, limit: Int) -> [ListedMessage] {
         var messages: [ListedMessage] = []

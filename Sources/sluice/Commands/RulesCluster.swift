@@ -42,7 +42,7 @@ extension Rules {
                 case (false, false): "Generation \(change.generation) is committed and active."
                 }
             return ((change.warnings ?? []) + [sentence]).lines { $0 } + change.lines
-                + (change.notes ?? []).lines { $0 }
+                + ((change.notes ?? []) + (change.queuedRows ?? []).map(\.message)).lines { $0 }
         }
     }
 

@@ -4,7 +4,8 @@ import Control
 
 struct DeadLetterCommands: ParsableCommand {
     static let configuration = group(
-        "dlq", "Dead letters: rows that a webhook gave up on.", [List.self, Show.self, Replay.self, Purge.self])
+        "dlq", "Dead letters: rows that failed, or whose action was removed.",
+        [List.self, Show.self, Replay.self, Purge.self])
 
     struct Filter: ParsableArguments {
         @Argument(help: "A letter's number, a webhook-id or a message id.") var id: String?
@@ -60,11 +61,14 @@ struct DeadLetterCommands: ParsableCommand {
         static let configuration = command("replay", "Queue dead letters for their sinks again.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
+        @Option(help: "The action that gets them instead of their own.") var to: String?
         @Flag(help: "Only say what would be done.") var dryRun = false
 
         func run(on node: NodeSession) throws {
             var isIncomplete = false
-            try node.show(DeadLetterOperations.replay, filter.query(target, dryRun: dryRun)) { result in
+            var query = filter.query(target, dryRun: dryRun)
+            query.to = to
+            try node.show(DeadLetterOperations.replay, query) { result in
                 let text =
                     "\(dryRun ? "Would replay" : "Replayed") \(letters(result.replayed))."
                     + result.reasons.sorted(by: <).map { "\n\($0.value) left: \($0.key.escaped)" }.joined()

@@ -83,7 +83,7 @@ struct RuleCommands: ParsableCommand {
                 $0.lines.isEmpty
                     ? "Nothing has changed: generation \($0.generation), which is active, is as \(generation) was.\n"
                     : "Generation \($0.generation), which is as \(generation) was, is committed and active.\n"
-                        + $0.lines
+                        + $0.lines + ($0.queuedRows ?? []).lines(\.message)
             }
         }
     }

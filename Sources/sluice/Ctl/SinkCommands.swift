@@ -6,16 +6,17 @@ import FoundationEssentials
 struct SinkCommands: ParsableCommand {
     static let configuration = group(
         "sinks", "Webhooks, files and archives that rules write to.",
-        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Test.self])
+        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Skip.self, Test.self])
 
-    private static let idHelp: ArgumentHelp = "The sink's type:name, or the name of a webhook or an archive."
+    private static let idHelp: ArgumentHelp =
+        "The sink's type:name, or the name of a webhook, an archive, an inline action or a rule."
 
     struct List: NodeCommand {
         static let configuration = command("list", "List sinks.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.list, Empty()) { $0.lines(or: "No sinks.", \.line) }
+            try node.show(SinkOperations.list, .init(includesDisabled: true)) { $0.lines(or: "No sinks.", \.line) }
         }
     }
 
@@ -44,7 +45,7 @@ struct SinkCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.pause, .init(id: id, paused: true)) {
-                "\($0.id) is paused on this node. Its rows are buffered, within buffer.max_bytes and max_age.\n"
+                "\($0.id) is paused. Its rows are buffered, within buffer.max_bytes and max_age.\n"
             }
         }
     }
@@ -56,6 +57,20 @@ struct SinkCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.pause, .init(id: id, paused: false)) { "\($0.id) is delivering.\n" }
+        }
+    }
+
+    struct Skip: NodeCommand {
+        static let configuration = command("skip", "Make rows that keep failing dead letters.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: idHelp) var id: String
+        @Argument(help: "The webhook-id of a failing request; by default all stuck rows.") var webhookID: String?
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.skip, .init(id: id, webhookId: webhookID)) { result in
+                result.skipped.lines { "Skipped \($0)." }
+                    + "Next: sluice ctl dlq show --sink '\(result.id)' --cause skipped\n"
+            }
         }
     }
 
@@ -79,15 +94,30 @@ struct SinkCommands: ParsableCommand {
 extension SinkRecord {
     fileprivate var line: String {
         let words = [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
-        let counters = ["queuing", "success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
+        let counters =
+            ["queuing=\(clusterQueued.map { $0 - (metrics["inflight"] ?? 0) } ?? metrics["queuing"] ?? 0)"]
+            + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
+            + (sender.map { ["sender=\($0)"] } ?? [])
         return "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
     }
+
+    private static let limits = [
+        "order": "rows wait for earlier ones of their order key; another `order` or a `batch` sends more at once",
+        "receiver": "it answers no faster, or requests wait for a retry",
+        "rate_limit": "the action's limit is reached",
+        "breaker": "requests have failed, so only probes are sent",
+        "pause": "an operator has paused it",
+    ]
 
     fileprivate var details: String {
         var text = "Id:\n  \(id)\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
         if draining { text += ", removed: it delivers what it has" }
         if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(id)" }
         text += "\n" + problems.lines { "  \($0)" }
+        if let sender {
+            text += "Cluster:\n" + Text.fields(width: 24, [("sender", sender), ("queued rows", clusterQueued)])
+        }
+        if let limitedBy { text += "Limited by:\n  \(limitedBy): \(Self.limits[limitedBy] ?? "")\n" }
         text += "Metrics:\n" + Text.fields(width: 24, Self.metricNames.map { ($0, metrics[$0]) })
         if requests != nil { text += "Concurrency limit:\n  \(concurrencyLimit)\n" }
         if let lastError { text += "Last error:\n  \(lastError)\n" }

@@ -304,7 +304,7 @@ def test_a_sink_that_a_reload_removes_takes_its_alarm_along(sluice, client, faul
     client(broker).publish("h/a", b'{"n":1}', qos=1)
     wait_for(lambda: broker.ctl_json("alarms", "activated"), 15, "the alarm")
     (broker.rules_folder / "hook.yaml").unlink()
-    wait_for(lambda: not broker.ctl_json("alarms", "activated"), 10, "the end of the alarm")
+    wait_for(lambda: broker.ask("status")["alarms"] == ["action_removed:http:hook"], 10, "the end of the alarm")
     assert [alarm["name"] for alarm in broker.ctl_json("alarms", "history")] == ["action:http:hook"]
 
 

@@ -353,7 +353,7 @@ def test_a_row_is_as_old_as_it_is_however_often_its_action_changes(sluice, clien
             change_retry(broker, rule, 51 + len(seen))
         seen.append(figures())
         # Counters begin anew with each change; the log output stays.
-        return "longer than the buffer's max_age" in broker.output
+        return "older than the buffer's max_age" in broker.output
 
     wait_for(has_expired, what=lambda: f"the row's end: {figures()}")
     assert (1, 0) in seen and figures()[0] == 0

@@ -92,9 +92,9 @@ def test_filters_select_what_is_listed_and_purged(sluice, client, faulty_receive
     everything = {("http:hook", "HTTP 400"): 3, ("http:hook", "HTTP 410"): 4}
     wait_for_letters(broker, everything)
     assert groups(broker, "--since=1h") == everything
-    assert groups(broker, "--until=1h") == groups(broker, "--sink=http:other") == {}
+    assert groups(broker, "--until=1h") == {}
     assert broker.ctl_json("dlq", "purge", "--cause", "410", "--dry-run") == {"purged": 4, "dry_run": True}
-    for bad in (["--since", "yesterday"], ["--sink", ""], ["12345"]):
+    for bad in (["--since", "yesterday"], ["--sink", ""], ["--sink", "http:other"], ["12345"]):
         assert broker.ctl("dlq", "purge", *bad, check=False).returncode != 0
     assert groups(broker) == everything
     assert broker.ctl_json("dlq", "purge", "--cause", "410")["purged"] == 4

@@ -1,4 +1,4 @@
-"""Three cores replicate a webhook's buffer and dead letters, and the leader of the session log delivers the rows."""
+"""Three cores replicate a webhook's buffer and dead letters, and the core with its lease delivers the rows."""
 
 import json
 import threading
@@ -6,7 +6,8 @@ import threading
 import pytest
 
 from support.broker import Sluice
-from support.cluster import cores, rule_ids
+from support.cluster import alarms, cores, join, rule_ids, wait_for_nodes
+from support.cluster import name as node_name
 from support.mqtt import PUBACK
 from support.waiting import wait_for
 
@@ -175,8 +176,9 @@ def test_dead_letters_survive_and_are_replayed_from_any_node(cluster, client, ou
     assert counts() == [0, 0]
 
 
-def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, faulty_receiver):
-    nodes = cores(cluster, "a", "b", "c")
+@pytest.mark.parametrize("level", [6, 7])
+def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, faulty_receiver, level):
+    nodes = cores(cluster, "a", "b", "c", config={"cluster": {"feature_level": level}})
 
     def install(text: str) -> None:
         """On one node, so that the cluster never has both names."""
@@ -229,6 +231,7 @@ def test_the_size_limit_counts_for_the_cluster(cluster, client, outage):
     outage.status = 200
     wait_for(lambda: len(arrived(outage).get("block", [])) == sent, 30, "the rows of the blocked publisher")
     assert total(nodes, "dropped", "http:block~1") == 0
+    wait_for(lambda: all(total(nodes, "queuing_bytes", f"http:{name}~1") == 0 for name in policies), 30, "all rows")
     found = arrived(outage)
     # A row counts with other bytes on disk than in memory, so a few may still fit after the first that did not.
     assert found["drop_newest"][:40] == list(range(40)) and len(found["drop_newest"]) < 80
@@ -245,14 +248,11 @@ def test_without_quorum_each_policy_keeps_its_promise(cluster, client, faulty_re
         wait_for(lambda node=node: node.sink("http:never~1")["success"] == 1, 10, "a request from each node")
     survivor = nodes[0]
 
-    def alarms() -> list[str]:
-        return [alarm["name"] for alarm in survivor.ask("alarms activated")]
-
     for node in nodes[1:]:
         node.kill()
     # A row of QoS 0 raises the alarm as soon as the node knows.
     probe = client(survivor, "probe")
-    wait_for(lambda: probe.publish("probe/a", b'{"n":0}') or "rows_not_replicated" in alarms(), 30, alarms)
+    wait_for(lambda: probe.publish("probe/a", b'{"n":0}') or "rows_not_replicated" in alarms(survivor), 30)
     subscriber = client(survivor)
     subscriber.subscribe("always/#", "marker")
     assert client(survivor, "always", version=5).publish("always/a", b'{"n":0}', 1) == 0x97
@@ -263,6 +263,39 @@ def test_without_quorum_each_policy_keeps_its_promise(cluster, client, faulty_re
     wait_for_rows(receiver, expected)
 
     nodes[1].start()
-    wait_for(lambda: "rows_not_replicated" not in alarms(), 30, alarms)
+    wait_for(lambda: "rows_not_replicated" not in alarms(survivor), 30)
     publish(client(survivor, "always"), [1], "always/a")
     wait_for_rows(receiver, {**expected, "always": [1]})
+
+
+def test_a_lone_nodes_backlog_moves_to_the_cores_that_join_it(cluster, client, outage):
+    nodes = [cluster("a", rules=rule_file(rule("hook", outage.url))), cluster("b"), cluster("c")]
+    publish(client(nodes[0], "c"), range(100))
+    for node in nodes[1:]:
+        join(node, nodes[0])
+    wait_for_nodes(nodes, 3)
+    publish(client(nodes[0], "c"), range(100, 120))
+    holder(nodes, 120)
+    wait_for(lambda: [node.ask("sinks show", SINK)["cluster_queued"] for node in nodes] == [120] * 3)
+    wait_for(lambda: all(alarms(node) == [f"action:{SINK}"] for node in nodes), 20)
+    destroy(nodes[0], nodes)
+    outage.status = 200
+    wait_for_rows(outage, {"c": list(range(120))})
+    assert_one_key_per_row(outage)
+
+
+def test_busy_queues_spread_over_the_cores_and_leave_a_drained_one(cluster, client, outage):
+    names = ["x", "y", "z"]
+    nodes = cores(cluster, "a", "b", "c", rules=rule_file(*(rule(name, outage.url) for name in names)))
+    for name in names:
+        publish(client(nodes[0], name), range(30), f"{name}/a")
+
+    def senders() -> set[str | None]:
+        return {nodes[0].ask("sinks show", name).get("sender") for name in names}
+
+    wait_for(lambda: senders() == set(map(node_name, nodes)), 30, senders)
+    nodes[2].ctl("node", "drain", "--wait")
+    wait_for(lambda: senders() == set(map(node_name, nodes[:2])), 30, senders)
+    outage.status = 200
+    wait_for_rows(outage, {name: list(range(30)) for name in names})
+    assert [nodes[2].sink(name)["success"] for name in names] == [0, 0, 0]

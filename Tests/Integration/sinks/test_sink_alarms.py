@@ -14,8 +14,8 @@ def alarm(broker, name):
 
 @pytest.mark.parametrize(
     "buffer, reason, line", [
-        ("max_bytes: 64KB", "since the buffer is full", "The sink's buffer is full: records were dropped and are lost."),
-        ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Records have waited for longer than the buffer's max_age"),
+        ("max_bytes: 64KB", "since the buffer is full", "The sink's buffer is full; rows were dropped and are lost."),
+        ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Rows are older than the buffer's max_age"),
     ], ids=["full", "old"])
 def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buffer, reason, line):
     receiver = faulty_receiver()
@@ -36,7 +36,7 @@ def test_rows_that_are_refused_for_good_are_an_alarm(sluice, client, faulty_rece
     broker = sluice(rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     client(broker).publish("h/a", b'{"n":1}', qos=1)
     found = wait_for(lambda: alarm(broker, "rows_lost:http:hook"), 20, "the alarm")
-    assert "1 refused for good" in found["message"] and "404" in found["message"]
+    assert "1 failed permanently" in found["message"] and "404" in found["message"]
 
 
 def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_receiver):
@@ -47,8 +47,8 @@ def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_rec
     publisher = client(broker)
     publisher.send(b"".join(publisher.publish_packet("h/a", b'{"n":1}', 0) for _ in range(5000)))
     found = wait_for(lambda: alarm(broker, "publishers_held:http:hook"), 30, "the alarm")
-    assert "publishers are not read from" in found["message"]
-    broker.wait_for_output("are not read from until there is room")
+    assert "publishers are paused" in found["message"]
+    broker.wait_for_output("are paused until there is room")
     assert "holding publishers" in broker.ctl("sinks", "list").stdout
     faulty_receiver(port=receiver.port)
     wait_for(lambda: not alarm(broker, "publishers_held:http:hook"), 30, "the end of the alarm")

@@ -97,8 +97,8 @@ def test_a_node_that_ends_leaves_what_waits_for_its_next_start(sluice, client, f
     publish(client(broker, "p"), "h/a", 300)
     wait_for(lambda: broker.ask("sinks list")[0]["status"] == "disconnected", 10, "the sink to notice")
     broker.terminate()
-    assert "were lost" not in broker.output, broker.output
-    assert "wait on disk for the node's next start" in broker.output
+    assert "are lost" not in broker.output, broker.output
+    assert "stay on disk for the node's next start" in broker.output
     receiver.start()
     broker.start()
     wait_for(lambda: len(rows(receiver)) >= 300, 20, lambda: f"300 rows, have {len(rows(receiver))}")
@@ -165,7 +165,7 @@ def with_rows_of_a_missing_sink(sluice, client, faulty_receiver):
 def test_rows_of_a_sink_that_is_gone_wait_for_it_and_are_named(sluice, client, faulty_receiver):
     """The file may only be broken for the moment."""
     broker, receiver = with_rows_of_a_missing_sink(sluice, client, faulty_receiver)
-    broker.wait_for_output("Rows on disk are for a sink that is not there")
+    wait_for(lambda: "action_removed:http:hook" in broker.ask("status")["alarms"], 10, "the alarm")
     receiver.start()
     broker.write_rules("hook.yaml", webhook_rule("hook", "h/#", receiver.url))
     wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")
@@ -209,8 +209,7 @@ def test_a_refused_change_leaves_what_waits_for_its_action(sluice, client, fault
     assert rows(refused) == []
 
 
-def test_rows_keep_their_path_and_rule_over_a_restart_with_another_path(sluice, client, faulty_receiver):
-    """The rule file was changed while the node was down: what waits goes to the path that it had, not to a mixture with another row's."""
+def test_queued_rows_get_the_path_that_was_changed_while_the_node_was_down(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     receiver.stop()
     rule = webhook_rule("hook", "h/#", receiver.url)
@@ -224,7 +223,7 @@ def test_rows_keep_their_path_and_rule_over_a_restart_with_another_path(sluice, 
         publish(client(broker, name), "h/a", 20)
     receiver.start()
     wait_for(lambda: broker.sink("http:hook")["queuing"] == broker.sink("http:hook")["inflight"] == 0, 20, "nothing waits")
-    assert {request.path for request in receiver.accepted if request.json["clientid"].islower()} == {"/hook"}
+    assert all(request.path == f"/devices/{request.json['clientid']}/a/path/that/is/longer" for request in receiver.accepted)
     assert all(numbers(receiver, name) == list(range(20)) for name in "abcdABCD"), broker.sink("http:hook")
     assert {entry["id"] for entry in broker.ask("sinks show", "http:hook")["rules"]} == {"hook"}
 
@@ -239,7 +238,7 @@ def test_rows_that_wait_have_each_header_once_after_a_change(sluice, client, fla
     broker = sluice(rules={"hook.yaml": with_headers('content-type: application/json, x-site: "${clientid}"')})
     publish(client(broker, "p"), "h/a", 3)
     broker.write_rules("hook.yaml", with_headers('content-type: "${type}", x-site: plant-1'))
-    broker.wait_for_output("has its records")
+    broker.ask("rules reload")
     flask_receiver.start()
     wait_for(lambda: len(flask_receiver.requests) == 3, 10, "the rows")
     headers = [(request.headers["Content-Type"], request.headers["X-Site"]) for request in flask_receiver.requests]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from support.cluster import cores, rule_ids
+from support.cluster import alarms, cores, rule_ids
 from support.rule_texts import webhook_rule
 from support.sizes import size
 from support.waiting import wait_for
@@ -31,7 +31,7 @@ def test_rows_follow_a_rule_that_is_renamed_also_over_kill_9(sluice, client, fau
     publish(client(broker, "p"), "h/a", 50, first=50)
     broker.kill()
     broker.start()
-    assert "for a sink that is not there" not in broker.output
+    assert "action_removed" not in broker.output
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= 100, 20, lambda: f"100 rows, have {len(rows(receiver))}")
     assert numbers(receiver) == list(range(100))
@@ -85,7 +85,7 @@ def test_rows_wait_on_a_node_that_cannot_run_their_changed_action(cluster, clien
     publish(client(other, "p"), "h/a", 50)
     option = {"file": "ssl: {cacertfile: /proc/self/cwd/ca.pem}", "variable": 'headers: {x-token: "${env:TOKEN}"}'}[lacks]
     first.write_rules("r.yaml", rule.replace("      url:", f"      {option}\n      url:"))
-    other.wait_for_output("Records (that )?could not be delivered", 45)
+    wait_for(lambda: "rules_incomplete" in alarms(other) and not other.ask("sinks list"), 45, "the sink to stop")
     first.write_rules("r.yaml", rule)
     receiver.start()
     wait_for(lambda: len(rows(receiver)) >= 50, 20, lambda: f"50 rows, have {len(rows(receiver))}")
@@ -193,7 +193,7 @@ def test_without_durability_rows_are_in_memory_and_the_node_says_what_is_lost(sl
     broker = sluice(config={"durability": "none"}, rules={"hook.yaml": webhook_rule("hook", "h/#", receiver.url)})
     publish(client(broker, "p"), "h/a", 50)
     broker.terminate()
-    assert "lost" in broker.output and "wait on disk" not in broker.output
+    assert "lost" in broker.output and "stay on disk" not in broker.output
 
 
 def is_asleep(broker) -> bool:
@@ -204,7 +204,7 @@ def is_asleep(broker) -> bool:
         return False
 
 
-def test_a_full_sink_that_waits_for_the_one_before_it_does_not_spin(sluice, client, faulty_receiver):
+def test_a_full_sink_that_waits_for_a_request_after_an_edit_does_not_spin(sluice, client, faulty_receiver):
     receiver = faulty_receiver(lambda request, number: "hang")
     rule = webhook_rule("hook", "h/#", receiver.url, select="clientid, payload.n as n, payload.pad as pad").replace("max_bytes: 64MB", "max_bytes: 1MB")
     broker = sluice(rules={"hook.yaml": rule})
@@ -212,16 +212,16 @@ def test_a_full_sink_that_waits_for_the_one_before_it_does_not_spin(sluice, clie
     pauses = iter(range(300, 100, -1))
 
     def sleeps_while_it_waits() -> bool:
-        """The sink before it hands over after a second; a busy machine may need another attempt."""
-        wait_for(lambda: len(broker.ask("sinks list")) == 1, what="one sink")
+        """The request is canceled after a second; a busy machine may need another attempt."""
         broker.write_rules("hook.yaml", rule.replace("max: 400ms", f"max: {next(pauses)}ms"))
+        requests = len(receiver.seen)
         broker.ask("rules reload")
         publish(client(broker, "p"), "h/a", 900, pad=b"x" * 1000)
         samples = []
         wait_for(lambda: samples.append(is_asleep(broker)) or sum(samples[-5:]) == 5, what="threads that sleep")
-        return len(broker.ask("sinks list")) == 2
+        return len(receiver.seen) == requests
 
-    wait_for(sleeps_while_it_waits, 60, "a broker that sleeps while it has both sinks")
+    wait_for(sleeps_while_it_waits, 60, "a broker that sleeps while the request is in flight")
     receiver.stop()
 
 

@@ -69,7 +69,7 @@ def test_records_refused_for_good_are_logged_and_an_alarm_while_it_lasts(sluice,
         return "action:http:hook" in [alarm["name"] for alarm in broker.ask("alarms activated")]
 
     publish_numbered(publisher, "h/a", 1)
-    broker.wait_for_output("Records were refused for good and are dead letters.")
+    broker.wait_for_output("Rows have failed permanently and are dead letters.")
     assert not is_down(), "one record may be at fault itself"
     wait_for(lambda: publish_numbered(publisher, "h/a", 1) or is_down(), 10, "the alarm")
     sink = broker.ask("sinks list")[0]

@@ -1,4 +1,5 @@
 import Buffers
+import RowQueue
 import RuleEngine
 import Sinks
 

@@ -1,4 +1,6 @@
 import Buffers
+import Dispatcher
+import RowQueue
 import RuleEngine
 import Sinks
 import Testing

@@ -1,25 +1,81 @@
+import Buffers
+import Dispatcher
 import Foundation
 import Logging
+import RowQueue
 import RuleEngine
 import Sinks
+import Storage
 import Testing
+
+/// A node's queues and workers, with its actions by name. Confined to one test.
+final class RigNode {
+    let queues = RowQueues(node: "n1", runtime: SystemRuntime())
+    let runtime: SinkRuntime
+    private var actions: [(identity: ActionIdentity, sink: PreparedSink?)] = []
+    private var edits: UInt64 = 0
+    private var unopened: DurableStore??
+
+    init(store: DurableStore? = nil, logger: Logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }) {
+        runtime = SinkRuntime(queues: queues, logger: logger)
+        unopened = .some(store)
+    }
+
+    deinit { queues.close() }
+
+    /// Adds the action, or changes the one of its name.
+    func set(_ definition: SinkDefinition) throws -> SinkHandle {
+        edits += 1
+        var identity = ActionIdentity(id: definition.id)
+        identity.name = definition.name
+        identity.content = edits
+        identity.definition = edits + 1
+        definition.describe(in: &identity)
+        actions = actions.filter { $0.identity.id != definition.id } + [(identity, try runtime.prepare(definition))]
+        return try #require(try install().last ?? nil)
+    }
+
+    func disable(_ id: String) throws {
+        for index in actions.indices where actions[index].identity.id == id { actions[index].sink = nil }
+        try install()
+    }
+
+    func remove(_ id: String) throws {
+        actions.removeAll { $0.identity.id == id }
+        try install()
+    }
+
+    @discardableResult
+    private func install() throws -> [SinkHandle?] {
+        var manifest = RuleManifest()
+        manifest.actions = actions.map(\.identity)
+        let installation = runtime.install(manifest, sinks: actions.map(\.sink))
+        installation.confirm()
+        if let store = unopened.take() { try queues.open(store) }
+        return installation.handles
+    }
+}
 
 /// A running sink with one shard's end of it. Confined to one test.
 final class SinkRig {
-    let runtime: SinkRuntime
-    let worker: SinkWorker
-    let appender: SinkAppender
+    let node: RigNode
+    private(set) var worker: SinkHandle
+    private(set) var appender: SinkAppender
     let context = EvaluationContext(node: "n1", random: RandomSource(seed: 1))
     var uses: [String: RuleUse] = [:]
     /// Rows given to the sink.
     private(set) var given = 0
 
-    init(_ definition: SinkDefinition, runtime: SinkRuntime? = nil) throws {
-        var logger = Logger(label: "test")
-        logger.logLevel = .critical
-        self.runtime = runtime ?? SinkRuntime(logger: logger)
-        worker = try self.runtime.start(definition)
+    init(_ definition: SinkDefinition, node: RigNode = RigNode()) throws {
+        self.node = node
+        worker = try node.set(definition)
         appender = worker.makeAppender()
+    }
+
+    func edit(to definition: SinkDefinition) throws {
+        worker = try node.set(definition)
+        appender = worker.makeAppender()
+        uses = [:]
     }
 
     /// A row of text and integers.
@@ -46,7 +102,7 @@ final class SinkRig {
         var topic = "t/\(client)"
         client.withUTF8 { client in
             topic.withUTF8 { topic in
-                let event = RecordContext(timestamp: time, clientID: .init(client), topic: .init(topic))
+                let event = RowEvent(timestamp: time, clientID: .init(client), topic: .init(topic))
                 appender.append(row: row, use: use, event: event, context: context)
             }
         }
@@ -69,10 +125,11 @@ final class SinkRig {
 
     var counters: SinkCounters { worker.status().counters }
 
-    /// - Returns: what was lost.
+    /// Stops all sinks of the node.
+    /// - Returns: the number of lost rows.
     @discardableResult
     func drain(_ seconds: Double = 5) -> Int {
-        SinkRuntime.drain([worker], until: .now + .seconds(seconds)).first?.lost ?? -1
+        node.runtime.stop(within: .seconds(seconds)).reduce(0) { $0 + $1.lost }
     }
 }
 

@@ -1,5 +1,5 @@
 import Buffers
-import Sinks
+import Dispatcher
 import Storage
 
 /// A shard's writes to the node's own WAL: retained messages and the rows of its own sink buffers. Confined to its shard.
@@ -67,7 +67,7 @@ final class LocalWrites {
                 try batch.beginMessage(isLetIn: overdraft < maxOverdraft, body)
                 if isFull { overdraft += batch.byteCount - before }
             }
-            if batch.byteCount > start { journal.didStoreRows(of: appender.sink) }
+            if batch.byteCount > start { journal.didStoreRows(of: appender.storedNames[0]) }
             return true
         } catch {
             journal.discardPendingEntries()

@@ -1,0 +1,48 @@
+package import RowQueue
+
+/// The rows of one write. Confined to the worker's thread.
+package final class SinkBatch {
+    var frames: [RowFrame] = []
+    /// 1 for the first.
+    package internal(set) var attempt = 0
+    /// When this attempt started, in monotonic nanoseconds.
+    package internal(set) var startedAt: Int64 = 0
+    private(set) var lastAttempt: DeliveryAttempt?
+    /// The attempts in which single rows were refused.
+    private(set) var refusals: [DeliveryID: DeliveryAttempt] = [:]
+    /// Its index in the scheduler's set that has it.
+    var slot = -1
+
+    package var count: Int { frames.count }
+    package subscript(index: Int) -> RowFrame { frames[index] }
+
+    /// The id of a request with these rows: a single row's own, or a hash of all their ids. It depends on nothing else, so a
+    /// receiver never sees one id with different rows.
+    /// - Parameter rows: positions in the batch; at least one.
+    package func id(of rows: [Int]) -> DeliveryID {
+        guard rows.count > 1 else { return self[rows[0]].id }
+        var sum = DeliveryID(high: 0, low: 0)
+        for row in rows {
+            withUnsafeBytes(of: self[row].id) { bytes in
+                sum.high &+= stableHash(bytes, seed: 1)
+                sum.low &+= stableHash(bytes, seed: 2)
+            }
+        }
+        return sum
+    }
+
+    var id: DeliveryID { id(of: Array(frames.indices)) }
+
+    /// For dead letters and the adaptive concurrency.
+    package func note(_ attempt: DeliveryAttempt) {
+        lastAttempt = attempt
+        if case .permanent = attempt.verdict, attempt.rows == 1 { refusals[attempt.id] = attempt }
+    }
+
+    func reset() {
+        frames.removeAll(keepingCapacity: frames.capacity <= 16_384)
+        attempt = 0
+        lastAttempt = nil
+        if !refusals.isEmpty { refusals = [:] }
+    }
+}

@@ -1,0 +1,98 @@
+/// How a row has left its worker.
+enum RowOutcome {
+    case delivered
+    /// Refused, out of attempts, skipped or damaged.
+    case failed
+    case queueFull
+    case expired
+    case stopped
+    /// It stays in its log, for another lease.
+    case withdrawn
+}
+
+/// What became of the rows of a sink, or of a rule's use of it. At any time
+/// `received == success + failed + dropped + queuing + inflight`.
+///
+/// The names are EMQX's. Differs from EMQX: `dropped` is not part of `failed`. [EMQX rule-engine: action metrics]
+package struct SinkCounters: Sendable, Equatable {
+    /// Includes the rows that could not be rendered.
+    package var received = 0
+    package var success = 0
+    /// Refused, out of attempts, skipped, or not renderable.
+    package var failed = 0
+    package var droppedQueueFull = 0
+    package var droppedExpired = 0
+    /// In memory when the sink stopped.
+    package var droppedStopped = 0
+    /// Waiting for an attempt.
+    package var queuing = 0
+    package var queuingBytes = 0
+    package var inflight = 0
+    /// Further attempts, in rows.
+    package var retried = 0
+    package var retriedSuccess = 0
+    package var retriedFailed = 0
+    /// Rows that the worker has left to a log, less those that it took from one. Only the latter are `received`.
+    package var transferred = 0
+    /// The queued and in-flight rows that no log has.
+    package var inMemory = 0
+
+    package init() {}
+
+    package var dropped: Int { droppedQueueFull + droppedExpired + droppedStopped }
+    package var addsUp: Bool { received == success + failed + dropped + queuing + inflight }
+
+    /// EMQX's metric names, in the order of its documentation.
+    package var named: [(name: String, value: Int)] {
+        [
+            ("received", received), ("success", success), ("failed", failed), ("queuing", queuing),
+            ("queuing_bytes", queuingBytes), ("inflight", inflight), ("retried", retried),
+            ("retried.success", retriedSuccess), ("retried.failed", retriedFailed), ("dropped", dropped),
+            ("dropped.expired", droppedExpired), ("dropped.queue_full", droppedQueueFull),
+            ("dropped.resource_stopped", droppedStopped),
+        ]
+    }
+
+    /// Counts rows that come from a log.
+    mutating func adopt(_ count: Int, bytes: Int) {
+        received += count
+        transferred -= count
+        queuing += count
+        queuingBytes += bytes
+    }
+
+    /// Counts the end of queued rows.
+    @inline(__always)
+    mutating func end(_ count: Int, bytes: Int, isStored: Bool, _ outcome: RowOutcome) {
+        queuing -= count
+        queuingBytes -= bytes
+        if !isStored { inMemory -= count }
+        switch outcome {
+        case .delivered: success += count
+        case .failed: failed += count
+        case .queueFull: droppedQueueFull += count
+        case .expired: droppedExpired += count
+        case .stopped: droppedStopped += count
+        case .withdrawn:
+            received -= count
+            transferred += count
+        }
+    }
+
+    static func += (sum: inout SinkCounters, more: SinkCounters) {
+        sum.received += more.received
+        sum.success += more.success
+        sum.failed += more.failed
+        sum.droppedQueueFull += more.droppedQueueFull
+        sum.droppedExpired += more.droppedExpired
+        sum.droppedStopped += more.droppedStopped
+        sum.queuing += more.queuing
+        sum.queuingBytes += more.queuingBytes
+        sum.inflight += more.inflight
+        sum.retried += more.retried
+        sum.retriedSuccess += more.retriedSuccess
+        sum.retriedFailed += more.retriedFailed
+        sum.transferred += more.transferred
+        sum.inMemory += more.inMemory
+    }
+}

@@ -1,0 +1,53 @@
+package import RowQueue
+
+/// A sink at one moment, as one node sees it.
+package struct SinkStatus: Sendable {
+    package typealias State = QueueHealth.Connection
+
+    package let name: String
+    package let type: String
+    /// The sender's, if another node sends the rows.
+    package internal(set) var state = State.connecting
+    /// Of this node's worker.
+    package internal(set) var counters = SinkCounters()
+    /// Of the rows that ``counters`` has as queued or in flight.
+    package internal(set) var bufferedBytes = 0
+    /// The rows without an outcome on all nodes.
+    package internal(set) var clusterRows = 0
+    /// The core that sends the replicated rows; nil outside a cluster.
+    package internal(set) var sender: String?
+    package internal(set) var limiter: QueueHealth.Limiter?
+    /// Of the oldest row on this node.
+    package internal(set) var oldestAge: Duration?
+    /// The time until the next retry or probe; nil if none is scheduled.
+    package internal(set) var nextAttempt: Duration?
+    /// Holds no secret and no payload.
+    package internal(set) var lastError: String?
+    package internal(set) var isCongested = false
+    package internal(set) var problems: [QueueHealth.Problem] = []
+    /// Its action was removed, or the node is stopping.
+    package internal(set) var isDraining = false
+    package internal(set) var isDisabled = false
+    package internal(set) var isPaused = false
+    /// How many requests may be in flight at this moment.
+    package internal(set) var concurrencyLimit = 1
+    /// Nil for a sink that sends no requests.
+    package internal(set) var deliveries: DeliveryLog?
+    package internal(set) var rules: [(ruleID: String, counters: SinkCounters)] = []
+
+    package var id: String { "\(type):\(name)" }
+}
+
+extension SinkStatus {
+    /// Of a disabled action, which has no worker.
+    package init(disabled queue: ActionQueue) {
+        let id = queue.action.id
+        self.init(name: String(id.drop { $0 != ":" }.dropFirst()), type: String(id.prefix { $0 != ":" }))
+        state = .stopped
+        isDisabled = true
+        isPaused = queue.isPaused
+        clusterRows = queue.clusterRows
+        bufferedBytes = queue.localSize.bytes
+        counters.adopt(queue.ownRows + queue.view.unattendedRows, bytes: bufferedBytes)
+    }
+}

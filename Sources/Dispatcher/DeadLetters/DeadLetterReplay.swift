@@ -1,0 +1,113 @@
+import Buffers
+import RowQueue
+import Storage
+
+/// Moves dead letters back into sinks' buffers. Each row is rendered by the action as it is configured at that moment, and keeps
+/// its `webhook-id`. A dead letter is removed when its row is stored.
+package struct DeadLetterReplay {
+    /// Dead letters that were queued, or would be in a dry run.
+    package private(set) var replayed = 0
+    /// Those that stay, by reason.
+    package private(set) var skipped: [String: Int] = [:]
+
+    private let outlets: DeadLetterOutlets
+    private let isDryRun: Bool
+
+    /// - Parameters:
+    ///   - target: the sink that gets all of them; nil for their own.
+    ///   - limit: on those that are queued, the oldest first.
+    init(_ filter: DeadLetterFilter, to target: String?, limit: Int, isDryRun: Bool, outlets: DeadLetterOutlets)
+        throws(SinkFailure)
+    {
+        self.outlets = outlets
+        self.isDryRun = isDryRun
+        try outlets.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
+            var rest = page[...]
+            while let first = rest.first, replayed < limit {
+                let letters = rest.prefix(limit - replayed).prefix {
+                    $0.sink == first.sink && $0.isOrphan == first.isOrphan
+                }
+                rest = rest.dropFirst(letters.count)
+                // An inline action's id is only its position, while a name that is defined again means the same action.
+                if target == nil, first.isOrphan, first.sink.contains("~") || outlets.injector(first.sink) == nil {
+                    skip(
+                        letters.count,
+                        "\(first.sink) is not running, since it was removed; define it again, or replay with --to <action>"
+                    )
+                } else {
+                    try replay(
+                        letters, to: target ?? first.sink, isOwn: target ?? first.sink == first.sink && !first.isOrphan)
+                }
+            }
+            return replayed < limit
+        }
+    }
+
+    private mutating func replay(_ letters: ArraySlice<DeadLetter>, to sink: String, isOwn: Bool) throws(SinkFailure) {
+        guard let injector = outlets.injector(sink) else {
+            return skip(letters.count, "\(sink) is not running; define or enable it, then replay again")
+        }
+        guard !isDryRun else { return replayed += letters.count }
+        // Once one does not fit, later ones must not overtake it.
+        let bufferFull = "the buffer of \(sink) is full; replay again when it has drained"
+        guard skipped[bufferFull] == nil else { return skip(letters.count, bufferFull) }
+        let queues = outlets.queues
+        let held = injector.heldBytes
+        var queued: [DeadLetter] = []
+        var problems: [String] = []
+        do {
+            try queues.local.waitForDisk()
+            let shared = try injector.inject { appender in
+                for letter in letters {
+                    guard problems.last != bufferFull,
+                        injector.hasRoom(for: appender.pendingBytes + letter.frame.count, beside: held)
+                    else {
+                        problems.append(bufferFull)
+                        continue
+                    }
+                    let problem = append(letter, to: appender, of: injector, isOwn: isOwn)
+                    if let problem { problems.append("\(sink): \(problem)") } else { queued.append(letter) }
+                }
+            }
+            if shared.isEmpty {
+                if queued.first?.isShared == true { try queues.local.waitForDisk() }
+                try queues.deadLetters.remove(queued)
+            } else if queued.first?.isShared == true {
+                try queues.deadLetters.remove(queued, in: shared)
+            } else {
+                try queues.shared.commit(shared, on: queues.runtime)
+                try queues.deadLetters.remove(queued)
+            }
+        } catch {
+            throw SinkFailure(
+                "the replay stopped after \(replayed) dead letters: \((error as? SinkFailure)?.reason ?? "\(error)")")
+        }
+        replayed += queued.count
+        for problem in problems { skip(1, problem) }
+    }
+
+    /// - Returns: why the action cannot take it.
+    private func append(_ letter: DeadLetter, to appender: SinkAppender, of injector: RowInjector, isOwn: Bool)
+        -> String?
+    {
+        let use = injector.use(ruleID: letter.ruleID, undefinedAs: .text, payloadEncoding: .utf8).index
+        let format = appender.encoder.format
+        let now = outlets.queues.runtime.read().wall
+        return (letter.fallback?.target ?? []).withUnsafeBytes { target in
+            let source = RowEncoder.Source(
+                definition: letter.fallback?.origin ?? (isOwn ? format.origin : 1), target: target)
+            return letter.withFrame { frame in
+                guard format.constantTarget != nil || !frame.origin.isEmpty || !frame.target.isEmpty || !target.isEmpty
+                else {
+                    return "the row has no path, and was stored without what it was made from"
+                }
+                return appender.withOutput {
+                    appender.encoder.convert(
+                        frame, from: source, use: use, ruleID: letter.ruleID, requeuedAt: now, to: $0)
+                }
+            }
+        }
+    }
+
+    private mutating func skip(_ count: Int, _ reason: String) { skipped[reason, default: 0] += count }
+}

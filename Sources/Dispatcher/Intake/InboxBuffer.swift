@@ -1,0 +1,204 @@
+import Buffers
+import DequeModule
+import RowQueue
+
+/// The rows that shards have handed over and the worker has not taken, within `buffer.max_bytes`. A ``SinkInbox`` guards it.
+struct InboxBuffer {
+    var settings: WorkerSettings
+    var uses = UseCounters()
+    private(set) var chunks = Deque<RowChunk>()
+    /// Of ``chunks``, like the next.
+    private(set) var bytes = 0
+    private(set) var rows = 0
+    /// Of the rows that the worker has.
+    var takenBytes = 0
+    /// False between two leases, when stored rows are missing from these counts.
+    private(set) var hasAllRows = true
+    /// Bytes that the worker is to drop.
+    var pendingDrop = 0
+    /// Stored rows that were dropped here, for the worker to remove.
+    var settled = SettledRows()
+    /// Rows that were dropped here for lack of room, for the worker to report.
+    var droppedFull = 0
+    /// Since when publishers are to wait; 0 if they are not.
+    private(set) var congestedSince: Int64 = 0
+    /// See ``LeaseScanner/localEnds()``. Nil while the worker has no lease for local rows, which then stay in their log.
+    var scannedEnds: [Int: UInt64]?
+    /// The worker has ended.
+    var isClosed = false
+    private var spare: [RowChunk] = []
+
+    init(_ settings: WorkerSettings) { self.settings = settings }
+
+    var heldBytes: Int { bytes + takenBytes - pendingDrop }
+
+    // MARK: Arrivals
+
+    /// Takes the rows of an appender's chunk.
+    /// - Returns: an empty chunk for the appender.
+    mutating func add(_ chunk: RowChunk, now: Int64) -> RowChunk {
+        var room = Int.max
+        let (maxBytes, held) = (settings.maxBytes, heldBytes)
+        if settings.onFull != .dropOldest { room = (settings.onFull == .block ? 2 * maxBytes : maxBytes) - held }
+        var count = 0
+        var scanned: (stream: Int, end: UInt64) = (0, 0)
+        chunk.filter { frame in
+            let place = frame.place
+            if place.isStored, place.stream != scanned.stream {
+                scanned = (place.stream, scannedEnds.map { $0[place.stream] ?? 0 } ?? .max)
+            }
+            guard !place.isStored || place.position >= scanned.end else {
+                uses[frame.use].transferred += 1
+                return false
+            }
+            uses[frame.use].received += 1
+            uses[frame.use].queuing += 1
+            uses[frame.use].queuingBytes += frame.length
+            if !place.isStored { uses[frame.use].inMemory += 1 }
+            // After one is dropped, all that follow it are, so that the order has no gaps.
+            room -= frame.length
+            guard room >= 0, !isClosed else {
+                end(frame, isClosed ? .stopped : .queueFull)
+                return false
+            }
+            count += 1
+            return true
+        }
+        let excess = held + chunk.buffer.count - maxBytes
+        if excess > 0, settings.onFull == .dropOldest, count > 0 { makeRoom(excess) }
+        let empty = count > 0 ? store(chunk, rows: count, now: now) : chunk
+        updateCongestion(now, isFull: room < 0)
+        return empty
+    }
+
+    private mutating func end(_ frame: RowFrame, _ outcome: RowOutcome) {
+        uses[frame.use].end(1, bytes: frame.length, isStored: frame.place.isStored, outcome)
+        guard outcome == .queueFull else { return }
+        droppedFull += 1
+        settled.append(frame.place)
+    }
+
+    /// The worker drops its rows, which are older. If it does not come round, as during a write that hangs, these go.
+    private mutating func makeRoom(_ excess: Int) {
+        var left = excess
+        if bytes < max(settings.maxBytes / 8, 4 * RowChunk.size) {
+            let share = min(left, max(0, takenBytes - pendingDrop))
+            pendingDrop += share
+            left -= share
+        }
+        while left > 0, let chunk = chunks.first, let frame = chunk.first {
+            end(frame, .queueFull)
+            left -= frame.length
+            bytes -= frame.length
+            rows -= 1
+            chunk.removeFirst()
+            if chunk.buffer.isEmpty { recycle(chunks.removeFirst()) }
+        }
+        pendingDrop += max(0, left)
+    }
+
+    /// Small hand-overs are packed, so that they take no more memory than their rows. Those of a chunk count as equally old.
+    private mutating func store(_ chunk: RowChunk, rows count: Int, now: Int64) -> RowChunk {
+        bytes += chunk.buffer.count
+        rows += count
+        if let last = chunks.last, last.buffer.count + chunk.buffer.count <= RowChunk.size,
+            last.format === chunk.format,
+            last.times.isEmpty, now - last.queuedAt <= settings.maxAge.map({ $0.nanoseconds / 16 }) ?? .max
+        {
+            last.buffer.append(chunk.buffer.bytes)
+            chunk.buffer.removeAll()
+            return chunk
+        }
+        let empty = spare.popLast() ?? RowChunk()
+        empty.format = chunk.format
+        chunk.queuedAt = now
+        chunks.append(chunk)
+        return empty
+    }
+
+    mutating func recycle(_ chunk: RowChunk) {
+        chunk.reset()
+        if spare.count < 32, (RowChunk.size...4 * RowChunk.size).contains(chunk.buffer.capacity) { spare.append(chunk) }
+    }
+
+    /// Publishers go on once a fifth is free.
+    mutating func updateCongestion(_ now: Int64, isFull: Bool = false) {
+        if settings.onFull != .block || isClosed
+            || hasAllRows && bytes + takenBytes < settings.maxBytes / 5 * 4 && !isFull
+        {
+            congestedSince = 0
+        } else if congestedSince == 0, isFull || heldBytes > settings.maxBytes {
+            congestedSince = now
+        }
+    }
+
+    // MARK: The worker's side
+
+    /// Moves the chunks to the end of `taken`, except those of one format.
+    /// - Returns: their rows and bytes.
+    mutating func take(except format: RowFormat?, into taken: inout Deque<RowChunk>) -> (rows: Int, bytes: Int) {
+        let known = (rows, bytes)
+        assert(taken.isEmpty, "The worker has used the last round's chunks.")
+        swap(&taken, &chunks)
+        rows = 0
+        bytes = 0
+        if let format {
+            prepend(taken.filter { $0.format === format })
+            taken.removeAll { $0.format === format }
+        }
+        takenBytes += known.1 - bytes
+        return (known.0 - rows, known.1 - bytes)
+    }
+
+    /// ``endUnsent(_:)`` is to follow.
+    mutating func takeFirst() -> RowChunk? {
+        guard let chunk = chunks.popFirst() else { return nil }
+        bytes -= chunk.buffer.count
+        chunk.buffer.forEachFrame { _ in rows -= 1 }
+        return chunk
+    }
+
+    /// Ends rows that were in memory only. Those that have a place have been stored since.
+    mutating func endUnsent(_ chunk: RowChunk) {
+        chunk.buffer.forEachFrame {
+            uses[$0.use].end(1, bytes: $0.length, isStored: false, $0.place.isStored ? .withdrawn : .stopped)
+        }
+    }
+
+    /// Puts counted rows in front of all others.
+    mutating func prepend(_ older: some BidirectionalCollection<RowChunk>) {
+        for chunk in older.reversed() {
+            chunks.prepend(chunk)
+            bytes += chunk.buffer.count
+            chunk.buffer.forEachFrame { _ in rows += 1 }
+        }
+    }
+
+    /// The worker has found all rows that were stored when its lease began.
+    mutating func endCatchUp(takenBytes: Int) {
+        self.takenBytes = takenBytes
+        hasAllRows = true
+    }
+
+    /// Leaves the stored rows to their log, now and until the next lease.
+    mutating func withdrawStored() {
+        hasAllRows = false
+        guard scannedEnds.take() != nil else { return }
+        removeRows { $0.place.isStored ? .withdrawn : nil }
+    }
+
+    /// - Parameter outcome: nil for a row that stays.
+    mutating func removeRows(_ outcome: (RowFrame) -> RowOutcome?) {
+        let all = exchange(&chunks, with: [])
+        rows = 0
+        bytes = 0
+        for chunk in all {
+            chunk.filter { frame in
+                guard let outcome = outcome(frame) else { return true }
+                end(frame, outcome)
+                return false
+            }
+        }
+        prepend(all.filter { !$0.buffer.isEmpty })
+    }
+}

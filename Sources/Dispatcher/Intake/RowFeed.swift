@@ -1,0 +1,163 @@
+import Buffers
+import RowQueue
+import Synchronization
+
+/// Brings the stored rows of one lease to its worker. It reads and renders them on the queues' thread, so that a sink's
+/// thread never waits for the disk. [ADR-0037]
+///
+/// `@unchecked Sendable`: `shared` is guarded, and the rest belongs to the queues' thread.
+final class RowFeed: @unchecked Sendable {
+    /// What the worker has not taken yet.
+    struct Arrivals {
+        /// Batches that an earlier lease has sent. They precede all other rows.
+        var batches: [(key: [UInt8], rows: LoadedRows)] = []
+        var spans: [RowSpan] = []
+        /// Of ``spans``, if they were read at once.
+        var found: [LoadedRows] = []
+        var requested: LoadedRows?
+        /// All rows that the logs had when the lease began have been found.
+        var isCaughtUp = false
+        var readError: String?
+    }
+
+    private struct Shared {
+        var arrivals = Arrivals()
+        var hasArrivals = false
+        var request: ReadRequest?
+        /// The bytes of newly found rows that the worker would read anyway.
+        var credit = RowFeed.maxCredit
+    }
+
+    private static let maxCredit = 4 << 20
+
+    let lease: QueueLease
+    private let queue: ActionQueue
+    private let inbox: SinkInbox
+    private let encoder: RowEncoder
+    private let shared = Mutex(Shared())
+    private var hasBatches = false
+    private var isCaughtUp = false
+    private var readError: String?
+
+    init(_ lease: QueueLease, of queue: ActionQueue, _ inbox: SinkInbox, _ format: RowFormat) {
+        self.lease = lease
+        self.queue = queue
+        self.inbox = inbox
+        encoder = RowEncoder(format)
+    }
+
+    // MARK: The worker's side
+
+    /// - Parameter takesRows: whether rows that are found next would go into memory.
+    func take(takesRows: Bool) -> Arrivals? {
+        shared.withLock { shared in
+            shared.credit = takesRows ? Self.maxCredit : 0
+            guard exchange(&shared.hasArrivals, with: false) else { return nil }
+            return exchange(&shared.arrivals, with: Arrivals())
+        }
+    }
+
+    func request(_ request: ReadRequest) {
+        shared.withLock { $0.request = request }
+        queue.requestPump()
+    }
+
+    // MARK: The queues' thread
+
+    /// See ``QueueReader/pump()``.
+    func pump() -> Int64? {
+        var result: ReadResult? = hasBatches ? .complete : loadBatches()
+        if result == .complete { result = serveRequest() }
+        if result == .complete { result = scan() }
+        let error: String? = if case .failed(let reason) = result { reason } else { nil }
+        if error != nil, readError == nil { post { $0.readError = error } }
+        readError = error
+        switch result {
+        case nil: return 0
+        case .complete: return nil
+        case .pending: return 1
+        case .failed: return 100
+        }
+    }
+
+    private func post(_ change: (inout Arrivals) -> Void) {
+        shared.withLock { shared in
+            change(&shared.arrivals)
+            shared.hasArrivals = true
+        }
+        inbox.wake()
+    }
+
+    private func use(_ key: UseKey, isCurrent: Bool) -> Int {
+        inbox.withBuffer { isCurrent ? $0.uses.latestIndex(of: key) : $0.uses.index(of: key) }
+    }
+
+    private func loadBatches() -> ReadResult {
+        guard let saved = lease.scanner.savedBatches(uses: use) else {
+            return .failed(reason: "the list of sent batches cannot be read")
+        }
+        var batches: [(key: [UInt8], rows: LoadedRows)] = []
+        for (key, spans) in saved {
+            let rows = LoadedRows(spans.map { (nil, $0) })
+            if case let result = read(into: rows), result != .complete { return result }
+            batches.append((key, rows))
+        }
+        hasBatches = true
+        if !batches.isEmpty { post { $0.batches = batches } }
+        return .complete
+    }
+
+    private func serveRequest() -> ReadResult {
+        guard let request = shared.withLock({ $0.request }) else { return .complete }
+        let rows = LoadedRows(request)
+        let result = read(into: rows)
+        guard result == .complete else { return result }
+        shared.withLock { $0.request = nil }
+        post { $0.requested = rows }
+        return .complete
+    }
+
+    /// - Returns: nil if there are more rows.
+    private func scan() -> ReadResult? {
+        var spans: [RowSpan] = []
+        let result = lease.scanner.scan(uses: use, into: &spans)
+        let endsCatchUp = result == .complete && !exchange(&isCaughtUp, with: true)
+        guard !spans.isEmpty || endsCatchUp else { return result }
+        let bytes = spans.reduce(0) { $0 + $1.bytes }
+        let isWanted = shared.withLock { shared in
+            shared.credit -= bytes
+            return shared.credit >= 0
+        }
+        // If this read fails, the worker asks for the rows.
+        let rows = isWanted && !spans.isEmpty ? LoadedRows(spans.map { (nil, $0) }) : nil
+        let found = rows.flatMap { read(into: $0) == .complete ? $0 : nil }
+        post { arrivals in
+            arrivals.spans += spans
+            if let found { arrivals.found.append(found) }
+            if endsCatchUp { arrivals.isCaughtUp = true }
+        }
+        return result
+    }
+
+    private func read(into rows: LoadedRows) -> ReadResult {
+        let output = rows.chunk.buffer
+        let (result, damaged) = lease.scanner.read(rows.parts.map(\.span)) { index, row, place in
+            let mark = output.count
+            let use = rows.parts[index].span.use
+            let source = RowEncoder.Source(
+                definition: row.definition, target: row.target, attemptMark: row.attemptMark,
+                hasForeignKey: row.hasForeignKey)
+            let problem = encoder.convert(row.frame, from: source, use: use, ruleID: row.use.ruleID, to: output)
+            if problem != nil { output.append(row.frame.bytes) }
+            RowFrame(start: output.start + output.head + mark).update { header in
+                header.use = UInt32(use)
+                header.tag = place.rawValue
+            }
+            guard let problem else { return rows.parts[index].frames += 1 }
+            rows.parts[index].unrenderable.append((Array(output.bytes[mark...]), problem))
+            output.truncate(to: mark)
+        }
+        for (index, count) in damaged { rows.parts[index].damaged = count }
+        return result
+    }
+}

@@ -1,0 +1,76 @@
+import Buffers
+import DequeModule
+import RowQueue
+import RuleEngine
+import Storage
+import Synchronization
+
+/// Queues rows for one version of a sink from outside the shards: replayed and forwarded dead letters. Any thread.
+///
+/// `@unchecked Sendable`: the appender and ``recent`` are used under `lock`.
+final class RowInjector: @unchecked Sendable {
+    /// The `place` of these rows among a rule's uses of the sink. They do not count as the rule's own rows.
+    private static let place = Int(Int32.min)
+
+    private let version: SinkVersion
+    private let inbox: SinkInbox
+    private let queue: ActionQueue
+    private let runtime: any Runtime
+    private let lock = Mutex(())
+    private lazy var appender = SinkAppender(version, inbox, queue, runtime: runtime)
+    /// What has gone to the shared log so lately that the queue's view may lack it.
+    private var recent = Deque<(at: Int64, bytes: Int)>()
+
+    init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
+        self.version = version
+        self.inbox = inbox
+        self.queue = queue
+        self.runtime = runtime
+    }
+
+    func use(ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding) -> RuleUse {
+        let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: Self.place)) }
+        return RuleUse(ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, index: index)
+    }
+
+    /// The bytes in the sink's buffer, wherever they are.
+    var heldBytes: Int {
+        let unseen = lock.withLock { _ in
+            while let first = recent.first, runtime.now - first.at > 1000 { recent.removeFirst() }
+            return recent.reduce(0) { $0 + $1.bytes }
+        }
+        let (held, hasLocalRows) = inbox.withBuffer { ($0.heldBytes, $0.scannedEnds != nil) }
+        return max(held, queue.view.sharedBytes + unseen + (hasLocalRows ? 0 : queue.localSize.bytes))
+    }
+
+    /// Whether that many more bytes leave a tenth of the buffer for new rows. An empty buffer takes anything.
+    func hasRoom(for bytes: Int, beside held: Int) -> Bool {
+        held + bytes <= version.settings.maxBytes / 10 * 9 || held == 0 && bytes <= version.settings.maxBytes
+    }
+
+    /// Queues the rows that `append` makes, and stores them if the sink's buffer is on disk.
+    /// - Returns: the commands for rows that go to the shared log, for the caller to submit.
+    /// - Throws: if the WAL refuses the rows. They are queued in memory nevertheless.
+    func inject(_ append: (SinkAppender) -> Void) throws(StorageError) -> RowLogBatch {
+        let shared = RowLogBatch()
+        let failure = lock.withLock { _ -> StorageError? in
+            let appender = appender
+            append(appender)
+            defer { appender.handOver() }
+            let bytes = appender.pendingBytes
+            guard appender.isStored, bytes > 0 else { return nil }
+            guard !appender.replicate(into: shared.commands, isAwaited: false) else {
+                recent.append((runtime.now, bytes))
+                return nil
+            }
+            do throws(StorageError) {
+                _ = try queue.commitLocally { batch, begin throws(StorageError) in
+                    try appender.store(into: batch, begin: begin)
+                }
+                return nil
+            } catch { return error }
+        }
+        if let failure { throw failure }
+        return shared
+    }
+}

@@ -1,0 +1,105 @@
+package import Buffers
+import RowQueue
+package import RuleEngine
+package import Storage
+
+/// A shard's end of a sink: it renders rows, writes them to a log, and hands them over once per tick. Confined to its shard's
+/// thread. It takes a lock once per hand-over, and never waits.
+package final class SinkAppender {
+    /// Whether its rows are to be in a log before they are handed over.
+    package let isStored: Bool
+    /// Whether a QoS 1 or 2 message is refused if its rows cannot be replicated.
+    package let requiresReplication: Bool
+    /// See ``ActionQueue/storedNames``.
+    package private(set) lazy var storedNames = queue.storedNames
+
+    let encoder: RowEncoder
+    private let inbox: SinkInbox
+    private let queue: ActionQueue
+    private let writer: QueueWriter?
+    private var nextID: DeliveryID
+    private var chunk = RowChunk()
+    private var tally = AppendTally()
+    private var isDirty = false
+    /// The beginning of the chunk that has been written to the local log.
+    private var storedBytes = 0
+
+    init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
+        self.inbox = inbox
+        self.queue = queue
+        isStored = version.settings.isStored
+        requiresReplication = version.settings.requiresReplication
+        encoder = RowEncoder(version.format)
+        nextID = DeliveryID(high: runtime.random(), low: 0)
+        chunk.format = version.format
+        writer =
+            isStored
+            ? QueueWriter(queue, format: version.format.stored, policy: version.settings.replication) { use in
+                inbox.withBuffer { $0.uses.keys[use] }
+            } : nil
+    }
+
+    /// Whether it has so many rows that they should be handed over before the tick ends.
+    package var isFull: Bool { chunk.buffer.count >= RowChunk.size }
+
+    /// The bytes that the next hand-over brings.
+    var pendingBytes: Int { chunk.buffer.count }
+
+    /// Renders one row. If that fails, it is counted, and the context's `actionFailure` says why.
+    /// - Parameter context: the shard's, whose arena holds the row.
+    /// - Returns: true if there was nothing to hand over, so that the shard has to list this appender.
+    @discardableResult
+    package func append(row: Value, use: RuleUse, event: RowEvent, context: EvaluationContext) -> Bool {
+        nextID.low &+= 1
+        do throws(EvaluationError) {
+            try encoder.append(row, use, event, id: nextID, in: context.arena, to: chunk.buffer)
+        } catch {
+            tally.addFailure(use.index, "a row could not be rendered: \(error.explanation)")
+            context.actionFailure = error
+        }
+        return !exchange(&isDirty, with: true)
+    }
+
+    /// For frames that ``encoder`` makes of other frames.
+    func withOutput<Result>(_ body: (OutputBuffer) -> Result) -> Result {
+        isDirty = true
+        return body(chunk.buffer)
+    }
+
+    /// Moves the rows since the last call into commands for the shared log.
+    /// - Parameter isAwaited: an acknowledgement depends on some of them.
+    /// - Returns: false if they stay for ``store(into:begin:)``.
+    package func replicate(into commands: OutputBuffer, isAwaited: Bool) -> Bool {
+        guard let writer, chunk.buffer.count > storedBytes, writer.usesSharedLog(isAwaited: isAwaited) else {
+            return false
+        }
+        chunk.buffer.forEachFrame(from: storedBytes) { frame in
+            writer.encode(frame, to: commands)
+            tally.transfer(frame.use)
+        }
+        chunk.buffer.truncate(to: storedBytes)
+        return true
+    }
+
+    /// Adds the rows since the last call to a batch for the local log, which is to be committed before the hand-over.
+    /// - Parameter begin: begins a message in the batch, whose bytes the closure appends.
+    /// - Throws: if the log refuses a row. It and those after it are in memory only.
+    package func store(into batch: StoreBatch, begin: (_ body: (OutputBuffer) -> Void) throws(StorageError) -> Void)
+        throws(StorageError)
+    {
+        guard let writer else { return }
+        try chunk.buffer.forEachFrame(from: exchange(&storedBytes, with: chunk.buffer.count)) {
+            frame throws(StorageError) in
+            try writer.store(frame, into: batch, begin: begin)
+        }
+    }
+
+    /// Gives the rows to the worker.
+    package func handOver() {
+        guard exchange(&isDirty, with: false) else { return }
+        inbox.accept(&chunk, tally)
+        writer?.didCommit()
+        tally.removeAll()
+        storedBytes = 0
+    }
+}

@@ -1,0 +1,69 @@
+import RowQueue
+
+/// A sink's counters, for each use of it by a rule.
+struct UseCounters {
+    private(set) var keys: [UseKey] = []
+    private var counters: [SinkCounters] = []
+    private var indexes: [UseKey: Int] = [:]
+
+    subscript(use: Int) -> SinkCounters {
+        get { counters[use] }
+        _modify { yield &counters[use] }
+    }
+
+    /// The same for the same key.
+    mutating func index(of key: UseKey) -> Int {
+        if let known = indexes[key] { return known }
+        indexes[key] = keys.count
+        keys.append(key)
+        counters.append(SinkCounters())
+        return keys.count - 1
+    }
+
+    /// The same, for the latest generation of the key's rule.
+    mutating func latestIndex(of key: UseKey) -> Int {
+        index(
+            of: keys.filter { $0.ruleID == key.ruleID && $0.place == key.place }.max { $0.generation < $1.generation }
+                ?? key)
+    }
+
+    var total: SinkCounters { counters.reduce(into: SinkCounters(), +=) }
+
+    /// The generations of a rule together.
+    var byRule: [(ruleID: String, counters: SinkCounters)] {
+        var result: [(ruleID: String, counters: SinkCounters)] = []
+        for (key, counters) in zip(keys, counters) {
+            if let index = result.firstIndex(where: { $0.ruleID == key.ruleID }) {
+                result[index].counters += counters
+            } else {
+                result.append((key.ruleID, counters))
+            }
+        }
+        return result
+    }
+}
+
+/// The rows of an appender's tick that are not in its chunk, by use.
+struct AppendTally {
+    private(set) var uses: [(use: Int, failed: Int, transferred: Int)] = []
+    private(set) var lastError: String?
+
+    mutating func addFailure(_ use: Int, _ reason: String) {
+        uses[slot(use)].failed += 1
+        lastError = reason
+    }
+
+    /// The row has gone to the shared log.
+    mutating func transfer(_ use: Int) { uses[slot(use)].transferred += 1 }
+
+    mutating func removeAll() {
+        uses.removeAll(keepingCapacity: true)
+        lastError = nil
+    }
+
+    private mutating func slot(_ use: Int) -> Int {
+        if let known = uses.firstIndex(where: { $0.use == use }) { return known }
+        uses.append((use, 0, 0))
+        return uses.count - 1
+    }
+}

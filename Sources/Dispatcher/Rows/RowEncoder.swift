@@ -1,0 +1,206 @@
+import Buffers
+import Glibc
+import RowQueue
+import RuleEngine
+
+/// Makes frames of one format, from rows or from frames of other formats. Confined to one thread. [ADR-0037]
+final class RowEncoder {
+    /// What a frame was made for.
+    struct Source {
+        /// See ``StoredRow``, like the next three.
+        var definition: UInt64
+        var target: Bytes
+        var attemptMark = AttemptNumber.mark
+        var hasForeignKey = false
+    }
+
+    let format: RowFormat
+    private let renderer: any RowRenderer
+    private let storage: RowStorage
+    private let order: DeliveryOrder
+    private let showsAttempt: Bool
+    private var templates: TemplateContext?
+    private var lastUse: RuleUse?
+    /// For rows that are rendered again.
+    private lazy var arena = Arena()
+
+    init(_ format: RowFormat) {
+        self.format = format
+        renderer = format.renderer
+        storage = format.storage
+        order = format.order
+        showsAttempt = renderer.attempt == AttemptNumber.mark
+    }
+
+    /// Appends a new row's frame; nothing if it throws.
+    @inline(__always)
+    func append(
+        _ row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, in arena: Arena, to output: OutputBuffer
+    )
+        throws(EvaluationError)
+    {
+        var header = RowHeader(
+            targetLength: 0, headersLength: 0, bodyLength: 0, orderKey: 0, eventMilliseconds: event.timestamp, id: id,
+            use: use.index)
+        if event.isExactlyOnce, storage != .none { header.flags = .isExactlyOnce }
+        try render(row, use, RowOrigin(event), header, body: nil, in: arena, to: output)
+    }
+
+    /// Appends the frame of a row that replaces another frame, and keeps its id, time and order.
+    func append(
+        _ row: Value, _ use: RuleUse, replacing frame: RowFrame, origin: RowOrigin, body: Bytes? = nil, in arena: Arena,
+        to output: OutputBuffer
+    ) throws(EvaluationError) {
+        var header = frame.header
+        header.use = UInt32(use.index)
+        header.flags = []
+        header.tag = RowPlace.none.rawValue
+        try render(row, use, origin, header, body: body, in: arena, to: output)
+    }
+
+    /// Appends a frame as this format has it, with its place in memory unset.
+    /// - Parameter requeuedAt: set for a dead letter.
+    /// - Returns: why that is impossible; nothing is appended then.
+    func convert(
+        _ frame: RowFrame, from source: Source, use: Int, ruleID: @autoclosure () -> String, requeuedAt: Int64? = nil,
+        to output: OutputBuffer
+    ) -> String? {
+        let mark = output.count
+        var origin = RowOrigin(frame)
+        if origin.storage == .none {
+            guard copy(rowless: frame, from: source, to: output) else {
+                return "the row was queued for another server, by a version that did not store what it was made from"
+            }
+        } else if source.definition == format.content, requeuedAt == nil {
+            output.append(frame.bytes)
+        } else {
+            origin.requeuedAt = requeuedAt ?? origin.requeuedAt
+            if let error = renderAgain(frame, origin, ruleID: ruleID(), to: output) {
+                return "the action cannot render the row: \(error.explanation)"
+            }
+        }
+        let made = RowFrame(start: output.start + output.head + mark)
+        if made.header.holdsAttempt != 0 {
+            AttemptNumber.renew(source.attemptMark, in: output, from: mark + RowHeader.size)
+        }
+        let isForeign = source.hasForeignKey && made.header.orderKey == frame.header.orderKey && order.hasKeys
+        made.update { header in
+            header.use = UInt32(use)
+            header.tag = RowPlace.none.rawValue
+            header.flags.formIntersection(.hasOrigin)
+            if isForeign { header.flags.insert(.hasForeignKey) }
+        }
+        return nil
+    }
+
+    private func renderAgain(_ frame: RowFrame, _ origin: RowOrigin, ruleID: String, to output: OutputBuffer)
+        -> EvaluationError?
+    {
+        arena.reset()
+        let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+        do throws(EvaluationError) {
+            guard let row = try origin.row(in: arena) else { preconditionFailure("The frame holds its row.") }
+            // Decoding and encoding could change the text of a number.
+            let body = origin.storage == .body && storage == .body ? frame.body : nil
+            try append(row, use, replacing: frame, origin: origin, body: body, in: arena, to: output)
+            return nil
+        } catch { return error }
+    }
+
+    /// The target and the headers of a frame may hold credentials, which only their own server gets.
+    private func copy(rowless frame: RowFrame, from source: Source, to output: OutputBuffer) -> Bool {
+        let isSameOrigin = source.definition == format.origin
+        guard isSameOrigin || format.constantTarget != nil else { return false }
+        let nothing = Bytes(start: nil, count: 0)
+        let target = format.constantTarget != nil ? nothing : frame.target.isEmpty ? source.target : frame.target
+        let headers = isSameOrigin ? frame.headers : nothing
+        var header = frame.header
+        header.targetLength = UInt32(target.count)
+        header.headersLength = UInt32(headers.count)
+        if case .target = order { header.orderKey = stableHash(target) }
+        let mark = output.count
+        output.reserve(RowHeader.size)
+        output.advance(RowHeader.size)
+        for part in [target, headers, frame.body] { output.append(part) }
+        output.endFrame(at: mark, header)
+        return true
+    }
+
+    /// - Parameter body: replaces the rendered one.
+    @inline(__always)
+    private func render(
+        _ row: Value, _ use: RuleUse, _ origin: RowOrigin, _ header: RowHeader, body: Bytes?, in arena: Arena,
+        to output: OutputBuffer
+    ) throws(EvaluationError) {
+        let mark = output.count
+        output.reserve(RowHeader.size)
+        output.advance(RowHeader.size)
+        do throws(EvaluationError) {
+            let templates = templateContext(use, header, arena)
+            let parts = try renderer.render(row: row, use: use, into: output, context: templates)
+            let bodyStart = mark + RowHeader.size + parts.target + parts.headers
+            if let body {
+                output.truncate(to: bodyStart)
+                output.append(body)
+            }
+            var header = header
+            header.targetLength = UInt32(parts.target)
+            header.headersLength = UInt32(parts.headers)
+            header.bodyLength = UInt32(output.count - bodyStart)
+            header.holdsAttempt = showsAttempt ? 1 : 0
+            switch order {
+            case .none, .total: header.orderKey = 0
+            case .client: header.orderKey = origin.keys?.client ?? header.orderKey
+            case .topic: header.orderKey = origin.keys?.topic ?? header.orderKey
+            case .target:
+                header.orderKey = stableHash(
+                    Bytes(rebasing: output.bytes[(mark + RowHeader.size)...].prefix(parts.target)))
+            case .key(let template): header.orderKey = stableHash(try template.bytes(row: row, context: templates))
+            }
+            if storage != .none {
+                let isInexact =
+                    storage == .body
+                    && (use.payloadEncoding != .utf8
+                        || Self.hasReplacement(Bytes(rebasing: output.bytes[bodyStart...])))
+                try origin.append(row, as: isInexact ? .copy : storage, use, to: output)
+                header.flags.insert(.hasOrigin)
+            }
+            output.endFrame(at: mark, header)
+        } catch {
+            output.truncate(to: mark)
+            throw error
+        }
+    }
+
+    /// Whether the JSON has U+FFFD, which may stand for bytes that are not UTF-8.
+    private static func hasReplacement(_ json: Bytes) -> Bool {
+        guard var cursor = json.baseAddress else { return false }
+        let end = cursor + json.count
+        while let found = memchr(cursor, 0xEF, end - cursor).map(UnsafeRawPointer.init), end - found >= 3 {
+            if found.loadUnaligned(fromByteOffset: 1, as: UInt16.self).bigEndian == 0xBFBD { return true }
+            cursor = found + 1
+        }
+        return false
+    }
+
+    private func templateContext(_ use: RuleUse, _ header: RowHeader, _ arena: Arena) -> TemplateContext {
+        let templates: TemplateContext
+        if let known = self.templates, known.arena === arena {
+            templates = known
+        } else {
+            templates = TemplateContext(arena: arena, attempt: renderer.attempt)
+            self.templates = templates
+            lastUse = nil
+        }
+        if use !== lastUse {
+            lastUse = use
+            templates.ruleID = use.ruleID
+            templates.undefinedAs = use.undefinedAs
+            templates.payloadEncoding = use.payloadEncoding
+        }
+        templates.eventMilliseconds = header.eventMilliseconds
+        templates.utcOffset = renderer.utcOffset(at: header.eventMilliseconds)
+        if renderer.showsDeliveryID { templates.deliveryID = header.id.text }
+        return templates
+    }
+}

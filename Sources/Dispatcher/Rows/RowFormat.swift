@@ -1,0 +1,30 @@
+import RowQueue
+
+/// How one version of an action renders its rows. Immutable.
+final class RowFormat: Sendable {
+    let renderer: any RowRenderer
+    let order: DeliveryOrder
+    /// See ``ActionIdentity/content``.
+    let content: UInt64
+    /// See ``ActionIdentity/origin``.
+    let origin: UInt64
+    let storage: RowStorage
+    let constantTarget: [UInt8]?
+
+    init(_ renderer: any RowRenderer, order: DeliveryOrder, content: UInt64, origin: UInt64) {
+        self.renderer = renderer
+        self.order = order
+        self.content = content
+        self.origin = origin
+        storage = renderer.rowStorage
+        constantTarget = renderer.constantTarget
+    }
+
+    /// What a frame of this format was rendered for; see ``StoredRow/definition``.
+    func definition(of frame: RowFrame) -> UInt64 { frame.header.flags.contains(.hasOrigin) ? content : origin }
+
+    var stored: QueueWriter.Format {
+        QueueWriter.Format(
+            content: content, origin: origin, target: constantTarget ?? [], attemptMark: AttemptNumber.mark)
+    }
+}

@@ -1,0 +1,94 @@
+import Buffers
+package import RowQueue
+import RuleEngine
+
+/// Where a frame holds the row that it was rendered from.
+package enum RowStorage: UInt8, Sendable {
+    /// Nowhere; the frame has no origin.
+    case none
+    /// The body is the row as JSON.
+    case body
+    /// In the origin, in Erlang's term format, which keeps binary values intact.
+    case copy
+
+    /// Where this frame has its row.
+    package init(of frame: RowFrame) { self = RowOrigin(frame).storage }
+
+    func decode(_ row: Bytes, in arena: Arena) throws(EvaluationError) -> Value? {
+        switch self {
+        case .none: nil
+        case .body: try JSON.decode(row, in: arena)
+        case .copy: try ErlangTerm.decode(row, in: arena)
+        }
+    }
+}
+
+/// What it takes to render a row again, for a changed action or for another one. It follows the frame's body:
+///
+///     message id (16) · row length (4) · row storage (1) · undefined as null (1) · payload encoding (1) ·
+///     is dead letter (1) · row · requeue time (8) · hash of the client id (8) · hash of the topic (8)
+///
+/// A frame of version 0.2 ends after the row or the requeue time.
+struct RowOrigin {
+    var messageID = SourceMessageID.none
+    var storage = RowStorage.none
+    var undefinedAs = JSON.UndefinedEncoding.text
+    var payloadEncoding = PayloadEncoding.utf8
+    /// The row was forwarded as a dead letter. It is not forwarded again, so forwarding cannot loop.
+    var isDeadLetter = false
+    /// When a dead letter was queued again, in milliseconds since 1970. Its age counts from then.
+    var requeuedAt: Int64?
+    var keys: (client: UInt64, topic: UInt64)?
+    private(set) var row = Bytes(start: nil, count: 0)
+
+    private static let size = 24
+    /// The stored number of each encoding. Append only.
+    private static let encodings: [PayloadEncoding] = [.utf8, .auto, .base64, .hex]
+
+    init(_ event: RowEvent) {
+        messageID = event.messageID
+        isDeadLetter = event.isDeadLetter
+        keys = (stableHash(event.clientID), stableHash(event.topic))
+    }
+
+    /// The defaults for a frame without an origin. Borrows from the frame.
+    init(_ frame: RowFrame) {
+        let bytes = frame.origin
+        guard bytes.count >= Self.size else { return }
+        func number(at offset: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian }
+        messageID = frame.messageID
+        let length = Int(bytes.loadUnaligned(fromByteOffset: 16, as: UInt32.self).bigEndian)
+        storage = RowStorage(rawValue: bytes[20]) ?? .none
+        undefinedAs = bytes[21] == 1 ? .null : .text
+        payloadEncoding = Int(bytes[22]) < Self.encodings.count ? Self.encodings[Int(bytes[22])] : .utf8
+        isDeadLetter = bytes[23] == 1
+        row = storage == .body ? frame.body : Bytes(rebasing: bytes.dropFirst(Self.size).prefix(length))
+        let end = Self.size + length
+        if bytes.count >= end + 8, number(at: end) != 0 { requeuedAt = Int64(bitPattern: number(at: end)) }
+        if bytes.count >= end + 24 { keys = (number(at: end + 8), number(at: end + 16)) }
+    }
+
+    func append(_ row: Value, as storage: RowStorage, _ use: RuleUse, to output: OutputBuffer) throws(EvaluationError) {
+        let mark = output.count
+        output.append(bigEndian: messageID.high)
+        output.append(bigEndian: messageID.low)
+        output.append(bigEndian: UInt32(0))
+        output.append(storage.rawValue)
+        output.append(UInt8(use.undefinedAs == .null ? 1 : 0))
+        // A body holds the payload already encoded.
+        output.append(UInt8(storage == .copy ? Self.encodings.firstIndex(of: use.payloadEncoding) ?? 0 : 0))
+        output.append(UInt8(isDeadLetter ? 1 : 0))
+        if storage == .copy {
+            try ErlangTerm.append(row, to: output)
+            let length = UInt32(output.count - mark - Self.size)
+            (output.start + output.head + mark + 16).storeBytes(of: length.bigEndian, as: UInt32.self)
+        }
+        output.append(bigEndian: UInt64(bitPattern: requeuedAt ?? 0))
+        guard let keys else { return }
+        output.append(bigEndian: keys.client)
+        output.append(bigEndian: keys.topic)
+    }
+
+    /// - Returns: nil if the frame does not hold its row.
+    func row(in arena: Arena) throws(EvaluationError) -> Value? { try storage.decode(row, in: arena) }
+}

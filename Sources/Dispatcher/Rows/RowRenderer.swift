@@ -1,0 +1,91 @@
+package import Buffers
+package import RowQueue
+package import RuleEngine
+
+/// What a sink is told of the event besides the row. The bytes are borrowed for the call.
+package struct RowEvent {
+    /// Milliseconds since 1970.
+    package var timestamp: Int64
+    package var clientID: Bytes
+    package var topic: Bytes
+    package var messageID = SourceMessageID.none
+    /// Whether the event stems from a forwarded dead letter.
+    package var isDeadLetter = false
+    /// See ``RowHeader/Flags/isExactlyOnce``.
+    package var isExactlyOnce = false
+
+    package init(
+        timestamp: Int64, clientID: Bytes = Bytes(start: nil, count: 0), topic: Bytes = Bytes(start: nil, count: 0)
+    ) {
+        self.timestamp = timestamp
+        self.clientID = clientID
+        self.topic = topic
+    }
+}
+
+/// One rule's use of one sink. Shared by all shards.
+package final class RuleUse: Sendable {
+    package let ruleID: String
+    /// How missing values are written where the whole row is.
+    package let undefinedAs: JSON.UndefinedEncoding
+    /// How the payload enters JSON.
+    package let payloadEncoding: PayloadEncoding
+    let index: Int
+
+    /// - Parameter index: of the use's counters in the worker; 0 where nothing is counted.
+    package init(
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .utf8, index: Int = 0
+    ) {
+        self.ruleID = ruleID
+        self.undefinedAs = undefinedAs
+        self.payloadEncoding = payloadEncoding
+        self.index = index
+    }
+}
+
+/// The lengths of the parts that precede a row's body.
+package struct RenderedParts {
+    package var target = 0
+    package var headers = 0
+
+    package init(target: Int = 0, headers: Int = 0) {
+        self.target = target
+        self.headers = headers
+    }
+}
+
+/// Renders rows for a sink. Immutable; any thread.
+package protocol RowRenderer: AnyObject, Sendable {
+    /// Those of all templates, for the check against what a rule selects.
+    var placeholders: [Template.Placeholder] { get }
+    /// Whether the templates use the delivery id.
+    var showsDeliveryID: Bool { get }
+    /// What `${meta.attempt}` is rendered as.
+    var attempt: Int { get }
+    /// The target of all rows, in the form in which a row would hold it; nil if each has its own.
+    var constantTarget: [UInt8]? { get }
+    /// Whether and where a frame holds its row, from which it is rendered again after an edit.
+    var rowStorage: RowStorage { get }
+    /// Hides the sink's secrets in what is shown of its rows.
+    var mask: SecretMask { get }
+    /// What the sink would do with a row of these parts; nil if there is nothing to show.
+    func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview?
+    /// Seconds to the east of UTC that dates in templates show, at that time.
+    func utcOffset(at milliseconds: Int64) -> Int
+
+    /// Appends target, header lines and body.
+    func render(
+        row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
+    ) throws(EvaluationError) -> RenderedParts
+}
+
+extension RowRenderer {
+    package var placeholders: [Template.Placeholder] { [] }
+    package var showsDeliveryID: Bool { false }
+    package var attempt: Int { 1 }
+    package var rowStorage: RowStorage { .none }
+    package var mask: SecretMask { .none }
+    package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? { nil }
+    package var constantTarget: [UInt8]? { [] }
+    package func utcOffset(at milliseconds: Int64) -> Int { 0 }
+}

@@ -1,0 +1,161 @@
+import Buffers
+package import RowQueue
+package import RuleEngine
+
+/// One version of a running action, as rules and operators use it. Its counters and rows outlast it. Any thread.
+package final class SinkHandle: Sendable {
+    let version: SinkVersion
+    let control: WorkerControl
+    let injector: RowInjector
+    let deliveries: DeliveryLog
+    package let queue: ActionQueue
+    private let inbox: SinkInbox
+
+    /// Whether its rows are in a log until they have their outcome.
+    package let isStored: Bool
+    /// Whether they go to the shared log, if there is one.
+    package let mayReplicate: Bool
+    /// Whether a QoS 1 or 2 message is refused while its rows cannot be replicated.
+    package let requiresReplication: Bool
+    private let blocks: Bool
+
+    init(_ version: SinkVersion, _ control: WorkerControl, _ deliveries: DeliveryLog) {
+        self.version = version
+        self.control = control
+        self.deliveries = deliveries
+        queue = control.queue
+        inbox = control.inbox
+        injector = RowInjector(version, inbox, queue, runtime: control.runtime)
+        isStored = version.settings.isStored
+        mayReplicate = version.settings.replicates
+        requiresReplication = version.settings.requiresReplication
+        blocks = version.settings.onFull == .block
+    }
+
+    package var name: String { version.definition.name }
+    package var type: String { version.definition.type }
+    package var id: String { version.definition.id }
+
+    // MARK: Rules
+
+    /// The use of this sink by a rule. Its counters are the same for the same id, place and generation.
+    /// - Parameters:
+    ///   - place: tells several uses by one rule apart.
+    ///   - generation: changes with the rule, so that its counters begin at zero.
+    package func use(
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding = .text, payloadEncoding: PayloadEncoding = .utf8,
+        place: Int = 0, generation: Int = 0
+    ) -> RuleUse {
+        let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: place, generation: generation)) }
+        return RuleUse(ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, index: index)
+    }
+
+    /// For rows that a replay gives to the sink without a rule.
+    package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
+
+    package func counters(of use: RuleUse) -> SinkCounters { inbox.withBuffer { $0.uses[use.index] } }
+
+    /// One for each shard.
+    package func makeAppender() -> SinkAppender { SinkAppender(version, inbox, queue, runtime: control.runtime) }
+
+    /// Whether ``isCongested`` can be true.
+    package var canCongest: Bool { blocks || mayReplicate }
+
+    /// Whether the publishers of its rules are to wait: the buffer is full with `on_full: block`, or the shared log is behind.
+    package var isCongested: Bool {
+        blocks && (inbox.isCongested || queue.isFullElsewhere) || mayReplicate && queue.holdsPublishers
+    }
+
+    /// Whether QoS 1 and 2 messages are refused at present.
+    package var refusesRows: Bool { requiresReplication && queue.refusesRows }
+
+    /// Whether they have to wait until earlier rows are in the shared log.
+    package var delaysRows: Bool { requiresReplication && queue.isMoving }
+
+    /// In bytes. A replay leaves half of the buffer to live traffic.
+    package var roomForReplay: Int { version.settings.maxBytes / 2 - injector.heldBytes }
+
+    // MARK: Operators
+
+    /// See ``Sink/controls``.
+    package var controls: (any Sendable)? { control.controls }
+
+    /// Has an idle sink find out whether its receiver is there, for a later ``status()``.
+    package func probe() {
+        if control.report.health.connection == .connecting { control.order { $0.wantsProbe = true } }
+    }
+
+    /// Sends one request for a row, a JSON object. Blocks.
+    package func sendTest(row: String) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt) {
+        guard !version.definition.responseClasses.isEmpty else { throw SinkFailure("\(id) sends no requests") }
+        let test = try TestCall(row: row, version.format, runtime: control.runtime)
+        control.order { $0.tests.append(test) }
+        guard let answer = test.answer.wait(seconds: 120, on: control.runtime) else {
+            throw SinkFailure("the request had no outcome in 120 s")
+        }
+        return (test.request, try answer.get())
+    }
+
+    /// Makes failing rows dead letters. Blocks.
+    /// - Parameter id: a request's `webhook-id`; nil for all stuck rows.
+    /// - Returns: the `webhook-id`s of the skipped requests.
+    package func skip(_ id: String?) throws(SinkFailure) -> [String] {
+        let skip = SkipCall(id: id?.lowercased())
+        control.order { $0.skips.append(skip) }
+        guard let ids = skip.answer.wait(seconds: 10, on: control.runtime) else {
+            throw SinkFailure("\(self.id) did not answer in 10 s")
+        }
+        return ids
+    }
+
+    package func status() -> SinkStatus {
+        var status = SinkStatus(name: name, type: type)
+        let (queued, hasLocalRows, hasAllRows) = inbox.withBuffer { buffer in
+            status.counters = buffer.uses.total
+            status.rules = buffer.uses.byRule
+            status.bufferedBytes = buffer.bytes + buffer.takenBytes
+            return (buffer.chunks.first?.firstQueuedAt, buffer.scannedEnds != nil, buffer.hasAllRows)
+        }
+        let orders = control.orders
+        let report = control.report
+        let now = control.runtime.nanoseconds
+        status.state = report.health.connection == .connecting ? report.probed ?? .connecting : report.health.connection
+        status.limiter = report.health.limiter
+        status.problems = report.health.problems
+        status.oldestAge = [report.oldest, queued].compactMap { $0 }.min().map { .nanoseconds(max(0, now - $0)) }
+        status.nextAttempt = report.nextAttempt.map { .nanoseconds(max(0, $0 - now)) }
+        status.lastError = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
+        status.concurrencyLimit = report.concurrencyLimit
+        status.isCongested = inbox.isCongested
+        status.isDraining = orders.mode != .running || orders.stopAt != nil
+        status.isPaused = queue.isPaused
+        status.deliveries = version.definition.responseClasses.isEmpty ? nil : deliveries
+        addStoredRows(
+            to: &status, hasAll: report.isCaughtUp && hasAllRows, hasLocalRows: hasLocalRows,
+            hasSharedRows: orders.feed?.lease.hasShared == true)
+        return status
+    }
+
+    /// Adds the rows that the worker does not have at present, and what the sender says.
+    private func addStoredRows(to status: inout SinkStatus, hasAll: Bool, hasLocalRows: Bool, hasSharedRows: Bool) {
+        let view = queue.view
+        let local = queue.localSize
+        let taken = status.counters.queuing + status.counters.inflight - status.counters.inMemory
+        let missing =
+            hasAll
+            ? (hasLocalRows ? 0 : local.rows) : max(0, local.rows + (hasSharedRows ? view.sharedRows ?? 0 : 0) - taken)
+        if missing > 0, status.state != .stopped {
+            let bytes = local.bytes / max(1, local.rows) * missing
+            status.counters.adopt(missing, bytes: bytes)
+            status.bufferedBytes += bytes
+        }
+        status.counters.adopt(view.unattendedRows, bytes: 0)
+        let elsewhere = view.peerRows + (hasSharedRows ? 0 : (view.sharedRows ?? 0) - view.unattendedRows)
+        status.clusterRows = status.counters.queuing + status.counters.inflight + elsewhere
+        status.sender = queue.isReplicated ? view.sender : nil
+        guard let remote = view.remote else { return }
+        if status.state.reason == nil, remote.connection != .connecting { status.state = remote.connection }
+        status.limiter = status.limiter ?? remote.limiter
+        status.problems += remote.problems.filter { problem in !status.problems.contains { $0.kind == problem.kind } }
+    }
+}

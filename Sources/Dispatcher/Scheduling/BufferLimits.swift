@@ -1,0 +1,81 @@
+import RowQueue
+
+/// Applies `buffer.max_age` and `drop_oldest` to the rows of one lease. Confined to the worker's thread.
+struct BufferLimits {
+    /// Dead letters are made on a thread that other sinks may share.
+    private static let maxExpiredPerRound = 256
+
+    /// Expired rows are left for the next round, and must not be sent.
+    private(set) var isExpiring = false
+    /// The oldest row has expired, and is on disk only.
+    private(set) var awaitsExpiredRows = false
+
+    private let maxAge: Int64
+    private let ledger: RowLedger
+    private let scheduler: DeliveryScheduler
+    private let backlog: RowBacklog
+    /// When a waiting batch may have expired.
+    private var nextBatchCheck: Int64 = 0
+
+    init(_ settings: WorkerSettings, _ ledger: RowLedger, _ scheduler: DeliveryScheduler, _ backlog: RowBacklog) {
+        maxAge = settings.maxAge?.nanoseconds ?? .max
+        self.ledger = ledger
+        self.scheduler = scheduler
+        self.backlog = backlog
+    }
+
+    /// Drops the oldest rows that are not in flight.
+    func dropOldest(bytes: Int) {
+        let target = ledger.bytes - bytes
+        while ledger.bytes > target, let lane = scheduler.lanes.oldest() {
+            scheduler.lanes.endFirst(of: lane, .queueFull)
+        }
+        guard ledger.bytes > target else { return }
+        for delivery in scheduler.waiting.all.sorted(by: { $0.queuedAt < $1.queuedAt }) where ledger.bytes > target {
+            scheduler.end(waiting: delivery, .queueFull)
+        }
+        while ledger.bytes > target, backlog.dropFirst() {}
+    }
+
+    /// Ends the rows that are too old. Those on disk follow when they have been read.
+    mutating func expire(_ now: Int64) {
+        isExpiring = false
+        awaitsExpiredRows = false
+        guard maxAge != .max else { return }
+        if now >= nextBatchCheck { expireBatches(now) }
+        let lanes = scheduler.lanes
+        var count = 0
+        while hasExpired(lanes.oldestBound, now), let lane = lanes.oldest(), hasExpired(lanes.oldestBound, now) {
+            guard count < Self.maxExpiredPerRound else { return isExpiring = true }
+            guard let row = lane.rows.first else {
+                awaitsExpiredRows = true
+                return lanes.hurryRefill(of: lane)
+            }
+            scheduler.addDeadLetter(row.frame, cause: Self.cause, of: nil)
+            lanes.endFirst(of: lane, .expired)
+            count += 1
+        }
+    }
+
+    private static let cause = "max_age"
+
+    private func hasExpired(_ queuedAt: Int64, _ now: Int64) -> Bool { queuedAt.addingSaturating(maxAge) <= now }
+
+    private mutating func expireBatches(_ now: Int64) {
+        nextBatchCheck = now + min(.second, max(.millisecond, maxAge / 8))
+        for delivery in scheduler.waiting.all.filter({ hasExpired($0.queuedAt, now) }).sorted(by: {
+            $0.queuedAt < $1.queuedAt
+        }) {
+            for row in delivery.rows { scheduler.addDeadLetter(row.frame, cause: Self.cause, of: delivery.batch) }
+            scheduler.end(waiting: delivery, .expired)
+        }
+    }
+
+    /// When ``expire(_:)`` may have something to do.
+    var nextWake: Int64 {
+        guard maxAge != .max else { return .max }
+        return min(
+            awaitsExpiredRows ? .max : scheduler.lanes.oldestBound.addingSaturating(maxAge),
+            scheduler.waiting.isEmpty ? .max : nextBatchCheck)
+    }
+}

@@ -1,0 +1,331 @@
+import Buffers
+import RowQueue
+import RuleEngine
+
+/// Decides which batch is sent when, and what follows from its outcome. It does no I/O and reads no clock. Confined to the
+/// worker's thread. [ADR-0022, ADR-0037]
+final class DeliveryScheduler {
+    /// What a write has meant for its rows.
+    struct Report {
+        /// The rows that have failed for the last time, and why.
+        var failed: (rows: Int, reason: String)?
+        /// The failure says nothing about the receiver.
+        var isOwnFault = false
+        var isBreakerOpen = false
+    }
+
+    let lanes: RowLanes
+    let destinations: Destinations
+    var window: RequestWindow
+    var isPaused = false
+    /// Holds no secret and no payload.
+    private(set) var lastFailure: String?
+    /// The batches that wait for a retry.
+    private(set) var waiting = DeliverySet()
+
+    private let settings: WorkerSettings
+    private let ledger: RowLedger
+    private var random: RandomSource
+    private var spare: [Delivery] = []
+
+    init(_ settings: WorkerSettings, _ ledger: RowLedger, random: RandomSource) {
+        self.settings = settings
+        self.ledger = ledger
+        self.random = random
+        destinations = Destinations(settings)
+        lanes = RowLanes(settings, ledger, destinations)
+        window = RequestWindow(settings)
+    }
+
+    // MARK: Starting
+
+    /// It is in flight until ``complete(_:_:now:)``.
+    func next(_ now: Int64) -> Delivery? {
+        guard !isPaused, window.nextStart(now, discountsOverdue: destinations.areSeveral) <= now else { return nil }
+        while let destination = destinations.next(now, prefersFailing: window.hasRoomForFailing) {
+            // It gets another turn when one of its requests ends.
+            guard destination.inflight < (destinations.areShared ? window.limitPerDestination : window.limit) else {
+                continue
+            }
+            let delivery = nextDelivery(of: destinations.change(destination.key), now)
+            delivery.history.isForFailingDestination = destination.breaker.failures > 0
+            delivery.batch.attempt += 1
+            delivery.batch.startedAt = now
+            destinations.started(destination, now)
+            window.start(delivery, now)
+            count(delivery.rows) { [isRetry = delivery.batch.attempt > 1] counters in
+                counters.queuing -= 1
+                counters.inflight += 1
+                if isRetry { counters.retried += 1 }
+            }
+            return delivery
+        }
+        return nil
+    }
+
+    /// New rows and retries take turns as the breaker's probe, since the receiver may refuse one of them forever.
+    private func nextDelivery(of destination: Destination, _ now: Int64) -> Delivery {
+        let isProbe = !destination.breaker.isClosed
+        let prefersNew = isProbe && destination.hasProbedWithRetry && destinations.readyAt(destination) <= now
+        if !prefersNew, let retry = destination.dueRetry(now, settings) {
+            destination.hasProbedWithRetry = isProbe
+            stopWaiting(retry)
+            return retry
+        }
+        destination.hasProbedWithRetry = false
+        let delivery = spare.popLast() ?? Delivery()
+        lanes.fill(delivery, from: destination)
+        delivery.batch.attempt = delivery.rows[0].attempts
+        delivery.history.isSuspect = delivery.batch.attempt > 0
+        delivery.history.successes = destination.successes
+        return delivery
+    }
+
+    /// When ``next(_:)`` may have a result.
+    func nextStart(_ now: Int64) -> Int64 {
+        let turn = isPaused ? .max : destinations.nextTurn(now)
+        return turn == .max ? .max : max(turn, window.nextStart(now, discountsOverdue: destinations.areSeveral))
+    }
+
+    /// When the rate limit or a breaker stops holding back new rows; `.max` if neither does, or an answer decides.
+    func blockEnd(_ now: Int64) -> Int64 {
+        min(window.isRateLimited(now) ? window.rateLimitEnd : .max, destinations.blockedUntil(now) ?? .max)
+    }
+
+    /// When the next retry or probe is due; nil if none is scheduled.
+    func nextAttempt(_ now: Int64) -> Int64? {
+        guard !isPaused, !waiting.isEmpty || destinations.isBlocked(now), case let turn = destinations.nextTurn(now),
+            turn != .max
+        else { return nil }
+        return turn
+    }
+
+    /// Makes a batch that an earlier lease has sent due for a retry.
+    /// - Returns: false if its rows have to form new batches.
+    func restore(_ chunk: RowChunk, queuedAt: Int64, attempts: Int, savedKey: [UInt8]?) -> Bool {
+        let delivery = Delivery()
+        guard lanes.restore(chunk, queuedAt: queuedAt, into: delivery) else { return false }
+        delivery.batch.attempt = attempts
+        delivery.savedKey = savedKey
+        delivery.isSaved = savedKey != nil
+        wait(delivery, until: .min, isServerPaced: false)
+        return true
+    }
+
+    // MARK: Outcomes
+
+    func complete(_ batch: SinkBatch, _ outcome: WriteOutcome, now: Int64) -> Report {
+        guard let delivery = window.inflight[batch] else { preconditionFailure("A write completes once.") }
+        let destination = land(delivery)
+        var report = Report()
+        if outcome.delivered > 0, outcome.verdict != .delivered || outcome.refusal != nil,
+            outcome.delivered < batch.count || !outcome.except.isEmpty
+        {
+            endFirstRows(of: delivery, outcome)
+            if let refusal = outcome.refusal, !outcome.except.isEmpty {
+                report.failed = (outcome.except.count, refusal)
+            }
+        }
+        lastFailure = outcome.verdict.reason
+        switch outcome.verdict {
+        case .delivered:
+            destinations.succeeded(destination, now)
+            window.noteSuccess(of: batch, now)
+            if batch.attempt > 1 { count(delivery.rows) { $0.retriedSuccess += 1 } }
+            end(delivery, .delivered)
+        case .permanent(let reason):
+            destinations.succeeded(destination, now)
+            report.failed = ((report.failed?.rows ?? 0) + batch.count, reason)
+            fail(delivery, cause: nil)
+        case .obstructed(let reason):
+            destinations.succeeded(destination, now)
+            retry(delivery, reason, notBefore: 0, splits: false, now, &report)
+        case .retryable(let reason, _, _), .paused(let reason):
+            let (asked, splits) = noteFailure(of: delivery, at: destination, outcome.verdict, now, &report)
+            retry(delivery, reason, notBefore: asked, splits: splits, now, &report)
+        }
+        return report
+    }
+
+    /// The delivery is no longer in flight.
+    private func land(_ delivery: Delivery) -> Destination {
+        window.end(delivery)
+        count(delivery.rows) { counters in
+            counters.inflight -= 1
+            counters.queuing += 1
+        }
+        let destination = destinations.change(delivery.destination)
+        destination.inflight -= 1
+        return destination
+    }
+
+    /// - Returns: the time that the receiver has asked for, or 0; and whether to search the batch for a row at fault.
+    private func noteFailure(
+        of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
+    )
+        -> (notBefore: Int64, splits: Bool)
+    {
+        let batch = delivery.batch
+        let mayBeRows = verdict.fault != .overload && verdict.fault != .noConnection
+        let othersArrived =
+            exchange(&delivery.history.successes, with: destination.successes) != destination.successes
+            && batch.attempt > 1
+        if othersArrived, mayBeRows { delivery.history.ownFailures += 1 }
+        // Order may keep all other rows of its destination behind it.
+        let sinkWorks =
+            exchange(&delivery.history.sinkSuccesses, with: destinations.successes) != destinations.successes
+        if othersArrived && mayBeRows
+            || sinkWorks && batch.attempt > 1 && verdict.fault == .processing && destination.isIdle
+        {
+            delivery.history.strikes += 1
+        }
+        delivery.history.firstFailure = delivery.history.firstFailure ?? now
+        let isBlamed = mayBeRows && delivery.history.ownFailures >= 2
+        report.isOwnFault = othersArrived || isBlamed
+        var asked: Int64 = 0
+        if case .retryable(_, let after, let fault) = verdict {
+            if let after, settings.retry.respectsRetryAfter {
+                asked = now.addingSaturating(min(after, settings.retry.maxRetryAfter).nanoseconds)
+            }
+            if !report.isOwnFault, destinations.isSignOfLoad(failureOf: destination, now) {
+                window.noteFailure(of: batch, isThrottled: fault == .overload, now)
+            }
+        }
+        destinations.failed(destination, verdict, notBefore: asked, isOwn: report.isOwnFault, now)
+        report.isBreakerOpen = !destination.breaker.isClosed
+        let isSuspect =
+            mayBeRows && delivery.history.isSuspect || isBlamed || verdict.fault == .processing && batch.attempt >= 3
+        return (asked, isSuspect && batch.count > 1 && settings.batchesAreRequests)
+    }
+
+    private func retry(
+        _ delivery: Delivery, _ reason: String, notBefore: Int64, splits: Bool, _ now: Int64, _ report: inout Report
+    ) {
+        let batch = delivery.batch
+        let isSkipped =
+            delivery.history.isSkipped
+            || batch.count == 1 && delivery.history.strikes >= settings.retry.skipAfter ?? .max
+        guard !isSkipped, batch.attempt < settings.retry.maxAttempts ?? .max else {
+            report.failed = (
+                (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", at the last attempt")
+            )
+            return fail(delivery, cause: isSkipped ? Self.skippedCause : "max_attempts")
+        }
+        if splits { split(delivery) }
+        let delay = settings.retry.delay(afterAttempt: splits ? 1 : batch.attempt, using: &random)
+        wait(delivery, until: max(notBefore, now.addingSaturating(delay)), isServerPaced: notBefore > 0)
+    }
+
+    /// The second half goes back to its lanes, and forms a batch of its own.
+    private func split(_ delivery: Delivery) {
+        let first = Array(delivery.rows.prefix(delivery.rows.count / 2))
+        let second = delivery.rows.dropFirst(first.count).map { row in
+            QueuedRow(
+                frame: row.frame, queuedAt: row.queuedAt, destination: row.destination, attempts: delivery.batch.attempt
+            )
+        }
+        lanes.putBack(second)
+        lanes.release(second, except: first)
+        delivery.replaceRows(with: first)
+        delivery.history.isSuspect = true
+        delivery.history.ownFailures = 0
+        delivery.history.strikes = 0
+        delivery.isSaved = false
+    }
+
+    /// The rows at the beginning have their outcome, apart from some. The others stay a batch.
+    private func endFirstRows(of delivery: Delivery, _ outcome: WriteOutcome) {
+        var except = outcome.except[...]
+        var ended: [(row: QueuedRow, outcome: RowOutcome)] = []
+        var rest: [QueuedRow] = []
+        for (index, row) in delivery.rows.enumerated() {
+            let isExcepted = index == except.first
+            if isExcepted { except.removeFirst() }
+            if index >= outcome.delivered || isExcepted && outcome.refusal == nil {
+                rest.append(row)
+            } else {
+                ended.append((row, isExcepted ? .failed : .delivered))
+            }
+        }
+        lanes.release(ended.map(\.row), except: rest)
+        delivery.replaceRows(with: rest)
+        for (row, outcome) in ended {
+            if outcome == .failed { addDeadLetter(row.frame, cause: nil, of: delivery.batch) }
+            ledger.end(row.frame, outcome)
+            ledger.release(row.frame)
+        }
+    }
+
+    private func fail(_ delivery: Delivery, cause: String?) {
+        for row in delivery.rows { addDeadLetter(row.frame, cause: cause, of: delivery.batch) }
+        if delivery.batch.attempt > 1 { count(delivery.rows) { $0.retriedFailed += 1 } }
+        end(delivery, .failed)
+    }
+
+    /// - Parameter cause: nil for a refusal, which the attempt names.
+    func addDeadLetter(_ frame: RowFrame, cause: String?, of batch: SinkBatch?) {
+        let refusal = batch?.refusals[frame.id]
+        let attempt = refusal ?? batch?.lastAttempt
+        ledger.addDeadLetter(
+            frame, cause: refusal?.cause ?? cause ?? attempt?.cause ?? "refused",
+            reason: attempt?.verdict.reason ?? lastFailure ?? "it was not sent in time"
+        ) { row in
+            row.attempts = batch?.attempt ?? 0
+            row.lastAttempt = attempt
+        }
+    }
+
+    private func end(_ delivery: Delivery, _ outcome: RowOutcome) {
+        lanes.release(delivery.rows)
+        for row in delivery.rows {
+            ledger.end(row.frame, outcome)
+            ledger.release(row.frame)
+        }
+        if let key = delivery.savedKey { ledger.settled.batchKeys.append(key) }
+        delivery.reset()
+        if spare.count < 256 { spare.append(delivery) }
+    }
+
+    private func count(_ rows: [QueuedRow], _ body: (inout SinkCounters) -> Void) {
+        for row in rows { ledger.change(row.frame.use, body) }
+    }
+
+    // MARK: Waiting batches
+
+    static let skippedCause = "skipped"
+
+    private func wait(_ delivery: Delivery, until time: Int64, isServerPaced: Bool) {
+        delivery.retryAt = time
+        delivery.isServerPaced = isServerPaced
+        waiting.insert(delivery)
+        destinations.change(delivery.destination).addRetry(delivery)
+    }
+
+    private func stopWaiting(_ delivery: Delivery) {
+        waiting.remove(delivery)
+        destinations.change(delivery.destination).removeRetry(delivery)
+    }
+
+    func end(waiting delivery: Delivery, _ outcome: RowOutcome) {
+        stopWaiting(delivery)
+        end(delivery, outcome)
+    }
+
+    /// The batches that have been attempted and have no outcome, oldest first.
+    var attempted: [Delivery] { (waiting.all + window.inflight.all).sorted { $0.queuedAt < $1.queuedAt } }
+
+    /// Makes a failing batch dead letters; one in flight if that attempt fails too.
+    func skip(_ delivery: Delivery) {
+        guard waiting[delivery.batch] != nil else { return delivery.history.isSkipped = true }
+        stopWaiting(delivery)
+        fail(delivery, cause: Self.skippedCause)
+    }
+
+    /// Ends the scheduler, once no write is running. The caller takes over all frames.
+    func removeAll() -> (batches: [Delivery], rows: [QueuedRow]) {
+        let batches = attempted
+        for delivery in window.inflight.all { _ = land(delivery) }
+        waiting = DeliverySet()
+        return (batches, lanes.removeAll())
+    }
+}

@@ -1,0 +1,121 @@
+package import ConfigSchema
+package import RowQueue
+package import RuleEngine
+
+/// Which rows of a sink stay in order: at most one request of a key is in flight.
+package enum DeliveryOrder: Sendable {
+    case none
+    case client
+    case topic
+    /// By the rendered template.
+    case key(Template)
+    case total
+    /// By the row's target, such as its file.
+    case target
+
+    var hasKeys: Bool {
+        switch self {
+        case .none, .total: false
+        case .client, .topic, .key, .target: true
+        }
+    }
+
+    var isOrdered: Bool { if case .none = self { false } else { true } }
+}
+
+/// What happens to rows when the buffer is full.
+package enum FullPolicy: String, Sendable, CaseIterable {
+    case dropOldest = "drop_oldest"
+    case dropNewest = "drop_newest"
+    /// Publishers are paused until the buffer is four fifths full. At twice the limit the newest rows are dropped.
+    case block
+}
+
+package enum RetryJitter: String, Sendable, CaseIterable { case none, full, equal }
+
+package struct RetrySettings: Sendable {
+    package var initial: Duration = .seconds(1)
+    package var max: Duration = .seconds(300)
+    package var multiplier: Double = 2
+    package var jitter: RetryJitter = .full
+    /// Nil for no limit.
+    package var maxAttempts: Int?
+    /// A row becomes a dead letter when it has failed so often while its destination took other rows. Nil for never.
+    package var skipAfter: Int?
+    package var respectsRetryAfter = true
+    package var maxRetryAfter: Duration = .seconds(3600)
+
+    package init() {}
+
+    /// In nanoseconds.
+    func delay(afterAttempt attempt: Int, using random: inout RandomSource) -> Int64 {
+        var full = Double(initial.nanoseconds)
+        for _ in 1..<min(Swift.max(1, attempt), 64) { full *= multiplier }
+        full = min(full, Double(max.nanoseconds), 1e18)
+        switch jitter {
+        case .none: return Int64(full)
+        case .full: return Int64(Double.random(in: 0...1, using: &random) * full)
+        case .equal: return Int64(Double.random(in: 0.5...1, using: &random) * full)
+        }
+    }
+}
+
+/// After so many consecutive failures a destination gets no request for a while, and then a single one.
+package struct BreakerSettings: Sendable {
+    /// 0 disables it.
+    package var failures = 10
+    /// The longest delay. The first is that of the first retry, and each one doubles it.
+    package var openFor: Duration = .seconds(30)
+
+    package init() {}
+}
+
+package struct BatchSettings: Sendable {
+    package enum Format: String, Sendable, CaseIterable {
+        case jsonArray = "json_array"
+        case ndjson
+    }
+
+    package var maxMessages = 1
+    package var maxBytes = 1 << 20
+    /// How long a batch that is not full waits for more rows.
+    package var maxWait: Duration = .zero
+    package var format = Format.jsonArray
+    /// Whether requests have the form of a batch, even with a single row.
+    package var isJoined: Bool { maxMessages > 1 }
+
+    package init() {}
+}
+
+/// How a sink's rows are queued and retried, whatever its type.
+package struct WorkerSettings: Sendable {
+    /// Of all rows that are queued or in flight, on disk and in memory.
+    package var maxBytes = 1 << 30
+    /// Whether rows are in a log until they have their outcome.
+    package var isStored = false
+    /// For stored rows in a cluster.
+    package var replication = ReplicationPolicy.never
+    /// The bytes of stored rows that are in memory too.
+    package var memoryBytes = 64 << 20
+    package var onFull = FullPolicy.dropOldest
+    /// Nil for no limit.
+    package var maxAge: Duration? = .seconds(86_400)
+    package var order = DeliveryOrder.client
+    /// The maximum of concurrent requests. Below it, the limit adapts to the receiver.
+    package var inflightWindow = 100
+    package var rateLimit: Rate?
+    /// Whether a batch is one request: its rows have one destination, and it keeps its id across a restart.
+    package var batchesAreRequests = false
+    /// Whether rows that are refused, out of attempts or too old become dead letters.
+    package var keepsDeadLetters = false
+    /// Whether the rows in memory become dead letters when the action is removed.
+    package var storesRemovedRows = true
+    package var batch = BatchSettings()
+    package var retry = RetrySettings()
+    package var breaker = BreakerSettings()
+
+    package init() {}
+
+    package var replicates: Bool { isStored && replication != .never }
+    package var requiresReplication: Bool { isStored && replication == .always }
+}

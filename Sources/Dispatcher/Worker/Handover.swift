@@ -1,0 +1,76 @@
+/// Decides what a worker does between one version of its action and the next, or before it ends. Times are parameters.
+/// [ADR-0037]
+struct Handover {
+    enum Goal: Equatable {
+        case deliver
+        /// Deliver what there is without waiting, since it cannot be passed on as it is.
+        case flush(ignoresPause: Bool)
+        /// End the run and close the sink.
+        case leave
+    }
+
+    /// Asked only during a change.
+    struct Progress {
+        let hasStore: () -> Bool
+        let state: () -> (isEmpty: Bool, isStuck: Bool, isPaused: Bool, hasMemoryRows: Bool)
+    }
+
+    /// For rows that cannot be rendered again, such as a file's lines.
+    private static let editFlush: Int64 = 5 * .second
+    private static let removalFlush: Int64 = 30 * .second
+
+    /// When the change began.
+    private var since: Int64?
+    private var hasFlushed = false
+    private var quiescingSince: Int64?
+    /// When the goal changes by time alone.
+    private(set) var deadline = Int64.max
+
+    var isQuiescing: Bool { quiescingSince != nil }
+
+    mutating func goal(
+        for orders: WorkerControl.Orders, running version: SinkVersion, _ progress: @autoclosure () -> Progress,
+        _ now: Int64
+    ) -> Goal {
+        deadline = .max
+        guard orders.version !== version || orders.mode != .running || orders.stopAt != nil else {
+            since = nil
+            hasFlushed = false
+            return .deliver
+        }
+        guard !hasFlushed else { return .leave }
+        let progress = progress()
+        let state = progress.state()
+        let since = since ?? now
+        self.since = since
+        let isRowless = version.format.storage == .none
+        let isStopping = orders.stopAt != nil && orders.mode == .running && orders.version === version
+        let losesRows =
+            isStopping
+            ? state.hasMemoryRows
+            : orders.mode == .removed && !(version.settings.storesRemovedRows && progress.hasStore())
+        let time =
+            isStopping
+            ? .max
+            : orders.mode == .removed && (isRowless || losesRows) ? Self.removalFlush : isRowless ? Self.editFlush : 0
+        let end = min(since.addingSaturating(time), orders.stopAt ?? .max)
+        hasFlushed =
+            now >= end || state.isEmpty && (orders.isConfirmed || orders.stopAt != nil)
+            || !losesRows && (state.isStuck || state.isPaused)
+        guard !hasFlushed else { return .leave }
+        deadline = end
+        return .flush(ignoresPause: losesRows)
+    }
+
+    /// - Returns: when the writes that are still running are cancelled. A receiver that hangs may be the reason for an edit.
+    mutating func quiesce(
+        for orders: WorkerControl.Orders, running version: SinkVersion, isConnected: Bool, _ now: Int64
+    ) -> Int64 {
+        let since = quiescingSince ?? now
+        quiescingSince = since
+        let isPatient = isConnected && orders.version.destination == version.destination
+        return min(since + (isPatient ? 10 : 1) * .second, orders.stopAt ?? .max)
+    }
+
+    mutating func endQuiescing() { quiescingSince = nil }
+}

@@ -1,0 +1,134 @@
+package import Logging
+package import RowQueue
+
+/// Reports that a sink loses rows or pauses publishers: at once, and then at most every ten seconds. Times are parameters, in
+/// monotonic nanoseconds.
+package struct LossMonitor {
+    package struct Loss: Equatable {
+        var queueFull = 0
+        var expired = 0
+        /// Refused, out of attempts or skipped.
+        var failed = 0
+
+        package init(queueFull: Int = 0, expired: Int = 0, failed: Int = 0) {
+            self.queueFull = queueFull
+            self.expired = expired
+            self.failed = failed
+        }
+
+        var total: Int { queueFull + expired + failed }
+
+        static func += (sum: inout Loss, more: Loss) {
+            sum = Loss(
+                queueFull: sum.queueFull + more.queueFull, expired: sum.expired + more.expired,
+                failed: sum.failed + more.failed)
+        }
+    }
+
+    private static let reportInterval: Int64 = 10 * .second
+    /// The alarm ends so long after the last loss.
+    private static let quietPeriod: Int64 = 60 * .second
+    /// Publishers that wait for less are only slowed to the sink's pace, which is what `on_full: block` is for.
+    private static let holdDelay: Int64 = 5 * .second
+
+    /// Whether failed and expired rows become dead letters.
+    package var hasDeadLetters = false
+    private var lossProblem: QueueHealth.Problem?
+    private var holdProblem: QueueHealth.Problem?
+    private var total = Loss()
+    private var unreported = Loss()
+    private var lostAt: Int64 = 0
+    /// Why rows have last failed.
+    private var failure: String?
+    private var nextReport = Int64.min
+    private var heldSince: Int64 = 0
+    private var lastHeldAt: Int64 = 0
+
+    package init() {}
+
+    package var problems: [QueueHealth.Problem] { [lossProblem, holdProblem].compactMap { $0 } }
+    var isReportingLoss: Bool { lossProblem != nil }
+
+    package mutating func add(_ loss: Loss, reason: String? = nil, now: Int64) {
+        guard loss.total > 0 else { return }
+        total += loss
+        unreported += loss
+        lostAt = now
+        failure = reason ?? failure
+    }
+
+    /// - Parameters:
+    ///   - heldSince: since when publishers wait; 0 if they do not.
+    ///   - reason: why the receiver does not take rows, if it does not.
+    /// - Returns: whether ``problems`` has changed.
+    @discardableResult
+    package mutating func update(heldSince: Int64, reason: String?, now: Int64, _ logger: Logger) -> Bool {
+        if heldSince != 0 || self.heldSince != 0 { lastHeldAt = now }
+        self.heldSince = heldSince
+        guard now >= due ?? .max else { return false }
+        let known = problems
+        updateHold(reason, now, logger)
+        if unreported.total > 0 {
+            if now >= nextReport { report(reason, now, logger) }
+        } else if now >= lostAt + Self.quietPeriod {
+            lossProblem = nil
+            total = Loss()
+            failure = nil
+        }
+        return problems != known
+    }
+
+    /// When ``update(heldSince:reason:now:_:)`` has something to do.
+    package var due: Int64? {
+        let loss = unreported.total > 0 ? nextReport : lossProblem == nil ? .max : lostAt + Self.quietPeriod
+        let hold =
+            (holdProblem == nil) == (heldSince == 0) ? .max : (heldSince == 0 ? lastHeldAt : heldSince) + Self.holdDelay
+        return min(loss, hold) == .max ? nil : min(loss, hold)
+    }
+
+    /// Logs what has not been logged yet.
+    mutating func log(_ reason: String?, _ logger: Logger) {
+        func warn(_ count: Int, _ reason: String?, _ message: Logger.Message) {
+            guard count > 0 else { return }
+            var metadata: Logger.Metadata = ["sink.lost": "\(count)"]
+            metadata["sink.reason"] = reason.map { "\($0)" }
+            logger.warning(message, metadata: metadata)
+        }
+        let fate = hasDeadLetters ? "are dead letters" : "are lost"
+        warn(unreported.queueFull, reason, "The sink's buffer is full; rows were dropped and are lost.")
+        warn(unreported.expired, reason, "Rows are older than the buffer's max_age and \(fate).")
+        warn(unreported.failed, failure, "Rows have failed permanently and \(fate).")
+        unreported = Loss()
+    }
+
+    private mutating func report(_ reason: String?, _ now: Int64, _ logger: Logger) {
+        nextReport = now + Self.reportInterval
+        let parts = [
+            (total.queueFull, "since the buffer is full"), (total.expired, "older than max_age"),
+            (total.failed, "failed permanently"),
+        ]
+        let sum = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
+        let isLost = !hasDeadLetters || total.queueFull > 0
+        let hint = hasDeadLetters && total.total > total.queueFull ? "; see the dead letters: sluice ctl dlq list" : ""
+        lossProblem = QueueHealth.Problem(
+            kind: "rows_lost", flag: isLost ? "losing rows" : "losing rows to dead letters",
+            message: "rows \(isLost ? "are lost" : "failed"): \(sum)" + ((reason ?? failure).map { " (\($0))" } ?? "")
+                + hint)
+        log(reason, logger)
+    }
+
+    private mutating func updateHold(_ reason: String?, _ now: Int64, _ logger: Logger) {
+        if holdProblem != nil, heldSince == 0, now >= lastHeldAt + Self.holdDelay {
+            holdProblem = nil
+            logger.notice("The sink's buffer has room again; its publishers are resumed.")
+        } else if holdProblem == nil, heldSince != 0, now >= heldSince + Self.holdDelay {
+            holdProblem = QueueHealth.Problem(
+                kind: "publishers_held", flag: "holding publishers",
+                message: "the buffer is full: its publishers are paused until there is room"
+                    + (reason.map { " (\($0))" } ?? ""))
+            logger.warning(
+                "The sink's buffer is full; its publishers are paused until there is room, and their pings are not answered.",
+                metadata: reason.map { ["sink.reason": "\($0)"] } ?? [:])
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import Logging
+import RowQueue
+
+/// Derives a sink's connection state and its alarms from the outcomes of its writes. Times are parameters.
+struct ReceiverMonitor {
+    /// Consecutive failures of one kind.
+    private struct Streak {
+        private var count = 0
+        private var span: ClosedRange<Int64> = 0...0
+
+        mutating func add(_ now: Int64) {
+            span = (count == 0 ? now : span.lowerBound)...now
+            count += 1
+        }
+
+        func lasts(_ time: Int64) -> Bool { count >= 3 && span.upperBound - span.lowerBound >= time }
+    }
+
+    /// For so long after a success, the failure of one destination does not make the sink disconnected.
+    private static let successMemory: Int64 = 60 * .second
+
+    private(set) var connection = QueueHealth.Connection.connecting
+    /// Stuck rows and failing destinations.
+    private(set) var problems: [QueueHealth.Problem] = []
+    private var failures = Streak()
+    private var refusals = Streak()
+    private var silences = Streak()
+    private var succeededAt: Int64?
+
+    /// Another node may have a way to the receiver.
+    var isUnreachable: Bool { silences.lasts(3 * .second) }
+
+    /// Only a success still counts under the next lease.
+    var afterLease: ReceiverMonitor {
+        var next = ReceiverMonitor()
+        if connection == .connected { next.connection = .connected }
+        next.succeededAt = succeededAt
+        return next
+    }
+
+    mutating func note(
+        _ verdict: Verdict, _ report: DeliveryScheduler.Report, hasDestinations: Bool, _ now: Int64, _ logger: Logger
+    ) {
+        guard !report.isOwnFault else { return }
+        let isSilent = verdict.fault == .noConnection || verdict.fault == .noResponse
+        let othersWork =
+            hasDestinations && verdict.fault != .noConnection
+            && succeededAt.map { now - $0 < Self.successMemory } == true
+        if !isSilent { silences = Streak() } else if !othersWork { silences.add(now) }
+        switch verdict {
+        case .delivered, .obstructed:
+            failures = Streak()
+            refusals = Streak()
+            succeededAt = now
+            set(.connected, logger)
+        case .permanent(let reason):
+            failures = Streak()
+            refusals.add(now)
+            // The loss has its own log line.
+            if refusals.lasts(.second), !othersWork {
+                connection = .disconnected(reason: reason)
+            } else {
+                set(.connected, logger)
+            }
+        case .retryable(let reason, _, _), .paused(let reason):
+            failures.add(now)
+            if failures.lasts(0) || report.isBreakerOpen, !othersWork { set(.disconnected(reason: reason), logger) }
+        }
+    }
+
+    mutating func set(_ state: QueueHealth.Connection, _ logger: Logger) {
+        guard state != connection else { return }
+        if let reason = state.reason, connection.reason == nil {
+            logger.warning("The sink is disconnected; its rows are queued.", metadata: ["sink.reason": "\(reason)"])
+        } else if state == .connected, connection.reason != nil {
+            logger.notice("The sink is connected again.")
+        }
+        connection = state
+    }
+
+    /// Finds the rows and destinations that keep failing while the sink works.
+    mutating func review(_ scheduler: DeliveryScheduler?, sink: String, _ now: Int64, _ logger: Logger) {
+        var stuck: [Delivery] = []
+        var failing: [UInt64: Delivery] = [:]
+        for delivery in scheduler?.attempted ?? [] where connection.reason == nil {
+            guard let scheduler, let destination = scheduler.destinations.find(delivery.destination) else { continue }
+            if delivery.isStuck(now) {
+                stuck.append(delivery)
+            } else if scheduler.destinations.areSeveral, let since = destination.failure?.since,
+                !destination.breaker.isClosed || destination.breaker.failures >= 3 && now - since >= 5 * .second
+            {
+                failing[destination.key] = failing[destination.key] ?? delivery
+            }
+        }
+        let found = [Self.problem(stuck: stuck, sink), Self.problem(failing: Array(failing.values), sink)].compactMap {
+            $0
+        }
+        for problem in found where !problems.contains(where: { $0.kind == problem.kind }) {
+            logger.warning(
+                "Some rows keep failing while others are delivered.", metadata: ["sink.reason": "\(problem.message)"])
+        }
+        problems = found
+    }
+
+    private static func problem(stuck: [Delivery], _ sink: String) -> QueueHealth.Problem? {
+        guard let first = stuck.first else { return nil }
+        let more = stuck.count > 1 ? " and \(stuck.count - 1) more keep" : " keeps"
+        return QueueHealth.Problem(
+            kind: "row_stuck", flag: "stuck row",
+            message:
+                "the row with the webhook-id \(first.batch.id.text)\(more) failing (\(reason(of: first))) while others are "
+                + "delivered, and later rows of the same order key wait; fix the receiver, or run sluice ctl sinks skip '\(sink)'"
+        )
+    }
+
+    /// A URL may hold secrets and values of rows, so a request stands for its destination.
+    private static func problem(failing: [Delivery], _ sink: String) -> QueueHealth.Problem? {
+        guard let first = failing.min(by: { $0.queuedAt < $1.queuedAt }) else { return nil }
+        return QueueHealth.Problem(
+            kind: "destination_failing", flag: "failing destination",
+            message:
+                "\(failing.count) of its destinations \(failing.count == 1 ? "keeps" : "keep") failing (\(reason(of: first))) while "
+                + "others work; see the webhook-id \(first.batch.id.text) in sluice ctl sinks deliveries '\(sink)'")
+    }
+
+    private static func reason(of delivery: Delivery) -> String {
+        delivery.batch.lastAttempt?.verdict.reason ?? "no reason"
+    }
+}

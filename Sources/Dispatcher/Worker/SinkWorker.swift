@@ -1,0 +1,224 @@
+import Buffers
+import Logging
+import RowQueue
+import Storage
+
+/// Delivers one queue's rows, through all edits of its action and all changes of its lease. [ADR-0037]
+///
+/// `@unchecked Sendable`: it is confined to its loop's thread. Other threads use its ``WorkerControl``.
+final class SinkWorker: WriteObserver, @unchecked Sendable {
+    /// Has the loop run another round soon. Set by the loop.
+    var markReady: () -> Void = {}
+
+    private let control: WorkerControl
+    private let context: SinkContext
+    private let outlets: DeadLetterOutlets
+    private var version: SinkVersion
+    private var connection: SinkConnection
+    private var reporter: WorkerReporter
+    private var run: DeliveryRun?
+    private var handover = Handover()
+    private var round = SinkInbox.Round()
+    private var areMemoryRowsOlder = false
+    /// A write that completes at once needs no other round.
+    private var isWriting = false
+
+    private var inbox: SinkInbox { control.inbox }
+
+    init(_ control: WorkerControl, _ context: SinkContext, _ outlets: DeadLetterOutlets) {
+        self.control = control
+        self.context = context
+        self.outlets = outlets
+        version = control.orders.version
+        connection = SinkConnection(version, context, control)
+        reporter = WorkerReporter(control, version.definition, context.logger)
+    }
+
+    /// Runs one round.
+    /// - Returns: when the next is due; nil if the worker has ended.
+    func serve() -> Int64? {
+        inbox.beginRound()
+        let orders = control.takeOrders()
+        let clock = control.runtime.read()
+        let now = clock.uptimeNanoseconds
+        if run == nil, let feed = orders.feed {
+            run = DeliveryRun(version, feed, inbox, outlets, areMemoryRowsOlder: areMemoryRowsOlder)
+        }
+        let goal = handover.goal(for: orders, running: version, progress(orders), now)
+        if goal != .leave, let state = connection.openIfDue(now) { reporter.note(state) }
+        serveCalls(orders, now)
+        var deadline = handover.deadline
+        var sleep = SinkInbox.Sleep.suspended
+        if let run, goal != .leave, !run.lease.isRevoked, !handover.isQuiescing {
+            deadline = min(deadline, deliver(run, goal, orders, clock))
+            sleep = run.sleep(now)
+            // A flush may just have ended.
+            if goal != .deliver, handover.goal(for: orders, running: version, progress(orders), now) == .leave {
+                deadline = now
+            }
+        } else if let run {
+            deadline = quiesce(run, orders, now)
+        } else {
+            takeDrops(for: nil, now)
+            guard
+                control.awaitLease(
+                    for: goal == .leave ? nil : version, isSending: goal != .leave || orders.mode == .running)
+            else { return now }
+            if goal == .leave {
+                guard let next = leave(orders, now) else { return nil }
+                deadline = next
+            }
+        }
+        if goal != .leave { deadline = min(deadline, connection.tick(control.runtime.nanoseconds)) }
+        deadline = min(deadline, reporter.publish(run, probed: connection.probed, heldSince: round.congestedSince, now))
+        return deadline > now && inbox.prepareToSleep(sleep, isReportingDrops: reporter.isReportingLoss)
+            ? deadline : now
+    }
+
+    private func progress(_ orders: WorkerControl.Orders) -> Handover.Progress {
+        Handover.Progress(hasStore: { self.outlets.queues.local.isOpen }) { [self] in
+            let (hasRows, memoryRows) = inbox.withBuffer { [later = laterFormat(orders)] buffer in
+                (buffer.chunks.contains { $0.format !== later }, buffer.uses.total.inMemory)
+            }
+            let isFailing = reporter.connection.reason != nil || run?.scheduler.lastFailure != nil
+            return (
+                isEmpty: !hasRows && run?.isEmpty ?? (control.queue.localSize.rows == 0),
+                isStuck: run?.runningWrites ?? 0 == 0 && isFailing, isPaused: control.queue.isPaused,
+                hasMemoryRows: memoryRows > 0
+            )
+        }
+    }
+
+    /// Its rows wait for the next version.
+    private func laterFormat(_ orders: WorkerControl.Orders) -> RowFormat? {
+        orders.version === version ? nil : orders.version.format
+    }
+
+    private func serveCalls(_ orders: WorkerControl.Orders, _ now: Int64) {
+        for test in orders.tests { connection.send(test, observer: self) }
+        if orders.wantsProbe, reporter.connection == .connecting, run?.ledger.rows ?? 0 == 0 { connection.probe(now) }
+        for skip in orders.skips {
+            let skipped = run?.skip(skip.id, now: now) ?? []
+            reporter.noteFailed(skipped.reduce(0) { $0 + $1.rows }, "skipped by an operator", now)
+            run?.settle()
+            skip.answer.give(skipped.map(\.id))
+        }
+    }
+
+    // MARK: Delivering
+
+    /// - Returns: when the run wants its next round.
+    private func deliver(
+        _ run: DeliveryRun, _ goal: Handover.Goal, _ orders: WorkerControl.Orders, _ clock: ClockReading
+    ) -> Int64 {
+        var now = clock.uptimeNanoseconds
+        inbox.take(into: &round, takesRows: true, except: laterFormat(orders))
+        removeDrops(for: run, now)
+        run.router.canPublish = orders.stopAt == nil
+        let wasCaughtUp = run.backlog.isCaughtUp
+        run.take(&round, clock: clock)
+        if !wasCaughtUp, run.backlog.isCaughtUp { inbox.withBuffer { $0.endCatchUp(takenBytes: run.ledger.bytes) } }
+        // After the rows have been taken, since a pause applies to all rows that follow it in the log.
+        run.scheduler.isPaused = control.queue.isPaused && goal != .flush(ignoresPause: true)
+        if goal != .deliver { run.scheduler.destinations.flush(now) }
+        run.settle()
+        // A bounded share, so that a sink whose writes block takes new rows and orders.
+        let end = now + 100 * .millisecond
+        while let sink = connection.sink, now < end {
+            run.scheduler.window.sinkLimit = sink.maxInflight
+            guard let batch = run.nextBatch(now) else { break }
+            let writes = run.runningWrites
+            isWriting = true
+            sink.write(batch, completion: WriteCompletion(observer: self, batch: batch))
+            isWriting = false
+            guard run.runningWrites < writes else { continue }
+            now = control.runtime.nanoseconds
+            run.settle()
+            _ = reporter.publish(run, probed: nil, heldSince: round.congestedSince, now)
+        }
+        return run.finishRound(now, canSend: connection.sink != nil)
+    }
+
+    func finished(_ batch: SinkBatch, _ outcome: WriteOutcome) {
+        defer { if !isWriting { markReady() } }
+        guard !connection.finishTest(batch, outcome), let run else { return }
+        let now = control.runtime.nanoseconds
+        let report = run.scheduler.complete(batch, outcome, now: now)
+        reporter.note(outcome.verdict, report, hasDestinations: run.scheduler.destinations.areSeveral, now)
+    }
+
+    func startedFollowUp() { run?.scheduler.window.noteFollowUp(control.runtime.nanoseconds) }
+
+    private func takeDrops(for run: DeliveryRun?, _ now: Int64) {
+        inbox.take(into: &round, takesRows: false)
+        removeDrops(for: run, now)
+    }
+
+    /// Of the rows that the inbox has dropped.
+    private func removeDrops(for run: DeliveryRun?, _ now: Int64) {
+        if !round.settled.isEmpty { run?.lease.settle(round.settled) }
+        reporter.noteDropped(round.droppedFull, now)
+    }
+
+    // MARK: Changes
+
+    /// Ends the run when its writes have ended, or have had their time.
+    /// - Returns: when to be called again.
+    private func quiesce(_ run: DeliveryRun, _ orders: WorkerControl.Orders, _ now: Int64) -> Int64 {
+        inbox.withBuffer { $0.withdrawStored() }
+        takeDrops(for: run, now)
+        run.settle()
+        let end = handover.quiesce(for: orders, running: version, isConnected: reporter.connection == .connected, now)
+        guard run.runningWrites == 0 || now >= end else { return end }
+        if run.runningWrites > 0 { connection.close() }
+        let carried = run.end()
+        areMemoryRowsOlder = !version.settings.isStored && run.ledger.withdrawnRows == 0
+        reporter.end(run, now)
+        inbox.withBuffer { $0.prepend(carried) }
+        self.run = nil
+        handover.endQuiescing()
+        control.endLease()
+        return now
+    }
+
+    /// Takes the next version, or ends.
+    /// - Returns: when to be called again; nil if it has ended.
+    private func leave(_ orders: WorkerControl.Orders, _ now: Int64) -> Int64? {
+        connection.close()
+        if orders.version !== version || orders.mode != .running { reporter.begin(orders.version.definition) }
+        guard orders.version === version else {
+            version = orders.version
+            connection = SinkConnection(version, context, control)
+            handover = Handover()
+            return now
+        }
+        guard orders.stopAt != nil || orders.mode == .removed && orders.isConfirmed else { return .max }
+        if orders.mode == .removed, version.settings.storesRemovedRows { storeMemoryRows() }
+        let hasEnded = control.end {
+            inbox.withBuffer { buffer in
+                buffer.isClosed = true
+                buffer.removeRows { _ in .stopped }
+                return buffer.uses.total.droppedStopped
+            }
+        }
+        guard hasEnded else { return now }
+        reporter.finish(lost: control.lostRows ?? 0)
+        return nil
+    }
+
+    /// Writes a removed action's rows to the local log, where they are dead letters.
+    private func storeMemoryRows() {
+        while let (chunk, keys) = inbox.withBuffer({ buffer in buffer.takeFirst().map { ($0, buffer.uses.keys) } }) {
+            guard let format = chunk.format else { preconditionFailure("A chunk from the inbox has its format.") }
+            let writer = QueueWriter(control.queue, format: format.stored, policy: .never) { keys[$0] }
+            do throws(StorageError) {
+                _ = try control.queue.commitLocally { batch, begin throws(StorageError) in
+                    try chunk.buffer.forEachFrame { frame throws(StorageError) in
+                        try writer.store(frame, into: batch, begin: begin)
+                    }
+                }
+            } catch { reporter.noteError("its rows cannot be stored: \(error)") }
+            inbox.withBuffer { $0.endUnsent(chunk) }
+        }
+    }
+}

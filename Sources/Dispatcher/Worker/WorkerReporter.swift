@@ -1,0 +1,148 @@
+import Logging
+import RowQueue
+
+/// Publishes a worker's counters, state and problems, and writes its log lines. Confined to the worker's thread.
+struct WorkerReporter {
+    /// Of what takes a pass over the rows in memory.
+    private static let reviewInterval: Int64 = 250 * .millisecond
+
+    private let control: WorkerControl
+    private var logger: Logger
+    private var sinkID = ""
+    private var receiver = ReceiverMonitor()
+    private var losses = LossMonitor()
+    private var report = WorkerControl.Report()
+    private var lastFailure: String?
+    private var nextReview: Int64 = 0
+    private var noChunks: [RowChunk] = []
+
+    init(_ control: WorkerControl, _ definition: SinkDefinition, _ logger: Logger) {
+        self.control = control
+        self.logger = logger
+        begin(definition)
+    }
+
+    var connection: QueueHealth.Connection { receiver.connection }
+    var isReportingLoss: Bool { losses.isReportingLoss }
+
+    /// What the last version's receiver did says nothing about the next one's.
+    mutating func begin(_ definition: SinkDefinition) {
+        sinkID = definition.id
+        logger[metadataKey: "sink.name"] = "\(sinkID)"
+        receiver = ReceiverMonitor()
+        report.health.problems = losses.problems
+        losses.hasDeadLetters = definition.hasDeadLetters
+    }
+
+    mutating func note(_ state: QueueHealth.Connection) { receiver.set(state, logger) }
+
+    mutating func note(_ verdict: Verdict, _ outcome: DeliveryScheduler.Report, hasDestinations: Bool, _ now: Int64) {
+        receiver.note(verdict, outcome, hasDestinations: hasDestinations, now, logger)
+        lastFailure = verdict.reason
+        if let (rows, reason) = outcome.failed { noteFailed(rows, reason, now) }
+        if let reason = verdict.reason { report.lastError = (reason, now) }
+    }
+
+    mutating func noteFailed(_ rows: Int, _ reason: String, _ now: Int64) {
+        losses.add(.init(failed: rows), reason: reason, now: now)
+        nextReview = min(nextReview, now + Self.reviewInterval)
+    }
+
+    mutating func noteDropped(_ rows: Int, _ now: Int64) { losses.add(.init(queueFull: rows), now: now) }
+
+    mutating func noteError(_ text: String) { lastFailure = text }
+
+    /// - Returns: when to be called again.
+    mutating func publish(_ run: DeliveryRun?, probed: QueueHealth.Connection?, heldSince: Int64, _ now: Int64) -> Int64
+    {
+        if let run { collect(run, now) }
+        var hasNewProblems = losses.update(
+            heldSince: heldSince, reason: lastFailure ?? connection.reason, now: now, logger)
+        let isIdle = run?.ledger.rows ?? 0 == 0
+        let reviews = isIdle ? report.oldest != nil || !receiver.problems.isEmpty : now >= nextReview
+        if reviews {
+            review(run, now)
+            hasNewProblems = true
+        } else if report.oldest == nil, !isIdle {
+            report.oldest = now
+        }
+        if hasNewProblems { report.health.problems = losses.problems + receiver.problems }
+        report.probed = probed
+        report.isCaughtUp = run?.backlog.isCaughtUp ?? false
+        report.concurrencyLimit = run?.scheduler.window.limit ?? report.concurrencyLimit
+        report.nextAttempt = run?.scheduler.nextAttempt(now)
+        report.health.connection = connection
+        report.health.limiter = run?.limiter(now)
+        report.health.isUnreachable = receiver.isUnreachable
+        report.health.isFull = heldSince != 0
+        // Before the counters, so that those who see them see the state too.
+        control.publish(report)
+        if let run {
+            control.inbox.publish(run.ledger, spent: &run.backlog.spent, now: now)
+        } else {
+            control.inbox.publish(nil, spent: &noChunks, now: now)
+        }
+        // A row becomes stuck, and a destination failing, by time alone.
+        let review =
+            isIdle ? .max : !reviews ? nextReview : run?.scheduler.waiting.isEmpty == false ? now + .second : .max
+        return min(losses.due ?? .max, review)
+    }
+
+    private mutating func collect(_ run: DeliveryRun, _ now: Int64) {
+        losses.add(
+            .init(
+                queueFull: exchange(&run.ledger.droppedFull, with: 0), expired: exchange(&run.ledger.expired, with: 0)),
+            now: now)
+        if let (rows, reason) = run.backlog.failures.take() {
+            noteFailed(rows, reason, now)
+            report.lastError = (reason, now)
+        }
+        if let error = run.readError.take() {
+            logger.warning(
+                "Queued rows cannot be read from the disk; the read is repeated.", metadata: ["sink.reason": "\(error)"]
+            )
+            report.lastError = ("queued rows cannot be read: \(error)", now)
+        }
+        report.sharedRowsAt = run.sharedRowsAt
+    }
+
+    private mutating func review(_ run: DeliveryRun?, _ now: Int64) {
+        guard let run, run.ledger.rows > 0 else {
+            report.oldest = nil
+            if !receiver.problems.isEmpty { receiver.review(nil, sink: sinkID, now, logger) }
+            return
+        }
+        nextReview = now + Self.reviewInterval
+        let scheduler = run.scheduler
+        let batches = (scheduler.waiting.all + scheduler.window.inflight.all).lazy.map(\.queuedAt).min()
+        report.oldest =
+            [batches, scheduler.lanes.oldest()?.oldest, run.backlog.oldest].compactMap { $0 }.min() ?? report.oldest
+            ?? now
+        if !scheduler.waiting.isEmpty || !receiver.problems.isEmpty {
+            receiver.review(scheduler, sink: sinkID, now, logger)
+        }
+    }
+
+    /// The rows of the run may go to another node, which finds out about the receiver for itself.
+    mutating func end(_ run: DeliveryRun, _ now: Int64) {
+        collect(run, now)
+        control.inbox.publish(run.ledger, spent: &noChunks, now: now)
+        receiver = receiver.afterLease
+        report.health.problems = losses.problems
+    }
+
+    mutating func finish(lost: Int) {
+        losses.log(lastFailure, logger)
+        if case let rows = control.queue.localSize.rows, rows > 0 {
+            logger.notice(
+                control.queue.isRemoved
+                    ? "The action was removed; its queued rows are dead letters."
+                    : "Undelivered rows stay on disk for the node's next start.",
+                metadata: ["sink.records": "\(rows)"])
+        }
+        guard lost > 0 else { return }
+        logger.error(
+            "Rows in memory were not delivered before the sink stopped, and are lost.",
+            metadata: ["sink.lost": "\(lost)", "sink.reason": "\(lastFailure ?? "timeout")"])
+    }
+}

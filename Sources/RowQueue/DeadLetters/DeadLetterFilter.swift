@@ -1,0 +1,31 @@
+import Buffers
+
+/// Selects dead letters. An empty filter selects all.
+package struct DeadLetterFilter: Sendable {
+    /// The ids of actions.
+    package var sinks: Set<String>?
+    /// A part of the cause, in any letter case.
+    package var cause: String?
+    /// The whole cause.
+    package var exactCause: String?
+    /// A number, a `webhook-id` or a message id.
+    package var id: String?
+    /// Milliseconds since 1970.
+    package var since = Int64.min
+    package var until = Int64.max
+    /// Leaves out the node's own dead letters.
+    package var isReplicatedOnly = false
+
+    package init() {}
+
+    func matches(sink: String, cause found: String, time: Int64) -> Bool {
+        time >= since && time <= until && sinks?.contains(sink) != false && exactCause ?? found == found
+            && cause.map { found.lowercased().hasSubstring($0.lowercased()) } != false
+    }
+
+    func matches(_ letter: DeadLetter) -> Bool {
+        guard matches(sink: letter.sink, cause: letter.cause, time: letter.time) else { return false }
+        guard let id = id?.lowercased() else { return true }
+        return id == "\(letter.number)" || id == letter.deliveryID || id == letter.messageID?.lowercased()
+    }
+}

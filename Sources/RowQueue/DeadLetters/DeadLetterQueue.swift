@@ -1,0 +1,248 @@
+import Buffers
+import Storage
+import Synchronization
+
+/// The node's dead letters, and on the leader those of replicated rows. Each log's queue of them is oldest first, and bounded
+/// by age and bytes. The rows of removed actions are outside these bounds. Any thread except a shard's. [ADR-0023]
+package final class DeadLetterQueue: Sendable {
+    /// Dead letters that were lost since the node started.
+    package struct Losses: Sendable, Equatable {
+        package var expired = 0
+        package var overLimit = 0
+        /// The WAL refused them, or they were damaged on disk.
+        package var unstored = 0
+    }
+
+    private struct State {
+        var limits: (maxAge: Int64, maxBytes: Int) = (7 * 86_400, 1 << 30)
+        var observer: @Sendable (Losses?) -> Void = { _ in }
+        var losses = Losses()
+        /// Monotonic milliseconds of the last loss, while it is being reported.
+        var lostAt: Int64?
+        var nextCheck: Int64 = 0
+    }
+
+    /// Milliseconds without a loss after which the observer is told that it is over.
+    private static let quietPeriod: Int64 = 600_000
+
+    private let logs: RowLogs
+    private let contents: @Sendable (_ isShared: Bool) -> LogContents?
+    private let state = Mutex(State())
+    /// By the id of the log's queue.
+    private let indexes = Mutex<[[UInt64]: DeadLetterIndex]>([:])
+    /// The shared log still shows dead letters whose removal has been submitted.
+    private let isTrimming = Atomic(false)
+
+    /// - Parameter contents: nil for the shared log unless this node leads.
+    init(_ logs: RowLogs, contents: @escaping @Sendable (_ isShared: Bool) -> LogContents?) {
+        self.logs = logs
+        self.contents = contents
+    }
+
+    /// - Parameter observer: gets the totals when they rise, and nil once they have stopped rising.
+    package func limit(maxAge: Duration, maxBytes: Int, observer: @escaping @Sendable (Losses?) -> Void) {
+        state.withLock { state in
+            state.limits = (maxAge.components.seconds, maxBytes)
+            state.observer = observer
+        }
+    }
+
+    private var sources: [DeadLetterSource] {
+        [false, true].compactMap { isShared in
+            contents(isShared).map { DeadLetterSource(logs.log(isShared: isShared), $0) }
+        }
+    }
+
+    /// Whether this node answers for the dead letters of replicated rows.
+    package var hasShared: Bool { contents(true) != nil }
+
+    package var losses: Losses { state.withLock { $0.losses } }
+
+    package var size: (count: Int, bytes: Int) {
+        enforceLimits()
+        return sources.flatMap(\.sizes).reduce((0, 0)) { ($0.0 + $1.count, $0.1 + $1.bytes) }
+    }
+
+    /// Those that no other node has.
+    package var ownCount: Int { sources.filter { !$0.log.isShared }.flatMap(\.sizes).reduce(0) { $0 + $1.count } }
+
+    /// By action id. A call reads new dead letters for at most half a second, so after a restart with a long queue the counts
+    /// take several calls to be complete.
+    /// - Parameter includesRemoved: whether those of removed actions count, whose ids other actions may have.
+    package func countsBySink(includesRemoved: Bool = false) throws(SinkFailure) -> [String: Int] {
+        enforceLimits()
+        let deadline = logs.runtime.now + 500
+        var sum: [String: Int] = [:]
+        for source in sources {
+            if includesRemoved { sum.merge(source.contents.parkedRows(in: source.log), uniquingKeysWith: +) }
+            for (owner, count) in try counts(in: source, until: deadline) {
+                let entry = source.entry(key: owner.key, sink: owner.sink)
+                guard includesRemoved || entry.map({ $0.removedAt == nil }) == true else { continue }
+                sum[entry.map(source.contents.catalog.shownID) ?? owner.sink, default: 0] += count
+            }
+        }
+        return sum
+    }
+
+    private func counts(in source: DeadLetterSource, until deadline: Int64) throws(SinkFailure) -> [DeadLetterIndex
+        .Owner: Int]
+    {
+        guard let id = source.log.queueID(named: ReservedQueue.deadLetters) else { return [:] }
+        defer { countDamaged(in: source) }
+        return try indexes.withLock { indexes throws(SinkFailure) in
+            let name = [source.log.isShared ? logs.shared.clusterID | 1 : 0, id]
+            var index = indexes.removeValue(forKey: name) ?? DeadLetterIndex()
+            defer { indexes[name] = index }
+            let hasNew = source.log.withQueue(named: ReservedQueue.deadLetters) {
+                $0.firstPosition(of: $1, from: index.end)
+            }
+            if case .some(.some) = hasNew {
+                _ = try source.forEachStored(from: index.end) { page in
+                    for letter in page { index.add(letter, at: letter.place.position) }
+                    return logs.runtime.now < deadline
+                }
+            }
+            let counts = source.log.withQueue(named: ReservedQueue.deadLetters) { store, queue in
+                index.count { visit in store.forEachNote(in: queue) { position, _ in visit(position) } }
+            }
+            return counts ?? [:]
+        }
+    }
+
+    /// The removed actions that this node knows of.
+    package var removedActions: [(id: String, name: String?)] {
+        sources.map(\.contents.catalog).flatMap { catalog in
+            catalog.entries.filter { $0.removedAt != nil }.map { (catalog.shownID(of: $0), $0.action.name) }
+        }
+    }
+
+    /// Stores the dead letters of local rows. It must precede the rows' removal.
+    package func add(_ letters: [DeadLetter]) {
+        guard !letters.isEmpty else { return }
+        let batch = RowLogBatch()
+        for letter in letters { letter.append(to: batch) }
+        let outcome = CommitOutcome()
+        logs.local.submit(batch, completion: outcome.finish)
+        enforceLimits(unstored: outcome.isCommitted == true ? 0 : letters.count)
+    }
+
+    /// Calls `body` with the matching dead letters that exist at the time of the call, a page at a time. Those of one action
+    /// come in their order, and a page is of one log.
+    /// - Parameter body: returns false to stop.
+    package func forEachPage(
+        matching filter: DeadLetterFilter, _ body: ([DeadLetter]) throws(SinkFailure) -> Bool
+    ) throws(SinkFailure) {
+        enforceLimits()
+        for source in sources where source.log.isShared || !filter.isReplicatedOnly {
+            defer { countDamaged(in: source) }
+            let catalog = source.contents.catalog
+            var owners: [DeadLetterIndex.Owner: (sink: String, isOrphan: Bool)] = [:]
+            func visit(_ page: [DeadLetter]) throws(SinkFailure) -> Bool {
+                let matching = page.map { stored in
+                    let owner = DeadLetterIndex.Owner(key: stored.key, sink: stored.sink)
+                    let known =
+                        owners[owner] ?? source.entry(key: owner.key, sink: owner.sink).map {
+                            (catalog.shownID(of: $0), $0.removedAt != nil)
+                        } ?? (owner.sink, true)
+                    owners[owner] = known
+                    var letter = stored
+                    letter.sink = known.sink
+                    letter.isOrphan = known.isOrphan
+                    return letter
+                }.filter(filter.matches)
+                return matching.isEmpty ? true : try body(matching)
+            }
+            guard try source.forEachStored(visit) else { return }
+            for (entry, _, _) in source.contents.parked(in: source.log)
+            where filter.matches(
+                sink: catalog.shownID(of: entry), cause: DeadLetter.removedCause, time: entry.removedAt ?? 0)
+            {
+                guard try source.forEachParked(of: entry, visit) else { return }
+            }
+        }
+    }
+
+    /// Blocks until they are removed.
+    /// - Parameters:
+    ///   - letters: of one log.
+    ///   - batch: commands for that log, which are committed together with the removal.
+    package func remove(_ letters: [DeadLetter], in batch: RowLogBatch = RowLogBatch()) throws(SinkFailure) {
+        guard let isShared = letters.first?.isShared else { return }
+        guard !isShared || hasShared else { throw DeadLetterSource.closed }
+        for place in letters.map(\.place) { batch.remove(place.position..<place.position + 1, from: place.queue) }
+        defer { logs.signal.noteChange() }
+        try logs.log(isShared: isShared).commit(batch, on: logs.runtime)
+    }
+
+    // MARK: Limits
+
+    private func countDamaged(in source: DeadLetterSource) {
+        if !source.reader.lost.isEmpty { enforceLimits(unstored: source.reader.removeLost()) }
+    }
+
+    /// - Returns: milliseconds until it is due again.
+    func enforceLimitsIfDue() -> Int64 {
+        let now = logs.runtime.now
+        let (isDue, next) = state.withLock { state in
+            let isDue = now >= state.nextCheck
+            let longest: Int64 = logs.shared.isLeading && logs.shared.conditions.contains(.replicated) ? 1 : 60
+            if isDue { state.nextCheck = now + 1000 * min(longest, max(1, state.limits.maxAge / 2)) }
+            return (isDue, state.nextCheck)
+        }
+        if isDue { enforceLimits() }
+        return next - now
+    }
+
+    /// Applies the limits and reports losses.
+    private func enforceLimits(unstored: Int = 0) {
+        let clock = logs.runtime.read()
+        state.withLock { state in
+            let known = state.losses
+            let limits = state.limits
+            state.losses.unstored += unstored
+            for log in logs.shared.isLeading ? [logs.local, logs.shared] : [logs.local] as [any RowLog] {
+                state.losses.expired += trim(log) {
+                    Self.expired(before: clock.wall / 1000 - limits.maxAge, in: $0, $1)
+                }
+                state.losses.overLimit += trim(log) { $0.surplus(of: $1, limit: limits.maxBytes) }
+            }
+            if state.losses != known {
+                state.lostAt = clock.now
+                state.observer(state.losses)
+            } else if let lostAt = state.lostAt, clock.now - lostAt > Self.quietPeriod {
+                state.lostAt = nil
+                state.observer(nil)
+            }
+        }
+    }
+
+    private typealias Oldest = (positions: Range<UInt64>, messages: Int)
+
+    /// - Returns: the number of removed dead letters.
+    private func trim(_ log: any RowLog, _ select: (DurableStore, StoredQueue) -> Oldest?) -> Int {
+        guard !log.isShared || !isTrimming.load(ordering: .acquiring),
+            let id = log.queueID(named: ReservedQueue.deadLetters),
+            case let oldest?? = log.withQueue(named: ReservedQueue.deadLetters, select)
+        else { return 0 }
+        let batch = RowLogBatch()
+        batch.remove(oldest.positions, from: id)
+        let outcome = CommitOutcome()
+        if log.isShared { isTrimming.store(true, ordering: .releasing) }
+        log.submit(batch) { [self, isShared = log.isShared] isCommitted in
+            outcome.finish(isCommitted)
+            if isShared { isTrimming.store(false, ordering: .releasing) }
+        }
+        // A failed disk has raised its own alarm.
+        return outcome.isCommitted == false ? 0 : oldest.messages
+    }
+
+    private static func expired(before oldest: Int64, in store: DurableStore, _ queue: StoredQueue) -> Oldest? {
+        var expired: Oldest?
+        store.forEachNote(in: queue) { position, seconds in
+            guard Int64(seconds) < oldest else { return false }
+            expired = ((expired?.positions.lowerBound ?? position)..<position + 1, (expired?.messages ?? 0) + 1)
+            return true
+        }
+        return expired
+    }
+}

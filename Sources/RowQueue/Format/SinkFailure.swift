@@ -1,0 +1,17 @@
+import Glibc
+
+/// Why a sink or its queue cannot do what was asked.
+package struct SinkFailure: Error, Sendable, Equatable {
+    package let reason: String
+
+    package init(_ reason: String) { self.reason = reason }
+
+    package static func noThread(_ code: Int32) -> SinkFailure { SinkFailure("no thread: \(errorText(code))") }
+}
+
+/// The system's text for an error number.
+package func errorText(_ number: Int32) -> String {
+    var text = [CChar](repeating: 0, count: 128)
+    guard strerror_r(number, &text, text.count) == 0 else { return "error \(number)" }
+    return text.withUnsafeBufferPointer { $0.baseAddress.map { String(cString: $0) } ?? "" }
+}

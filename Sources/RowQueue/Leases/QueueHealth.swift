@@ -1,0 +1,79 @@
+import Buffers
+
+/// How a queue's deliveries are going, as its worker sees it.
+package struct QueueHealth: Sendable, Equatable {
+    package enum Connection: Sendable, Equatable {
+        case connecting
+        case connected
+        case disconnected(reason: String)
+        case stopped
+
+        package var name: String {
+            switch self {
+            case .connecting: "connecting"
+            case .connected: "connected"
+            case .disconnected: "disconnected"
+            case .stopped: "stopped"
+            }
+        }
+
+        package var reason: String? { if case .disconnected(let reason) = self { reason } else { nil } }
+    }
+
+    /// What raises an alarm.
+    package struct Problem: Sendable, Hashable {
+        /// The alarm's name begins with it.
+        package let kind: String
+        /// A few words, for lists.
+        package let flag: String
+        package let message: String
+
+        package init(kind: String, flag: String, message: String) {
+            self.kind = kind
+            self.flag = flag
+            self.message = message
+        }
+    }
+
+    /// What keeps queued rows from being sent faster.
+    package enum Limiter: String, Sendable {
+        case order, receiver, breaker, pause
+        case rateLimit = "rate_limit"
+    }
+
+    package var connection = Connection.connecting
+    package var problems: [Problem] = []
+    package var limiter: Limiter?
+    /// The rows that the worker has, on disk and in memory, and those of them that no log has.
+    package var bytes = 0
+    package var memoryRows = 0
+    /// In whole seconds.
+    package var oldestAge: Int?
+    /// `on_full: block` asks publishers to wait.
+    package var isFull = false
+    /// Its requests get no response.
+    package var isUnreachable = false
+    /// It has had rows in the last minute.
+    package var isBusy = false
+
+    package init() {}
+
+    func append(to buffer: OutputBuffer) {
+        for text in [connection.name, connection.reason ?? "", limiter?.rawValue ?? ""] { buffer.append(counted: text) }
+        buffer.append(list: problems) { for text in [$0.kind, $0.flag, $0.message] { buffer.append(counted: text) } }
+        for number in [bytes, oldestAge ?? -1] { buffer.append(littleEndian: Int64(number)) }
+        for flag in [isFull, isUnreachable, isBusy] { buffer.append(flag: flag) }
+    }
+
+    init(_ input: inout StoredReader) {
+        let state = input.text()
+        let reason = input.text()
+        connection = [.connected, .disconnected(reason: reason), .stopped].first { $0.name == state } ?? .connecting
+        limiter = Limiter(rawValue: input.text())
+        problems = input.list { Problem(kind: $0.text(), flag: $0.text(), message: $0.text()) }
+        bytes = input.integer()
+        let age = input.integer(Int.self)
+        oldestAge = age < 0 ? nil : age
+        for flag in [\Self.isFull, \.isUnreachable, \.isBusy] { self[keyPath: flag] = input.flag() }
+    }
+}

@@ -1,0 +1,250 @@
+package import Buffers
+package import Storage
+import Synchronization
+
+/// What a node knows of a queue's rows elsewhere.
+package struct QueueView: Sendable, Equatable {
+    /// The core that sends the replicated rows.
+    package var sender: String?
+    /// The sender's, if it is another node.
+    package var remote: QueueHealth?
+    /// Nil if the action has no part in a shared log, or no core can be asked.
+    package var sharedRows: Int?
+    package var sharedBytes = 0
+    /// The rows that only other nodes have.
+    package var peerRows = 0
+    /// On the leader, the replicated rows if no core can send them.
+    package var unattendedRows = 0
+}
+
+/// The rows of one action, through all its edits, on this node and in the cluster. Any thread. [ADR-0037]
+package final class ActionQueue: Sendable {
+    struct Binding: Equatable {
+        var entry: QueueCatalog.Entry
+        var clusterID: UInt64 = 0
+        /// Of the local streams that are created from here on.
+        var localRank: UInt64 = 1
+
+        var localStream: StreamName { StreamName(scope: entry.key, rank: localRank, action: entry.action.id) }
+        var sharedStream: StreamName { entry.action.stream(in: clusterID) }
+    }
+
+    struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        /// It may have rows in the local log, which new rows must not overtake.
+        static let hasLocalRows = Flags(rawValue: 1 << 0)
+        static let paused = Flags(rawValue: 1 << 1)
+        /// The sender's buffer is full.
+        static let fullElsewhere = Flags(rawValue: 1 << 2)
+        /// The move of the local rows ends only if publishers wait a moment.
+        static let awaitsMove = Flags(rawValue: 1 << 3)
+        static let moveStalled = Flags(rawValue: 1 << 4)
+        /// No core can send its replicated rows, and they fill its buffer.
+        static let unattended = Flags(rawValue: 1 << 5)
+        /// The shared log has rows that new rows must not overtake, even if only one core is left.
+        static let hasSharedRows = Flags(rawValue: 1 << 6)
+    }
+
+    private struct State {
+        var binding: Binding
+        var reader: (any QueueReader)?
+        var view = QueueView()
+        /// A ``RowPlace`` has an index, from 1 on.
+        var streams: [RowStream] = []
+        var indexes: [[UInt64]: Int] = [:]
+        /// Writers between their choice of the local log and their commit, and how often one has chosen it.
+        var localWriters = 0
+        var localWrites = 0
+        var pendingPauses = 0
+    }
+
+    let logs: RowLogs
+    private let state: Mutex<State>
+    private let rawFlags = Atomic<UInt8>(0)
+    private let changes = Atomic(0)
+
+    init(_ binding: Binding, logs: RowLogs) {
+        self.logs = logs
+        state = Mutex(State(binding: binding))
+        bind(binding)
+    }
+
+    // MARK: Identity
+
+    var binding: Binding { state.withLock { $0.binding } }
+    /// Rises when ``binding`` changes.
+    var version: Int { changes.load(ordering: .acquiring) }
+    package var action: ActionIdentity { binding.entry.action }
+    package var isRemoved: Bool { binding.entry.removedAt != nil }
+
+    /// What a record of the node's WAL may call it: by its key, or as versions up to 0.2 did.
+    package var storedNames: [String] {
+        let entry = binding.entry
+        return ["#\(entry.key)"] + (entry.releasedID.map { [$0] } ?? [])
+    }
+
+    func bind(_ binding: Binding) {
+        state.withLock { state in
+            state.binding = binding
+            set(.paused, binding.entry.isPaused == true)
+            if logs.streams.streams(of: binding.entry.key).size(in: logs.local).rows > 0 { set(.hasLocalRows, true) }
+        }
+        changes.wrappingAdd(1, ordering: .releasing)
+    }
+
+    // MARK: The worker
+
+    var reader: (any QueueReader)? { state.withLock { $0.reader } }
+
+    package func attach(_ reader: any QueueReader) {
+        state.withLock { $0.reader = reader }
+        noteChange()
+    }
+
+    package func detach(_ reader: any QueueReader) {
+        state.withLock { if $0.reader === reader { $0.reader = nil } }
+        noteChange()
+    }
+
+    /// The reader's readiness or health has changed.
+    package func noteChange() { logs.signal.noteChange() }
+
+    /// Has ``QueueReader/pump()`` called.
+    package func requestPump() { logs.signal.noteRequest(of: ObjectIdentifier(self)) }
+
+    // MARK: State
+
+    var flags: Flags { Flags(rawValue: rawFlags.load(ordering: .acquiring)) }
+
+    func set(_ flag: Flags, _ isSet: Bool) {
+        if isSet {
+            rawFlags.bitwiseOr(flag.rawValue, ordering: .acquiringAndReleasing)
+        } else {
+            rawFlags.bitwiseAnd(~flag.rawValue, ordering: .acquiringAndReleasing)
+        }
+    }
+
+    package internal(set) var view: QueueView {
+        get { state.withLock { $0.view } }
+        set { state.withLock { $0.view = newValue } }
+    }
+
+    /// Whether the cluster has two or more cores.
+    package var isReplicated: Bool { logs.shared.conditions.contains(.replicated) }
+    package var isPaused: Bool { flags.contains(.paused) }
+    package var isFullElsewhere: Bool { flags.contains(.fullElsewhere) }
+
+    /// The rows in the node's own WAL.
+    package var localSize: (rows: Int, bytes: Int) { logs.streams.streams(of: binding.entry.key).size(in: logs.local) }
+
+    /// The rows that no other node has.
+    package var ownRows: Int { localSize.rows + (reader?.health.memoryRows ?? 0) }
+
+    /// Those of all nodes.
+    package var clusterRows: Int { ownRows + (view.sharedRows ?? 0) + view.peerRows }
+
+    var hasPendingPause: Bool { state.withLock { $0.pendingPauses > 0 } }
+
+    func countPendingPause(_ change: Int) { state.withLock { $0.pendingPauses += change } }
+
+    /// Sets the pause in the shared catalog, and in the form of version 0.2 while such a node may lead.
+    @discardableResult
+    func submitPause(_ isPaused: Bool) -> CommitOutcome {
+        let binding = binding
+        let batch = RowLogBatch()
+        ControlRecord.pause(binding.sharedStream, isPaused).append(to: batch)
+        if !logs.shared.conditions.contains(.hasLeases) {
+            for key in [ReleasedKey.pause, ReleasedKey.followedPause].map({ $0 + binding.entry.action.id.utf8 }) {
+                if isPaused { batch.put(key, [1]) } else { batch.delete(key) }
+            }
+            ReservedQueue.pauseSignal.withUnsafeBytes { batch.append($0, to: ReservedQueue.pauseSignal) }
+        }
+        let outcome = CommitOutcome()
+        countPendingPause(1)
+        logs.shared.submit(batch) { [self] isCommitted in
+            countPendingPause(-1)
+            outcome.finish(isCommitted)
+        }
+        return outcome
+    }
+
+    // MARK: The choice of the log, for an action that replicates
+
+    var belongsInSharedLog: Bool { logs.shared.conditions.contains(.replicated) || flags.contains(.hasSharedRows) }
+
+    /// Whether the node has to store and send the rows itself.
+    var isFallingBack: Bool {
+        logs.shared.conditions.contains(.refusing) || !logs.isAnnounced || flags.contains(.unattended)
+    }
+
+    /// Whether the shared log takes rows, but not as fast as they come.
+    package var holdsPublishers: Bool {
+        (logs.shared.conditions.contains(.behind) || flags.contains(.awaitsMove)) && belongsInSharedLog
+            && !isFallingBack
+    }
+
+    /// Whether rows that must be replicated cannot be at present.
+    package var refusesRows: Bool { logs.shared.conditions.isSuperset(of: [.replicated, .refusing]) }
+
+    /// Whether a row that must be replicated would overtake local rows, which are on their way.
+    package var isMoving: Bool {
+        flags.intersection([.hasLocalRows, .moveStalled]) == .hasLocalRows && belongsInSharedLog && !isFallingBack
+    }
+
+    func beginLocalWrite() {
+        let isFirst = state.withLock { state in
+            state.localWriters += 1
+            state.localWrites += 1
+            defer { set(.hasLocalRows, true) }
+            return !flags.contains(.hasLocalRows)
+        }
+        if isFirst { noteChange() }
+    }
+
+    func endLocalWrite() { state.withLock { $0.localWriters -= 1 } }
+
+    /// Nil while a writer has local rows that it has not committed.
+    var settledLocalWrites: Int? { state.withLock { $0.localWriters == 0 ? $0.localWrites : nil } }
+
+    /// Lets new rows go to the shared log, unless one was written locally since ``settledLocalWrites`` had that value.
+    func endMove(after writes: Int) -> Bool {
+        state.withLock { state in
+            if state.localWrites == writes { set([.hasLocalRows, .awaitsMove], false) }
+            return state.localWrites == writes
+        }
+    }
+
+    /// Commits rows from outside the shards. The closure may use ``QueueWriter/store(_:into:begin:)``.
+    /// - Returns: false without a store.
+    package func commitLocally(
+        _ fill: (StoreBatch, _ begin: ((OutputBuffer) -> Void) throws(StorageError) -> Void) throws(StorageError) ->
+            Void
+    ) throws(StorageError) -> Bool {
+        let result = logs.local.store.withStore { store in
+            let batch = store.makeBatch()
+            let filled = Result { () throws(StorageError) in
+                try fill(batch) { body throws(StorageError) in
+                    try batch.beginMessage(isLetIn: !store.log.admission.contains(.diskFull), body)
+                }
+            }
+            return Result { () throws(StorageError) in try store.commit(batch) }.flatMap { _ in filled }
+        }
+        return try result?.get() != nil
+    }
+
+    // MARK: Places
+
+    func index(of stream: RowStream, isShared: Bool) -> Int {
+        let name = [isShared ? 1 : 0, stream.id, stream.name.scope]
+        return state.withLock { state in
+            if let known = state.indexes[name] { return known }
+            state.streams.append(stream)
+            state.indexes[name] = state.streams.count
+            return state.streams.count
+        }
+    }
+
+    /// Index 0 is that of the place's stream 1.
+    var indexedStreams: [RowStream] { state.withLock { $0.streams } }
+}

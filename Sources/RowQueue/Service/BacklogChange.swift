@@ -1,0 +1,30 @@
+/// What a change of the rules does to an action's queued rows.
+package struct BacklogChange: Sendable, Equatable, CustomStringConvertible {
+    package enum Effect: String, Sendable {
+        /// They are sent as the action is configured from then on.
+        case changed
+        case disabled
+        /// They become dead letters.
+        case removed
+        /// Those of a removed or disabled action are sent again.
+        case resumed
+    }
+
+    package let action: String
+    package let effect: Effect
+    package let rows: Int
+    /// The action's new id, if it gets one.
+    package let target: String?
+
+    package var description: String {
+        let fate =
+            switch effect {
+            case .changed: "are sent as the action is configured" + (target.map { ", which is \($0)" } ?? "")
+            case .disabled: "are kept while the action is disabled"
+            case .removed:
+                "become dead letters with the cause \(DeadLetter.removedCause), since no action takes its place"
+            case .resumed: "are sent again" + (target.map { ", by \($0)" } ?? "")
+            }
+        return "\(action): \(rows) queued rows \(fate)"
+    }
+}

@@ -1,0 +1,155 @@
+/// Gives one queue's worker the lease that the node's situation calls for, and moves its local rows when they belong in the
+/// shared log. Confined to the queues' thread. [ADR-0037]
+final class QueueSupervisor {
+    private enum Access {
+        case none
+        /// It is not known yet whether the shared log has older rows for this node to send.
+        case undecided
+        case granted(QueueLease.Sources.Shared)
+    }
+
+    /// Milliseconds after which the local rows go ahead of an undecided access.
+    private static let maxUndecided: Int64 = 5000
+    /// Milliseconds for which the shared pause may differ from the node's, since it hears of its own change late.
+    private static let pauseDelay: Int64 = 2000
+
+    let queue: ActionQueue
+    private let node: String
+    private(set) var lease: QueueLease?
+    private var reader: (any QueueReader)?
+    private var mover: RowMover?
+    private var checkIn: (number: UInt64, access: QueueLease.Sources.Shared)?
+    private var undecidedSince: Int64?
+    private var passedEpoch: UInt64?
+    /// Why the last sender could not deliver the replicated rows, until the next one has tried.
+    private var outage: QueueAlarm?
+    private var sharedPause: (value: Bool?, since: Int64)?
+
+    init(_ queue: ActionQueue, node: String) {
+        self.queue = queue
+        self.node = node
+    }
+
+    /// Whether the next pass may find something to do although nothing has happened.
+    var isWaiting: Bool { undecidedSince != nil || checkIn != nil }
+    var isMoving: Bool { mover != nil && !queue.flags.contains(.moveStalled) }
+    var sharedKey: UInt64? { lease?.sources.shared?.key }
+
+    func step(_ shared: SharedQueues, isStopping: Bool, now: Int64) {
+        let current = queue.reader
+        if lease?.isReleased == true || current !== reader { lease = nil }
+        reader = current
+        let binding = queue.binding
+        let access = access(binding, shared)
+        let isShared = binding.entry.action.replicates && queue.belongsInSharedLog && binding.entry.removedAt == nil
+        let isMovable = isShared && !queue.isFallingBack && !isStopping
+        var wanted = QueueLease.Sources(hasLocal: !isShared || queue.isFallingBack)
+        if case .granted(let granted) = access, !isStopping { wanted.shared = granted }
+        if isStopping, binding.entry.action.replicates, queue.view.sharedRows ?? 0 > 0 { wanted.hasLocal = false }
+        var isUndecided = false
+        if case .undecided = access, !isStopping {
+            undecidedSince = undecidedSince ?? now
+            isUndecided = now - (undecidedSince ?? now) < Self.maxUndecided
+        } else {
+            undecidedSince = nil
+        }
+        if let lease {
+            if lease.sources != wanted || reader?.isSending != true { lease.revoke() }
+        } else if let reader, reader.isSending, !isUndecided, isCheckedIn(for: wanted.shared, shared) {
+            let offered = QueueLease(wanted, of: queue)
+            if reader.accept(offered) { lease = offered }
+        }
+        if lease != nil || wanted.shared == nil || reader?.isSending != true { checkIn = nil }
+        passOnLease(binding, shared)
+        if !isMovable || lease?.hasLocal == true || mover?.isFinished == true { mover = nil }
+        if mover == nil, isMovable, lease?.hasLocal != true, queue.flags.contains(.hasLocalRows) {
+            mover = RowMover(queue)
+        }
+    }
+
+    /// - Returns: milliseconds after which to be called again.
+    func pump(_ shared: SharedQueues) -> Int64? {
+        var delay = mover?.step()
+        if mover?.isFinished == true { queue.noteChange() }
+        guard let lease, !lease.isRevoked, !lease.isReleased else { return delay }
+        // A pause applies to the rows that follow it in the log.
+        if let key = sharedKey, !shared.isBehind, lease.sources.shared?.opening == shared.opening {
+            lease.scanner.offer(shared: shared.contents.streams[key] ?? [], ends: shared.ends)
+        }
+        if let next = reader?.pump() { delay = min(delay ?? next, next) }
+        return delay
+    }
+
+    /// Those of the node's worker, and of the sender's.
+    func alarms() -> [QueueAlarm] {
+        let known = outage.take()
+        guard let reader, reader.isSending, !queue.isRemoved else { return [] }
+        let view = queue.view
+        let health = reader.health
+        let own = QueueAlarm.all(for: health, of: reader.sinkID)
+        let remote = view.remote.map { QueueAlarm.all(for: $0, of: reader.sinkID, on: view.sender) } ?? []
+        if view.sharedRows ?? 0 > 0 {
+            let connection = (sharedKey == nil ? view.remote : health)?.connection ?? .connecting
+            outage =
+                connection == .connecting
+                ? known : (sharedKey == nil ? remote : own).first { $0.kind == QueueAlarm.downKind }
+        }
+        var kinds: Set<String> = []
+        return (own + remote + (outage.map { [$0] } ?? [])).filter { kinds.insert($0.kind).inserted }
+    }
+
+    private func access(_ binding: ActionQueue.Binding, _ shared: SharedQueues) -> Access {
+        let log = queue.logs.shared
+        let conditions = log.conditions
+        guard binding.entry.action.isShareable, binding.entry.removedAt == nil, log.isConnected else { return .none }
+        let isAlone = !conditions.contains(.replicated)
+        let unknown = isAlone && !conditions.contains(.refusing) ? Access.undecided : .none
+        guard conditions.contains(.served) else { return unknown }
+        guard !isAlone || shared.isLeading && shared.hasData else { return .none }
+        guard let opening = shared.opening, shared.isReadable, !shared.awaitsAdoption,
+            let entry = shared.entry(of: binding.sharedStream)
+        else { return unknown }
+        // The cluster may be at a later version of the action than this node.
+        guard entry.removedAt == nil, entry.action.stream(in: shared.catalog.clusterID) == binding.sharedStream,
+            isAlone || entry.lease.successor == nil && holder(of: entry, shared) == node
+        else { return .none }
+        return .granted(
+            .init(key: entry.key, epoch: entry.lease.epoch, opening: opening, releasedOrigin: entry.releasedOrigin))
+    }
+
+    /// Without leases, the leader sends all rows.
+    func holder(of entry: QueueCatalog.Entry, _ shared: SharedQueues) -> String? {
+        let conditions = queue.logs.shared.conditions
+        guard conditions.contains(.replicated) else { return shared.isLeading ? node : nil }
+        return entry.lease.holder ?? (shared.isLeading && !conditions.contains(.hasLeases) ? node : nil)
+    }
+
+    /// A lease begins when this core's copy has the last holder's removals, and any later lease.
+    private func isCheckedIn(for access: QueueLease.Sources.Shared?, _ shared: SharedQueues) -> Bool {
+        guard let access else { return true }
+        if checkIn?.access != access { checkIn = (shared.requestCheckIn(), access) }
+        return shared.control.checkedIn >= checkIn?.number ?? .max && !shared.isBehind
+    }
+
+    private func passOnLease(_ binding: ActionQueue.Binding, _ shared: SharedQueues) {
+        guard sharedKey == nil, shared.isReadable, let entry = shared.entry(of: binding.sharedStream),
+            entry.lease.holder == node, let successor = entry.lease.successor, passedEpoch != entry.lease.epoch
+        else { return }
+        passedEpoch = entry.lease.epoch
+        let batch = RowLogBatch()
+        ControlRecord.grant(key: entry.key, epoch: entry.lease.epoch, to: successor).append(to: batch)
+        queue.logs.shared.submit(batch)
+    }
+
+    /// - Parameter shared: what the shared catalog says; nil if no operator has said anything there.
+    /// - Returns: the pause that the node is to take over, or with nil in the catalog, to submit.
+    func pauseToSynchronize(with shared: Bool?, now: Int64) -> Bool? {
+        let isNews = sharedPause.map { $0.value != shared } ?? true
+        if isNews || queue.hasPendingPause || queue.isPaused == shared ?? false { sharedPause = (shared, now) }
+        guard !queue.hasPendingPause, queue.isPaused != shared ?? false,
+            isNews || now - (sharedPause?.since ?? now) >= Self.pauseDelay
+        else { return nil }
+        sharedPause = (shared, now)
+        return shared ?? true
+    }
+}

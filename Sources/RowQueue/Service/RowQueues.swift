@@ -1,0 +1,209 @@
+package import Buffers
+package import Storage
+import Synchronization
+
+/// A node's queues of rows: one for each action, with its dead letters. Owns the thread that reads them. Any thread. [ADR-0037]
+///
+/// `@unchecked Sendable`: ``coordinator`` belongs to that thread, or without one to the caller of ``poll()``.
+package final class RowQueues: @unchecked Sendable {
+    private struct State {
+        var isOpen = false
+        var isStopping = false
+        var isClosed = false
+        var handOvers = 0
+        var passes = 0
+        var summary = QueueCoordinator.Summary()
+        var isDraining: @Sendable () -> Bool = { false }
+        var observer: @Sendable (Set<QueueAlarm>) -> Void = { _ in }
+    }
+
+    package let deadLetters: DeadLetterQueue
+    private let logs: RowLogs
+    private let registry: QueueRegistry
+    private let announcer: Announcer
+    private let coordinator: QueueCoordinator
+    private let sharedContents = SharedContents()
+    private let state = Mutex(State())
+    private let thread = Mutex<NamedThread?>(nil)
+
+    /// The leader's copy, for the dead letters.
+    private final class SharedContents: Sendable {
+        let value = Mutex<LogContents?>(nil)
+    }
+
+    package init(node: String, runtime: any Runtime) {
+        let logs = RowLogs(runtime: runtime)
+        let registry = QueueRegistry(logs)
+        self.logs = logs
+        self.registry = registry
+        announcer = Announcer(logs)
+        coordinator = QueueCoordinator(name: node, logs: logs, registry: registry, announcer: announcer)
+        deadLetters = DeadLetterQueue(logs) { [sharedContents] isShared in
+            isShared ? sharedContents.value.withLock { $0 } : registry.contents
+        }
+    }
+
+    package var runtime: any Runtime { logs.runtime }
+    package var local: LocalRowLog { logs.local }
+    package var shared: SharedRowLog { logs.shared }
+    /// Those of the active rules, and of removed actions that still have a worker.
+    package var queues: [ActionQueue] { registry.queues }
+
+    /// - Parameter observer: gets all active alarms when they change, on the queues' thread.
+    package func observeAlarms(_ observer: @escaping @Sendable (Set<QueueAlarm>) -> Void) {
+        state.withLock { $0.observer = observer }
+    }
+
+    /// - Parameter isDraining: whether this node should hold no lease.
+    package func observeDraining(_ isDraining: @escaping @Sendable () -> Bool) {
+        state.withLock { $0.isDraining = isDraining }
+    }
+
+    // MARK: Life cycle
+
+    /// Takes over what earlier runs have stored, and begins to give out leases. Before any shard runs. Blocks.
+    /// - Parameters:
+    ///   - store: the node's own WAL; without one, local rows stay in memory.
+    ///   - hasThread: false if the owner calls ``poll()``.
+    package func open(_ store: DurableStore?, hasThread: Bool = true) throws(StorageError) {
+        try registry.open(store)
+        state.withLock { $0.isOpen = true }
+        logs.signal.noteChange()
+        guard hasThread else { return }
+        let started = try NamedThread("row-queues", orThrow: StorageError.noThread) { [self] in
+            while !state.withLock({ $0.isClosed }) { logs.signal.wait(milliseconds: runPass()) }
+        }
+        thread.withLock { $0 = started }
+    }
+
+    /// Does the work of the queues' thread, for a node that has none.
+    /// - Returns: whether there is more at once.
+    package func poll() -> Bool { runPass() <= 0 || logs.signal.hasWork }
+
+    /// - Returns: milliseconds for which the thread may sleep.
+    private func runPass() -> Int64 {
+        let known = state.withLock { $0 }
+        guard known.isOpen, !known.isClosed else { return 1000 }
+        let (summary, delay) = coordinator.poll(
+            isDraining: { known.handOvers > 0 || known.isDraining() }, isStopping: known.isStopping)
+        if let summary {
+            let shared = coordinator.shared
+            sharedContents.value.withLock { $0 = shared.isLeading && shared.isReadable ? shared.contents : nil }
+            state.withLock { state in
+                state.summary = summary
+                state.passes += 1
+            }
+            if summary.alarms != known.summary.alarms { known.observer(summary.alarms) }
+        }
+        return min(delay, deadLetters.enforceLimitsIfDue())
+    }
+
+    /// Waits until other cores have this node's leases, and the shared log its local rows, as far as that is possible. Blocks.
+    /// - Parameter isFinal: the node is about to stop, and takes no lease again.
+    package func handOver(milliseconds: Int64, isFinal: Bool) {
+        guard shared.conditions.contains(.hasPeers) else { return }
+        // A pass may be under way that does not know of it.
+        let first = state.withLock { state in
+            state.handOvers += 1
+            return state.passes + 2
+        }
+        defer { if !isFinal { state.withLock { $0.handOvers -= 1 } } }
+        let deadline = runtime.now + milliseconds
+        while runtime.now < deadline, shared.conditions.contains(.served),
+            state.withLock({ $0.isOpen && !$0.isClosed && ($0.passes < first || $0.summary.hasWorkToHandOver) })
+        {
+            logs.signal.noteChange()
+            runtime.sleep(milliseconds: 5)
+        }
+    }
+
+    /// The session log has stopped. The workers may still drain the local rows.
+    package func beginStop() {
+        state.withLock { $0.isStopping = true }
+        logs.signal.noteChange()
+    }
+
+    /// Ends the thread. Nothing touches the stores afterwards.
+    package func close() {
+        state.withLock { $0.isClosed = true }
+        logs.signal.wake()
+        thread.withLock { $0.take() }?.join()
+        shared.connect(to: nil)
+        local.store.close()
+    }
+
+    // MARK: Rules
+
+    /// Matches a rule set to the queues. Those without an action become dead letters.
+    /// - Returns: each action's queue.
+    package func install(_ manifest: RuleManifest) -> [ActionQueue] {
+        announcer.add(manifest)
+        defer { logs.signal.noteChange() }
+        return registry.install(manifest)
+    }
+
+    /// By action id, this node's share of the rows that no worker has, as those of a disabled action.
+    package var idleRows: [String: Int] {
+        Dictionary(
+            queues.filter { !$0.isRemoved }.map { ($0.action.id, $0.ownRows + $0.view.unattendedRows) },
+            uniquingKeysWith: +)
+    }
+
+    /// Whether any are queued in the cluster.
+    package var hasRows: Bool {
+        queues.contains { $0.clusterRows > 0 } || state.withLock { !$0.summary.parkedRows.isEmpty }
+    }
+
+    /// What ``install(_:)`` would do to the rows that are queued anywhere in the cluster.
+    package func preview(_ manifest: RuleManifest) -> [BacklogChange] {
+        let (matched, removed) = registry.preview(manifest)
+        let parked = state.withLock { $0.summary.parkedRows }
+        func change(_ entry: QueueCatalog.Entry, _ effect: BacklogChange.Effect, to id: String?) -> BacklogChange? {
+            let queue = entry.removedAt == nil ? registry.queue(of: entry.key) : nil
+            let shown = registry.shownID(of: entry)
+            let rows = queue?.clusterRows ?? parked[shown] ?? 0
+            guard rows > 0 else { return nil }
+            return BacklogChange(
+                action: shown, effect: effect, rows: rows, target: id == shown ? nil : id)
+        }
+        let kept = zip(manifest.actions, matched).compactMap { new, entry -> BacklogChange? in
+            guard let entry else { return nil }
+            let wasSending = entry.action.isEnabled && entry.removedAt == nil
+            if wasSending != new.isEnabled { return change(entry, wasSending ? .disabled : .resumed, to: new.id) }
+            return wasSending && entry.action.releasedStream != new.releasedStream
+                ? change(entry, .changed, to: new.id) : nil
+        }
+        return kept + removed.compactMap { change($0, .removed, to: nil) }
+    }
+
+    /// Stops or continues a queue's deliveries: in the whole cluster if its rows are replicated. It lasts across edits and restarts.
+    /// - Returns: false if the cores have not confirmed it yet. Blocks until then, unless they have no quorum.
+    package func setPaused(_ isPaused: Bool, _ queue: ActionQueue) -> Bool {
+        queue.countPendingPause(1)
+        defer { queue.countPendingPause(-1) }
+        registry.setPaused(isPaused, queue)
+        logs.signal.noteChange()
+        let sharedRows = queue.view.sharedRows
+        guard sharedRows != nil || queue.action.replicates && queue.belongsInSharedLog else { return true }
+        let outcome = queue.submitPause(isPaused)
+        // It is recorded for the case that the action is replicated later.
+        guard queue.action.replicates || sharedRows ?? 0 > 0 else { return true }
+        let deadline = runtime.now + 10_000
+        while outcome.isCommitted == nil, runtime.now < deadline { runtime.sleep(milliseconds: 1) }
+        return outcome.isCommitted == true
+    }
+
+    /// What a node of version 0.2 has to hear from its leader: the workers whose buffers are a quarter full or more.
+    package var releasedLoads: [(sinkID: String, health: QueueHealth)] {
+        guard shared.isLeading, shared.conditions.intersection([.replicated, .hasLeases]) == .replicated else {
+            return []
+        }
+        return queues.filter(\.action.replicates).compactMap(\.reader).filter { $0.health.bytes >= $0.maxBytes / 4 }.map
+        { ($0.sinkID, $0.health) }
+    }
+
+    /// Takes the reports of a leader of version 0.2 on its buffers.
+    package func setReleasedLoads(full: Set<String>) {
+        for queue in queues where queue.view.remote == nil { queue.set(.fullElsewhere, full.contains(queue.action.id)) }
+    }
+}
