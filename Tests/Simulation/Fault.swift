@@ -1,6 +1,7 @@
 /// What goes wrong for a while. None destroys a disk.
 enum Fault: CaseIterable {
-    case kill, powerLoss, cutLink, oneWayCut, isolation, freeze, delay, readErrors, fullDisk
+    case kill, powerLoss, cutLink, oneWayCut, isolation, freeze, delay, readErrors, fullDisk, refusingReceivers,
+        noWayToReceivers
 
     /// - Returns: what ends it.
     func begin(at node: SimulatedNode, for duration: Int64) -> () -> Void {
@@ -36,6 +37,9 @@ enum Fault: CaseIterable {
         case .fullDisk:
             node.disk.room = 0
             return { node.disk.room = nil }
+        case .refusingReceivers, .noWayToReceivers:
+            world.rows.outage = self == .refusingReceivers ? .refusing : .unreachable(from: node)
+            return { world.rows.outage = nil }
         }
     }
 

@@ -1,5 +1,7 @@
 import Broker
+import Dispatcher
 import Replication
+import RowQueue
 
 /// What an operator does, as docs/guide/cluster.md says. Each action blocks until it is done.
 struct Operator {
@@ -13,9 +15,14 @@ struct Operator {
     /// - Parameter began: called when the action's preconditions hold, before its first step.
     func perform(_ action: Action, began: () -> Void) throws(Violation) {
         if [.wipe, .dayOff].contains(action) { try awaitSettled() }
+        let picked = world.pick(action == .join ? world.nodes.filter { !$0.isMember } : members)
+        let wipes = action == .wipe && (picked?.role == .replicant || cores.count == 3)
+        if wipes, let picked {
+            picked.broker?.drain()
+            try world.rows.release(picked)
+        }
         began()
-        let outsiders = world.nodes.filter { !$0.isMember }
-        guard let node = world.pick(action == .join ? outsiders : members) else { return }
+        guard let node = picked else { return }
         world.trace("operator", "\(action) \(node.name)")
         switch action {
         case .none: break
@@ -23,7 +30,7 @@ struct Operator {
         case .drain: try drain(node)
         case .join: try add(node)
         case .leave: if node.role == .replicant || cores.count > 1 { try remove(node) }
-        case .wipe: if node.role == .replicant || cores.count == 3 { try add(node) }
+        case .wipe: if wipes { try add(node) }
         case .dayOff: try takeDayOff(first: node)
         }
     }
@@ -52,12 +59,16 @@ struct Operator {
     private func remove(_ node: SimulatedNode) throws(Violation) {
         try world.wait(for: "\(node.name) may leave") { mayLeave(node) }
         node.broker?.drain()
+        node.rules?.active.runtime.queues.handOver(milliseconds: 30_000, isFinal: false)
         node.broker?.sessionLog?.client.flush(milliseconds: 5000)
         try world.wait(for: "the cluster removes \(node.name)") {
             // The cluster refuses what would leave it without a quorum.
             let quorum = world.cluster.quorum(in: world).filter { $0 !== node }
+            node.broker?.drain()
             return mayLeave(node) && world.cluster.isReached(by: node) && 2 * quorum.count > cores.count { $0 !== node }
+                && world.rows.isReleasable(node)
         }
+        try world.rows.release(node)
         world.cluster.state.members.removeAll { $0.name == node.name }
         node.membership.leave()
         node.isSupervised = false

@@ -2,8 +2,10 @@ import Broker
 import Cluster
 import ClusterSimulation
 import ConfigSchema
+import Dispatcher
 import Logging
 import Replication
+import RowQueue
 import Storage
 
 /// A machine: its disk, and the process of the real broker that runs on it.
@@ -22,6 +24,7 @@ final class SimulatedNode {
 
     // The process.
     private(set) var broker: EmbeddedBroker?
+    private(set) var rules: NodeRules?
     private(set) var mesh: SimulatedMesh?
     private(set) var cluster: SimulatedCluster?
     var raft: RaftMember?
@@ -69,8 +72,13 @@ final class SimulatedNode {
         self.cluster = cluster
         membership.processStarted()
         do {
-            broker = try EmbeddedBroker(
-                options(files), runtime: world.runtime, cluster: cluster, logger: world.logger(for: name))
+            broker = try EmbeddedRules(
+                options(files), runtime: world.runtime, cluster: cluster, logger: world.logger(for: name),
+                adapt: SimulatedSink.adapter(on: self)
+            ) { active in
+                rules = NodeRules(active)
+                rules?.follow(membership, in: world)
+            }.broker
         } catch {
             world.trace(name, "does not start: \(error)")
             return kill(for: 1000)
@@ -108,6 +116,8 @@ final class SimulatedNode {
         isListening = false
         startedAt = .max
         stopping.drain()
+        rules?.active.runtime.queues.handOver(milliseconds: 3000, isFinal: true)
+        guard broker === stopping else { return }
         stopping.sessionLog?.handOver()
         guard broker === stopping else { return }
         world.network.stop(name)
@@ -122,6 +132,7 @@ final class SimulatedNode {
         }
         raft?.stop()
         raft = nil
+        rules = nil
         mesh = nil
         cluster = nil
         isListening = false
@@ -142,6 +153,7 @@ final class SimulatedNode {
         if broker.hasStorageFailed, disk.room == nil, !disk.failsReads { return kill(for: 1000) }
         isBusy = true
         defer { isBusy = false }
+        rules?.follow(membership, in: world)
         for event in exchange(&pendingEvents, with: []) { event() }
         broker.poll()
         // As `sluice start` does, it waits a moment for the session log.

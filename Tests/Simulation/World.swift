@@ -22,6 +22,7 @@ final class World {
     let durability: Durability
     private(set) var nodes: [SimulatedNode] = []
     private(set) var cluster: ClusterRecord!
+    private(set) var rows: RowAudit!
     var clients: [SimulatedClient] = []
     /// Pairs of names between which Raft's and the cluster's messages do not pass.
     var cuts: Set<Set<String>> = []
@@ -52,6 +53,7 @@ final class World {
         network.setBandwidth(bytesPerMillisecond: bandwidth)
         nodes = ["n1", "n2", "n3", "r4"].map { SimulatedNode($0, role: $0 == "r4" ? .replicant : .core, in: self) }
         cluster = nodes[0].membership.cluster
+        rows = RowAudit(in: self)
         runtime.whileSleeping = { [unowned self] in step() }
     }
 
@@ -98,6 +100,7 @@ final class World {
         network.advance(milliseconds: Int(Self.stepMilliseconds))
         for node in nodes { node.step() }
         for client in clients { client.step() }
+        rows.step()
         runtime.runTasks()
     }
 

@@ -1,7 +1,7 @@
 import Cluster
 import Consensus
 
-/// A cluster's replicated state, as far as the session log reads it. Its own Raft log is taken to be right;
+/// A cluster's replicated state, as far as the session log and the rules read it. Its own Raft log is taken to be right;
 /// `ClusterTests` simulates that.
 final class ClusterRecord {
     struct Member: Equatable {
@@ -13,6 +13,7 @@ final class ClusterRecord {
     struct State: Equatable {
         var members: [Member]
         var founder: UInt64 = 0
+        var rules = RuleBook()
 
         var cores: [Member] { members.filter { $0.role == .core } }
     }
@@ -64,6 +65,8 @@ final class MembershipModel {
     }
 
     private var own: ClusterRecord.Member { .init(name: node.name, id: id, role: node.role) }
+
+    var rules: RuleBook { known.rules }
 
     var view: ClusterView {
         var view = ClusterView(id: id, name: node.name, role: node.role)

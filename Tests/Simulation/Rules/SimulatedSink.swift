@@ -1,0 +1,54 @@
+import Buffers
+import Dispatcher
+import RowQueue
+
+/// Takes a webhook's place, and gives its requests to the ``RowAudit``.
+final class SimulatedSink: Sink {
+    /// `@unchecked Sendable`: the simulation has one thread.
+    private struct Host: @unchecked Sendable {
+        unowned let node: SimulatedNode
+    }
+
+    private unowned let node: SimulatedNode
+    private let receiver: Int
+    private let version: Int
+    private var answers: [(due: Int64, verdict: Verdict, completion: WriteCompletion)] = []
+
+    static func adapter(on node: SimulatedNode) -> @Sendable (SinkDefinition) -> SinkDefinition {
+        { [host = Host(node: node)] definition in
+            var adapted = definition
+            adapted.makeSink = { _ in SimulatedSink(definition.renderer, on: host.node) }
+            return adapted
+        }
+    }
+
+    private init(_ renderer: any RowRenderer, on node: SimulatedNode) {
+        self.node = node
+        let nothing = Bytes(start: nil, count: 0)
+        guard case .request(let request) = renderer.preview(target: nothing, headers: nothing, body: nothing),
+            let receiver = request.url.first(where: \.isNumber)?.wholeNumberValue,
+            let version = request.headers.first(where: { $0.name == "x-version" }).flatMap({ Int($0.value) })
+        else { preconditionFailure("The rule book names both.") }
+        self.receiver = receiver
+        self.version = version
+    }
+
+    var connectsOnOpen: Bool { false }
+
+    func write(_ batch: SinkBatch, completion: WriteCompletion) {
+        let world = node.world
+        let verdict = world.rows.receive(
+            (0..<batch.count).map { batch[$0] }, at: receiver, version: version, from: node)
+        answers.append((batch.startedAt + world.draw(5...30) * 1_000_000, verdict, completion))
+    }
+
+    func tick(now: Int64) -> Int64? {
+        while let index = answers.firstIndex(where: { $0.due <= now }) {
+            let answer = answers.remove(at: index)
+            answer.completion(WriteOutcome(answer.verdict))
+        }
+        return answers.map(\.due).min()
+    }
+
+    func close() { answers = [] }
+}
