@@ -1,0 +1,124 @@
+"""A failing tenant, row or sink does not stop the others."""
+
+import json
+
+import pytest
+
+from support.api import serve
+from support.cluster import alarms
+from support.waiting import wait_for
+
+SINK = "http:r~1"
+
+
+def rule(url, name="r", retry=None, **keys):
+    retry = {"initial": "20ms", "max": "100ms", **(retry or {})}
+    action = {"webhook": {"url": url, "retry": retry, "circuit_breaker": {"open_for": "200ms"}, **keys}}
+    sql = f'SELECT clientid, payload.n AS n, payload.pad AS pad FROM "{name}/#"'
+    return {f"{name}.yaml": json.dumps({"version": 1, "rules": {name: {"sql": sql, "actions": [action]}}}, indent=1)}
+
+
+def publish(publisher, numbers, topic="r/a", pad=0):
+    publisher.publish_all(topic, [json.dumps({"n": n, "pad": "x" * pad}).encode() for n in numbers], 1)
+
+
+def rows(request):
+    return request.json if isinstance(request.json, list) else [request.json]
+
+
+def arrived(receiver, name):
+    return [row["n"] for request in list(receiver.accepted) for row in rows(request) if row["clientid"] == name]
+
+
+def refuse_poison(request, number):
+    return 500 if any(row["clientid"] == "poisoned" and row["n"] == 3 for row in rows(request)) else None
+
+
+@pytest.mark.parametrize("status", [503, 401])
+def test_a_failing_tenant_stops_no_other(sluice, client, faulty_receiver, status):
+    receiver = faulty_receiver(lambda request, number: status if request.path in failing else None)
+    failing = {"/bad"}
+    node = sluice(rules=rule(receiver.url + "/${clientid}"))
+    publish(client(node, "good"), [0])
+    publish(client(node, "bad"), range(50))
+    wait_for(lambda: f"destination_failing:{SINK}" in alarms(node), 20)
+    publish(client(node, "good"), range(1, 200))
+    wait_for(lambda: arrived(receiver, "good") == list(range(200)))
+    assert node.ask("sinks show", SINK)["status"] == "connected"
+    failing.clear()
+    wait_for(lambda: arrived(receiver, "bad") == list(range(50)))
+    wait_for(lambda: not alarms(node))
+
+
+def test_a_failing_tenant_stops_no_other_when_each_row_has_its_own_url(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(lambda request, number: 503 if request.path.startswith("/bad") else None)
+    node = sluice(rules=rule(receiver.url + "/${clientid}/${n}", retry={"initial": "1s", "max": "1m"}, order="none"))
+    bad, good = client(node, "bad"), client(node, "good")
+    for number in range(20):
+        publish(good, [number])
+        publish(bad, range(10 * number, 10 * number + 10))
+    wait_for(lambda: len(arrived(receiver, "good")) == 20)
+
+
+@pytest.mark.parametrize("path, keys, hanging", [("/${pad}", {"pool_size": 8}, 12), ("/", {"rate_limit": "100/s"}, 1)])
+def test_hanging_requests_hold_back_no_other_client(sluice, client, faulty_receiver, path, keys, hanging):
+    receiver = faulty_receiver(lambda request, number: None if request.json["clientid"] == "good" else "hang")
+    node = sluice(rules=rule(receiver.url + path, timeout={"total": "10m"}, **keys))
+    good = client(node, "good")
+    publish(good, [0], pad=1)
+    wait_for(lambda: receiver.accepted)
+    for index in range(hanging):
+        publish(client(node, f"slow{index}"), [0], pad=2)
+    wait_for(lambda: len(receiver.seen) > min(hanging, 6))
+    publish(good, [1], pad=1)
+    wait_for(lambda: arrived(receiver, "good") == [0, 1])
+    node.kill()
+
+
+def test_a_stuck_row_is_named_and_can_be_skipped(sluice, client, faulty_receiver):
+    receiver = faulty_receiver(refuse_poison)
+    node = serve(sluice, rules=rule(receiver.url))
+    assert node.ctl("sinks", "skip", "r", check=False).returncode != 0
+    publish(client(node, "poisoned"), range(8))
+    other = client(node, "other")
+    wait_for(lambda: publish(other, [0]) or f"row_stuck:{SINK}" in alarms(node), 30)
+    stuck = next(request for request in receiver.seen if refuse_poison(request, 0)).headers["Webhook-Id"]
+    assert stuck in node.ask("alarms activated")[0]["message"]
+    assert [one["skipped"] for one in node.api.post("actions/r/skip", {})["data"]] == [[stuck]]
+    wait_for(lambda: arrived(receiver, "poisoned") == [0, 1, 2, 4, 5, 6, 7])
+    assert [(group["cause"], group["count"]) for group in node.ctl_json("dlq", "list")] == [("skipped", 1)]
+
+
+@pytest.mark.parametrize("path", ["/", "/${clientid}"])
+def test_a_failing_batch_is_split_and_its_bad_row_skipped(sluice, client, faulty_receiver, path):
+    receiver = faulty_receiver(refuse_poison)
+    batch = {"max_messages": 16 if path == "/" else 1, "max_wait": "50ms"}
+    node = sluice(rules=rule(receiver.url + path, retry={"skip_after": 2}, batch=batch))
+    publish(client(node, "poisoned"), range(16))
+    other = client(node, "other")
+    wait_for(lambda: publish(other, [0]) or len(arrived(receiver, "poisoned")) == 15, 30)
+    assert arrived(receiver, "poisoned") == [n for n in range(16) if n != 3]
+    assert [(group["cause"], group["count"]) for group in node.ctl_json("dlq", "list")] == [("skipped", 1)]
+
+
+def test_a_full_sink_pauses_only_its_own_rules_publishers(sluice, client, faulty_receiver):
+    down, up = faulty_receiver(lambda request, number: 503), faulty_receiver()
+    node = sluice(rules=rule(down.url, buffer={"max_bytes": "64KB", "on_full": "block"}) | rule(up.url, "free"))
+    blocked = client(node, "blocked")
+    for number in range(100):
+        blocked.publish("r/a", json.dumps({"n": number, "pad": "x" * 1000}).encode())
+    wait_for(lambda: node.sink(SINK)["queuing_bytes"] >= 60_000)
+    free = client(node, "free")
+    for number in range(20):
+        publish(free, [number], "free/a")
+    wait_for(lambda: arrived(up, "free") == list(range(20)))
+
+
+@pytest.mark.parametrize(
+    "limit, answer, keys", [("rate_limit", None, {"rate_limit": "1/s"}), ("order", "hang", {}), ("breaker", 503, {})]
+)
+def test_a_sink_names_what_limits_its_rate(sluice, client, faulty_receiver, limit, answer, keys):
+    node = sluice(rules=rule(faulty_receiver(lambda request, number: answer).url, **keys))
+    publish(client(node, "c"), range(100))
+    wait_for(lambda: f"Limited by:\n  {limit}: " in node.ctl("sinks", "show", "r").stdout)
+    node.kill()
