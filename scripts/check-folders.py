@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the folders of Sources/Broker depend one way.
+"""Checks that the folders of the modules in LAYERS depend one way.
 
 A file may name the top-level declarations of its own folder and of the folders before it in LAYERS, and may extend only
 the types of its own folder. Prints `file:line: problem` and exits with 1 if there is one.
@@ -11,35 +11,49 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-BROKER = ROOT / "Sources" / "Broker"
 
 # From the lowest to the highest. docs/ARCHITECTURE.md says what each is for.
-LAYERS = [
-    "Support",
-    "Options",
-    "Alarms",
-    "Messages",
-    "Context",
-    "Stores",
-    "TopicExtensions",
-    "Output",
-    "Session",
-    "Rules",
-    "Router",
-    "Mailbox",
-    "Interfaces",
-    "Delivery",
-    "Publish",
-    "Lifecycle",
-    "Connection",
-    "Shard",
-    "Loop",
-    "Persistence",
-    "Node",
-    "Embedded",
-    "RuleSets",
-    "Administration",
-]
+LAYERS = {
+    "RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
+    "Dispatcher": [
+        "Settings",
+        "Rows",
+        "Deliveries",
+        "Contract",
+        "Scheduling",
+        "Intake",
+        "DeadLetters",
+        "Worker",
+        "Runtime",
+    ],
+    "Sinks": ["Configuration", "Console", "File", "DiskLog", "Archive", "Webhook", "Registry"],
+    "Broker": [
+        "Support",
+        "Options",
+        "Alarms",
+        "Messages",
+        "Context",
+        "Stores",
+        "TopicExtensions",
+        "Output",
+        "Session",
+        "Rules",
+        "Router",
+        "Mailbox",
+        "Interfaces",
+        "Delivery",
+        "Publish",
+        "Lifecycle",
+        "Connection",
+        "Shard",
+        "Loop",
+        "Persistence",
+        "Node",
+        "Embedded",
+        "RuleSets",
+        "Administration",
+    ],
+}
 
 MODIFIERS = r"(?:(?:@\w+(?:\([^)\n]*\))?|package|public|internal|final|indirect|nonisolated\(unsafe\)) +)*"
 TYPE_KINDS = r"(?:class|struct|enum|protocol|actor|typealias)"
@@ -78,9 +92,9 @@ def code_only(source: str) -> str:
             stack.pop()
 
 
-def problems(sources: dict[Path, str]) -> Iterator[tuple[Path, int, str]]:
-    """`sources` has the text of each file by its path within Broker."""
-    code = {path: code_only(text) for path, text in sources.items() if path.parts[0] in LAYERS}
+def problems(sources: dict[Path, str], layers: list[str]) -> Iterator[tuple[Path, int, str]]:
+    """`sources` has the text of each file by its path within its module."""
+    code = {path: code_only(text) for path, text in sources.items() if path.parts[0] in layers}
     for path in sources.keys() - code.keys():
         yield path, 1, "its folder is not in the LAYERS of scripts/check-folders.py"
     homes = {name: path.parts[0] for path, text in code.items() for name in TOP_LEVEL.findall(text)}
@@ -90,22 +104,26 @@ def problems(sources: dict[Path, str]) -> Iterator[tuple[Path, int, str]]:
         own = set(ANY_TYPE.findall(text))
         for number, line in enumerate(text.splitlines(), start=1):
             for name in sorted(set(NAME.findall(line)) - own):
-                if LAYERS.index(homes.get(name, folder)) > LAYERS.index(folder):
+                if layers.index(homes.get(name, folder)) > layers.index(folder):
                     yield path, number, f"{folder} refers to {name} of the higher folder {homes[name]}"
             extension = EXTENSION.match(line)
-            if extension and LAYERS.index(homes.get(extension[1], folder)) < LAYERS.index(folder):
+            if extension and layers.index(homes.get(extension[1], folder)) < layers.index(folder):
                 yield path, number, f"{folder} extends {extension[1]} of the lower folder {homes[extension[1]]}"
 
 
 def main() -> int:
-    sources = {path.relative_to(BROKER): path.read_text() for path in BROKER.rglob("*.swift")}
-    found = sorted(problems(sources))
-    for path, line, text in found:
-        print(f"{BROKER.relative_to(ROOT) / path}:{line}: {text}")
-    if found:
-        return 1
-    print(f"check-folders: {len(sources)} files in {len(LAYERS)} folders of Broker depend one way")
-    return 0
+    status = 0
+    for module, layers in LAYERS.items():
+        folder = ROOT / "Sources" / module
+        sources = {path.relative_to(folder): path.read_text() for path in folder.rglob("*.swift")}
+        found = sorted(problems(sources, layers))
+        for path, line, text in found:
+            print(f"{folder.relative_to(ROOT) / path}:{line}: {text}")
+        if found:
+            status = 1
+        else:
+            print(f"check-folders: {len(sources)} files in {len(layers)} folders of {module} depend one way")
+    return status
 
 
 if __name__ == "__main__":

@@ -31,6 +31,8 @@ FORBIDDEN = [
     ("Sources/Topics", [NIO, FOUNDATION_NAME], "the index is on the message path"),
     ("Sources/MQTTCodec", [NIO, FOUNDATION_NAME], "the codec parses the shard's own buffer"),
     ("Sources/RuleEngine", [NIO, FOUNDATION_NAME], "the rule engine knows no network, and Foundation is slow"),
+    ("Sources/RowQueue", [NIO, FOUNDATION_NAME], "queues are tested in the simulation, without a network"),
+    ("Sources/Dispatcher", [NIO, FOUNDATION_NAME], "shards hand rows to it on the message path"),
     ("Sources/Sinks", [NIO], "sinks have their own threads"),
     ("Sources/Access", [NIO], "access control has threads of its own, and is tested without a server"),
     ("Sources/RuleFiles", [NIO], "rule files are read without a server too"),
