@@ -1,4 +1,4 @@
-"""Measures a webhook with default settings: its rate, and its CPU time beside bare libcurl and beside idle webhooks.
+"""Measures a webhook with default settings: its rate, also beside failures, and its CPU time.
 
 make bench-webhooks
 """
@@ -36,9 +36,10 @@ def is_listening(port: int) -> bool:
 
 
 @contextlib.contextmanager
-def receiver(delay_ms: int = 0) -> Iterator[str]:
+def receiver(delay_ms: int = 0, faults: str = "") -> Iterator[str]:
     port = free_port()
     command = [str(TOOLS / "webhook_sink"), "--port", str(port), "--quiet", "--delay-ms", str(delay_ms)]
+    command += faults.split()
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
         try:
             wait_for(lambda: is_listening(port), 5, "webhook_sink")
@@ -47,14 +48,37 @@ def receiver(delay_ms: int = 0) -> Iterator[str]:
             process.terminate()
 
 
-def has_all_rows(url: str) -> bool:
+def delivered(url: str) -> int:
     with urllib.request.urlopen(url + "stats", timeout=5) as response:
-        return bool(json.load(response)["distinct"] >= ROWS)
+        return int(json.load(response)["distinct"])
 
 
 def cpu_seconds(pid: int) -> float:
     fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def publish(broker: Sluice, topic: str, count: int = ROWS, size: int = 200, prefix: str = "c") -> None:
+    load = f"drain --qos 1 --json-payload --size {size} --topic {topic} --pubs 200 --count {count} --prefix {prefix}"
+    command = [str(TOOLS / "mqttload"), *load.split(), "--port", str(broker.port)]
+    subprocess.run(command, check=True, capture_output=True, timeout=300)
+
+
+def beside_failures(faults: str = "", dead_megabytes: int = 0) -> tuple[float, int]:
+    """The rate of a healthy tenant's first 80 % of rows, and the resident megabytes with the dead tenant's backlog."""
+    with receiver(20, f"--fail-path /dead --fail-status 500 {faults}") as url:
+        sql = "SELECT nth(2, split(topic, '/')) AS tenant, payload FROM \"w/#\""
+        rules = {"r": {"sql": sql, "actions": [{"webhook": url + "${tenant}"}]}}
+        files = {"bench.yaml": json.dumps({"version": 1, "rules": rules}, indent=1)}
+        with contextlib.closing(Sluice({"log": {"level": "notice"}}, files)) as broker:
+            broker.start()
+            if dead_megabytes:
+                publish(broker, "w/dead/%i", dead_megabytes * 1000, size=1000, prefix="dead")
+            megabytes = broker.rss_kb() // 1024
+            began = time.monotonic()
+            publish(broker, "w/healthy/%i")
+            wait_for(lambda: delivered(url) >= ROWS * 0.8, 300, "the healthy rows")
+            return ROWS * 0.8 / (time.monotonic() - began), megabytes
 
 
 def forward(webhooks: int, delay_ms: int = 0) -> Result:
@@ -66,12 +90,9 @@ def forward(webhooks: int, delay_ms: int = 0) -> Result:
         with contextlib.closing(Sluice({"log": {"level": "notice"}}, files)) as broker:
             broker.start()
             began, cpu = time.monotonic(), cpu_seconds(broker.pid)
-            load = (
-                f"drain --qos 1 --json-payload --size 200 --topic w0/%i --pubs 200 --count {ROWS} --port {broker.port}"
-            )
-            subprocess.run([str(TOOLS / "mqttload"), *load.split()], check=True, capture_output=True, timeout=300)
+            publish(broker, "w0/%i")
             if webhooks:
-                wait_for(lambda: has_all_rows(url), 300, "all rows")
+                wait_for(lambda: delivered(url) >= ROWS, 300, "all rows")
             return Result(ROWS / (time.monotonic() - began), (cpu_seconds(broker.pid) - cpu) / ROWS * 1e6)
 
 
@@ -88,6 +109,11 @@ def main() -> None:
     alone, beside = alone - no_rule, beside - no_rule
     print(f"CPU per POST above no rule: {alone:.1f} µs; bare libcurl: {bare:.1f} µs; ratio {alone / bare:.2f}")
     print(f"beside 999 idle webhooks: {beside:.1f} µs; ratio {beside / alone:.2f}")
+    healthy, _ = beside_failures()
+    print(f"with 1 % of 500s: {beside_failures('--fail-rate 0.01')[0] / healthy:.2f} of the rate", flush=True)
+    for backlog in (100, 500):
+        rate, megabytes = beside_failures(dead_megabytes=backlog)
+        print(f"beside a dead tenant with {backlog} MB: {rate / healthy:.2f} of the rate, {megabytes} MB resident")
 
 
 if __name__ == "__main__":
