@@ -49,8 +49,7 @@ final class QueueCoordinator {
 
     /// Does what is due.
     /// - Returns: the summary if it has made a pass, and the milliseconds for which the thread may sleep.
-    func poll(isDraining: () -> Bool, isStopping: Bool) -> (summary: Summary?, delay: Int64) {
-        let work = logs.signal.take()
+    func poll(_ work: WorkSignal.Work, isDraining: () -> Bool, isStopping: Bool) -> (summary: Summary?, delay: Int64) {
         let now = logs.runtime.now
         let events = logs.shared.takeEvents()
         var (isChanged, grown) = shared.absorb(events)

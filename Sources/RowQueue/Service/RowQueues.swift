@@ -71,21 +71,23 @@ package final class RowQueues: @unchecked Sendable {
         logs.signal.noteChange()
         guard hasThread else { return }
         let started = try NamedThread("row-queues", orThrow: StorageError.noThread) { [self] in
-            while !state.withLock({ $0.isClosed }) { logs.signal.wait(milliseconds: runPass()) }
+            while let delay = runPass() { logs.signal.wait(milliseconds: delay) }
         }
         thread.withLock { $0 = started }
     }
 
     /// Does the work of the queues' thread, for a node that has none.
     /// - Returns: whether there is more at once.
-    package func poll() -> Bool { runPass() <= 0 || logs.signal.hasWork }
+    package func poll() -> Bool { runPass().map { $0 <= 0 || logs.signal.hasWork } ?? false }
 
-    /// - Returns: milliseconds for which the thread may sleep.
-    private func runPass() -> Int64 {
+    /// - Returns: milliseconds for which the thread may sleep; nil unless it is open.
+    private func runPass() -> Int64? {
+        // First, so that a later change of the state leaves the signal set.
+        let work = logs.signal.take()
         let known = state.withLock { $0 }
-        guard known.isOpen, !known.isClosed else { return 1000 }
+        guard known.isOpen, !known.isClosed else { return nil }
         let (summary, delay) = coordinator.poll(
-            isDraining: { known.handOvers > 0 || known.isDraining() }, isStopping: known.isStopping)
+            work, isDraining: { known.handOvers > 0 || known.isDraining() }, isStopping: known.isStopping)
         if let summary {
             let shared = coordinator.shared
             sharedContents.value.withLock { $0 = shared.isLeading && shared.isReadable ? shared.contents : nil }
