@@ -3,7 +3,7 @@ import RowQueue
 
 /// Publishes a worker's counters, state and problems, and writes its log lines. Confined to the worker's thread.
 struct WorkerReporter {
-    /// Of what takes a pass over the rows in memory.
+    /// Between scans of the rows in memory for the oldest and the stuck ones.
     private static let reviewInterval: Int64 = 250 * .millisecond
 
     private let control: WorkerControl
