@@ -136,7 +136,8 @@ let package = Package(
             dependencies: ["Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ"],
             swiftSettings: settings),
         .target(
-            name: "Archive", dependencies: ["RuleEngine", "Topics", "Buffers", "CZstd", "CZlib"],
+            name: "Archive",
+            dependencies: ["RuleEngine", "HTTPClient", "Cryptography", "Topics", "Buffers", "CZstd", "CZlib"],
             swiftSettings: settings),
         .target(
             name: "Dispatcher",
@@ -267,7 +268,8 @@ let package = Package(
             name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "Dispatcher", "RowQueue", "CZlib"],
             swiftSettings: unoptimised),
         .testTarget(
-            name: "ArchiveTests", dependencies: ["Archive", "RuleEngine", "Buffers"], swiftSettings: unoptimised),
+            name: "ArchiveTests", dependencies: ["Archive", "HTTPClient", "RuleEngine", "Buffers"],
+            swiftSettings: unoptimised),
         .testTarget(
             name: "SinksTests", dependencies: ["Sinks", "Dispatcher", "RowQueue", "HTTPClient", "Storage"],
             swiftSettings: unoptimised),

@@ -26,7 +26,7 @@ LAYERS = {
         "Worker",
         "Runtime",
     ],
-    "Sinks": ["Configuration", "Console", "File", "DiskLog", "Archive", "Webhook", "Registry"],
+    "Sinks": ["Configuration", "Console", "File", "DiskLog", "Webhook", "Archive", "Registry"],
     "Broker": [
         "Support",
         "Options",

@@ -5,10 +5,11 @@ import CZstd
 final class FrameCompressor {
     private let context: OpaquePointer
 
-    init() throws(ArchiveError) {
+    /// - Parameter isFast: for bytes that are stored only briefly.
+    init(isFast: Bool = false) throws(ArchiveError) {
         guard let context = ZSTD_createCCtx() else { throw ArchiveError("there is no memory for compressing") }
         self.context = context
-        ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, 1)
+        ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, isFast ? -3 : 1)
         ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)
     }
 
@@ -47,14 +48,20 @@ package final class ZstdDecompressor {
         return ZSTD_isError(size) == 0 ? size : nil
     }
 
+    /// 0 for a frame that zstd skips.
+    static func contentSize(_ frame: Bytes) throws(ArchiveError) -> Int {
+        let size = ZSTD_getFrameContentSize(frame.baseAddress, frame.count)
+        guard size <= maxFrameBytes else { throw ArchiveError("a frame does not state a plausible size") }
+        return Int(size)
+    }
+
     /// Replaces the output with the content of one frame.
     func expand(_ frame: Bytes, into output: OutputBuffer) throws(ArchiveError) {
-        let size = ZSTD_getFrameContentSize(frame.baseAddress, frame.count)
-        guard size <= Self.maxFrameBytes else { throw ArchiveError("a frame does not state a plausible size") }
+        let size = try Self.contentSize(frame)
         output.removeAll()
-        output.reserve(Int(size))
+        output.reserve(size)
         output.advance(
-            try checked(ZSTD_decompressDCtx(context, output.writePointer, Int(size), frame.baseAddress, frame.count)))
+            try checked(ZSTD_decompressDCtx(context, output.writePointer, size, frame.baseAddress, frame.count)))
     }
 
     /// For any zstd file, piece by piece.

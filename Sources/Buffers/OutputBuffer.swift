@@ -97,7 +97,8 @@ public final class OutputBuffer {
         tail &+= bytes.count
     }
 
-    @inlinable public func append(_ text: StaticString) {
+    @inlinable @inline(__always)
+    public func append(_ text: StaticString) {
         append(Bytes(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
     package func append(_ bytes: [UInt8]) { bytes.withUnsafeBytes { append($0) } }

@@ -1,4 +1,5 @@
 import Access
+import Archive
 import Broker
 package import Cluster
 package import JSONTree
@@ -51,6 +52,7 @@ package struct ControlError: Error, Sendable, Codable, CustomStringConvertible {
         case let error as ControlError: self = error
         case let failure as MetaFailure: self.init(failure)
         case let failure as SinkFailure: self.init(.rejected, failure.reason)
+        case let failure as ArchiveError: self.init(.rejected, failure.description)
         case let timeout as ShardTimeout: self.init(.unavailable, "\(timeout)\nNext: try again")
         case let failure as AccessFailure:
             switch failure.kind {

@@ -1,7 +1,7 @@
+import Archive
 package import Broker
 package import Cluster
 package import ConfigSchema
-import FoundationEssentials
 package import Logging
 import Synchronization
 
@@ -19,6 +19,8 @@ package final class ControlPlane: Sendable {
     let monitor: MetricSampler
     let audit: AuditLog
     let archive: LocalArchive
+    /// Nil on a standalone node.
+    let archiveCopier: ArchiveCopier?
     let jobs = JobTable()
     let bufferLoads = BufferLoadReporter()
     let listenerGate = ListenerGate()
@@ -45,13 +47,16 @@ package final class ControlPlane: Sendable {
         audit = AuditLog(dataDirectory: configuration.node.dataDirectory, node: node.name, logger: logger)
         authenticator = try APIAuthenticator(configuration.api, accounts: access.access.accounts, audit: audit)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access)
-        archive = LocalArchive(
-            dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path, rules: rules.active)
+        let archive = LocalArchive(node: node.name, rules: rules.active)
+        self.archive = archive
+        archiveCopier = cluster.map { ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger) }
+        if cluster == nil { archive.store.origins = .init() }
         peers = cluster.map(PeerOperations.init)
     }
 
     /// Call it once the broker has started.
-    package func start() {
+    package func start() throws(ControlError) {
+        try archiveCopier?.start()
         monitor.start()
         peers?.serve(self)
         guard cluster != nil else { return }
@@ -64,9 +69,20 @@ package final class ControlPlane: Sendable {
         monitor.stop()
         bufferLoads.stop()
         listenerGate.stop()
+        archive.beginStop()
         jobs.stop()
         peers?.stop()
         archive.stop()
+    }
+
+    /// Whether an archive sends its files to a bucket.
+    package var uploadsArchives: Bool { !archive.uploadTargets.isEmpty }
+
+    /// Gives the last archived rows to another core and to the buckets, and ends copying. Follows ``stop()``.
+    /// - Parameter deadline: nil to hand over nothing.
+    package func stopArchives(handingOverUntil deadline: ContinuousClock.Instant?) {
+        if let deadline, cluster != nil || uploadsArchives { ArchiveHandover(plane: self).beforeStop(until: deadline) }
+        archiveCopier?.stop()
     }
 
     package var nodeName: String { node.name }

@@ -26,7 +26,7 @@ enum ViewerRedaction {
         "connect_timeout", "pool_size", "pool_type", "enable_pipelining", "http_version", "allow_hosts", "verify",
         "undefined_as", "max_hops", "payload_encoding", "sample", "on_change", "suppress", "throttle", "format",
         "fsync", "max_open_files", "rotate", "retention", "folder", "filepath", "max_file_size", "max_file_number",
-        "write_mode", "template",
+        "write_mode", "template", "upload", "redact", "region", "access_method",
     ]
 
     static func redacted<Response: ControlMessage>(response: Response) throws(ControlError) -> Response {

@@ -15,8 +15,22 @@ package final class HTTPTransfer {
         /// It ends when the connection is made, and sends no request. Releasing it closes the connection.
         package var connectsOnly = false
         package var basicCredentials: (username: String, password: String)?
+        package var awsSigning: AWSSigning?
 
         package init() {}
+    }
+
+    /// Has libcurl sign requests with AWS Signature Version 4.
+    package struct AWSSigning: Sendable {
+        let scope: String
+        let keyID: String
+        let secret: String
+
+        package init(region: String, service: String, keyID: String, secret: String) {
+            scope = "aws:amz:\(region):\(service)"
+            self.keyID = keyID
+            self.secret = secret
+        }
     }
 
     package enum StartError: Error, Sendable {
@@ -39,6 +53,8 @@ package final class HTTPTransfer {
     /// Set while a request runs.
     private var pool: ConnectionPool?
     private var wasAddressRefused = false
+    /// The file that is being sent.
+    private var upload: (descriptor: Int32, offset: Int) = (-1, 0)
 
     package init(_ connector: HTTPConnector, _ options: Options) throws(StartError) {
         guard let easy = curl_easy_init() else { throw .outOfMemory }
@@ -57,6 +73,43 @@ package final class HTTPTransfer {
     /// - Parameter body: nil for none. It must stay valid until the completion is called.
     package func start(body: Bytes?, timeout: Duration) throws(StartError) {
         assert(pool == nil, "A transfer runs one request at a time.")
+        if let body {
+            sluice_curl_set_off(easy, CURLOPT_POSTFIELDSIZE_LARGE, curl_off_t(body.count))
+            // Without a pointer libcurl would read the body from standard input.
+            let start = body.baseAddress ?? UnsafeRawPointer(errorText)
+            sluice_curl_set_pointer(easy, CURLOPT_POSTFIELDS, UnsafeMutableRawPointer(mutating: start))
+        } else {
+            sluice_curl_set_long(easy, CURLOPT_HTTPGET, 1)
+        }
+        try start(timeout: timeout)
+    }
+
+    /// Streams a file as the body. It must stay open until the completion is called.
+    package func start(file descriptor: Int32, size: Int, timeout: Duration) throws(StartError) {
+        assert(pool == nil, "A transfer runs one request at a time.")
+        upload = (descriptor, 0)
+        sluice_curl_set_long(easy, CURLOPT_UPLOAD, 1)
+        sluice_curl_set_off(easy, CURLOPT_INFILESIZE_LARGE, curl_off_t(size))
+        for option in [CURLOPT_READDATA, CURLOPT_SEEKDATA] {
+            sluice_curl_set_pointer(easy, option, Unmanaged.passUnretained(self).toOpaque())
+        }
+        sluice_curl_set_write(easy, CURLOPT_READFUNCTION) { data, _, count, context in
+            guard let context, let data else { return Int(CURL_READFUNC_ABORT) }
+            let transfer = Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue()
+            let read = pread(transfer.upload.descriptor, data, count, transfer.upload.offset)
+            transfer.upload.offset += max(0, read)
+            return read >= 0 ? read : Int(CURL_READFUNC_ABORT)
+        }
+        // libcurl starts again if a reused connection turns out to be closed.
+        sluice_curl_set_seek(easy) { context, offset, _ in
+            guard let context else { return CURL_SEEKFUNC_FAIL }
+            Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue().upload.offset = Int(offset)
+            return CURL_SEEKFUNC_OK
+        }
+        try start(timeout: timeout)
+    }
+
+    private func start(timeout: Duration) throws(StartError) {
         // libcurl builds an HTTP/1 head in 1 MiB and an HTTP/2 head in 64 KiB, with headers of its own.
         let limit = connector.endpoint.mayMultiplex || connector.endpoint.version == .http2 ? 60_000 : 1_000_000
         let size = url.count + headers.byteCount
@@ -67,16 +120,9 @@ package final class HTTPTransfer {
         url.append(UInt8(0))
         sluice_curl_set_string(easy, CURLOPT_URL, url.bytes.baseAddress?.assumingMemoryBound(to: CChar.self))
         url.truncate(to: url.count - 1)
-        sluice_curl_set_list(easy, CURLOPT_HTTPHEADER, headers.list())
+        // libcurl 7.88 would sign the empty `Expect:`, which it does not send.
+        sluice_curl_set_list(easy, CURLOPT_HTTPHEADER, headers.list(suppressesExpect: options.awsSigning == nil))
         sluice_curl_set_long(easy, CURLOPT_TIMEOUT_MS, Self.milliseconds(timeout))
-        if let body {
-            sluice_curl_set_off(easy, CURLOPT_POSTFIELDSIZE_LARGE, curl_off_t(body.count))
-            // Without a pointer libcurl would read the body from standard input.
-            let start = body.baseAddress ?? UnsafeRawPointer(errorText)
-            sluice_curl_set_pointer(easy, CURLOPT_POSTFIELDS, UnsafeMutableRawPointer(mutating: start))
-        } else {
-            sluice_curl_set_long(easy, CURLOPT_HTTPGET, 1)
-        }
         guard let pool = connector.currentPool(), pool.add(easy) else { throw .outOfMemory }
         self.pool = pool
     }
@@ -136,6 +182,11 @@ package final class HTTPTransfer {
         if let (username, password) = options.basicCredentials {
             sluice_curl_set_string(easy, CURLOPT_USERNAME, username)
             sluice_curl_set_string(easy, CURLOPT_PASSWORD, password)
+        }
+        if let signing = options.awsSigning {
+            sluice_curl_set_string(easy, CURLOPT_AWS_SIGV4, signing.scope)
+            sluice_curl_set_string(easy, CURLOPT_USERNAME, signing.keyID)
+            sluice_curl_set_string(easy, CURLOPT_PASSWORD, signing.secret)
         }
         if options.connectsOnly { sluice_curl_set_long(easy, CURLOPT_CONNECT_ONLY, 1) }
         connector.endpoint.configure(easy)

@@ -58,9 +58,10 @@ package final class HeaderLines {
         return fields
     }
 
-    /// The lines as libcurl's list, valid until the next change. It ends with `Expect:`, which stops libcurl from
-    /// waiting for `100 Continue` before a large body.
-    func list() -> UnsafeMutablePointer<curl_slist>? {
+    /// The lines as libcurl's list, valid until the next change.
+    /// - Parameter suppressesExpect: ends it with `Expect:`, which stops libcurl from waiting for `100 Continue` before a
+    ///   large body.
+    func list(suppressesExpect: Bool) -> UnsafeMutablePointer<curl_slist>? {
         var count = 1
         Self.forEachLine(in: text.bytes) { _ in count += 1 }
         if count > nodes.count {
@@ -74,6 +75,10 @@ package final class HeaderLines {
         Self.forEachLine(in: text.bytes) { line in
             node.initialize(to: curl_slist(data: characters(line.baseAddress), next: node + 1))
             node += 1
+        }
+        guard suppressesExpect else {
+            if count > 1 { node[-1].next = nil }
+            return count > 1 ? nodes.baseAddress : nil
         }
         node.initialize(to: curl_slist(data: characters(("Expect:" as StaticString).utf8Start), next: nil))
         return nodes.baseAddress

@@ -129,8 +129,11 @@ struct RunningNode {
             do { try node.start(options, accepts: false) } catch { throw Failure("\(error)") }
             evacuation.start()
             // Before other nodes are waited for: who has just started this one may have something to say.
-            plane.start()
-            running += [plane.stop, server.stopSocket, server.stopListeners]
+            try plane.start()
+            running += [
+                { [plane] in plane.stopArchives(handingOverUntil: nil) }, plane.stop, server.stopSocket,
+                server.stopListeners,
+            ]
             try server.startSocket()
             try letClientsIn()
             try server.startListeners()
@@ -306,7 +309,9 @@ struct RunningNode {
         server.stopListeners()
         server.stopSocket()
         plane.stop()
-        if cluster != nil { node.closeClients() }
+        if cluster != nil || plane.uploadsArchives { node.closeClients() }
+        // A node that does not wait for its clients still hands over the rows of its last second.
+        plane.stopArchives(handingOverUntil: .now + max(configuration.drainTimeout, .seconds(5)))
         cluster?.node.leaveUntilNextStart()
         cluster?.stop()
         access.stop()

@@ -7,7 +7,7 @@ import Testing
     @Test(arguments: [Duration.zero, .seconds(60)])
     func `pages of any size give each match once, by time`(budget: Duration) throws {
         var random = SplitMix64(seed: 1)
-        let (archive, events) = (SampleArchive(), SampleArchive.events(0..<3000, &random))
+        let (archive, events) = (try SampleArchive(), SampleArchive.events(0..<3000, &random))
         let writer = try archive.writer(maxFileBytes: 200_000)
         try archive.append(events, to: writer)
         try archive.finishSealed()
@@ -29,9 +29,9 @@ import Testing
 
     @Test func `following misses no row that is written late or moves into a finished file`() throws {
         var random = SplitMix64(seed: 2)
-        let archive = SampleArchive()
+        let archive = try SampleArchive()
         let (writer, search) = (
-            try archive.writer(maxFileBytes: 100_000), ArchiveSearch(archive.path, ArchiveFilter(), cache: IndexCache())
+            try archive.writer(maxFileBytes: 100_000), ArchiveSearch(SearchSources(archive.store), ArchiveFilter())
         )
         var (numbers, ends): ([Int], [ArchivePosition]) = ([], [])
         for round in 0..<20 {
@@ -48,7 +48,7 @@ import Testing
 @Suite struct ArchiveRecoveryTests {
     @Test func `rows that come again after a crash are archived once, and an uncommitted tail is cut off`() throws {
         var random = SplitMix64(seed: 3)
-        let (archive, events) = (SampleArchive(), SampleArchive.events(0..<200, &random))
+        let (archive, events) = (try SampleArchive(), SampleArchive.events(0..<200, &random))
         try archive.append(Array(events[..<120]), to: archive.writer())
         let open = try URL(fileURLWithPath: #require(try ArchiveFile.all(in: archive.path).first).path)
         let written = try Data(contentsOf: open)
@@ -64,7 +64,7 @@ import Testing
     /// Damage to the index costs no row, and damage to the data costs none silently.
     @Test func `a mutated file gives no wrong row, and is named if rows are missing`() throws {
         var random = SplitMix64(seed: 4)
-        let (archive, events) = (SampleArchive(), SampleArchive.events(0..<900, &random))
+        let (archive, events) = (try SampleArchive(), SampleArchive.events(0..<900, &random))
         let writer = try archive.writer()
         try archive.append(events, to: writer)
         writer.seal()

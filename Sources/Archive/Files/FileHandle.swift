@@ -7,12 +7,30 @@ package struct ArchiveError: Error, CustomStringConvertible {
     /// The system's error number, or 0.
     let code: Int32
 
-    init(_ description: String) { (self.description, code) = (description, 0) }
+    /// Whether the file or object does not exist.
+    package var isMissing: Bool { code == ENOENT }
+
+    package init(_ description: String, code: Int32 = 0) {
+        self.description = description
+        self.code = code
+    }
 
     /// From `errno`.
     init(failedTo action: String) {
         code = errno
         description = "cannot \(action): \(String(cString: strerror(code)))"
+    }
+}
+
+/// Lets a test end a run of changes to files at any step, as a crash would.
+package enum CrashPoint {
+    /// Asked before each change. One for which it returns true fails, and a write is cut off halfway.
+    @TaskLocal package static var isReached: (@Sendable () -> Bool)?
+
+    fileprivate static func check(before: () -> Void = {}) throws(ArchiveError) {
+        guard isReached?() == true else { return }
+        before()
+        throw ArchiveError("the crash point was reached")
     }
 }
 
@@ -22,6 +40,7 @@ final class FileHandle: Sendable {
     let descriptor: Int32
 
     init(_ path: String, _ flags: Int32 = O_RDONLY) throws(ArchiveError) {
+        if flags & O_CREAT != 0 { try CrashPoint.check() }
         let descriptor = open(path, flags | O_CLOEXEC | O_NONBLOCK, 0o640)
         guard descriptor >= 0 else { throw ArchiveError(failedTo: "open \(path)") }
         (self.path, self.descriptor) = (path, descriptor)
@@ -48,6 +67,7 @@ final class FileHandle: Sendable {
     }
 
     func write(_ bytes: Bytes, at offset: Int) throws(ArchiveError) {
+        try CrashPoint.check { pwrite(descriptor, bytes.baseAddress, bytes.count / 2, offset) }
         var written = 0
         while written < bytes.count, let start = bytes.baseAddress {
             let count = pwrite(descriptor, start + written, bytes.count - written, offset + written)
@@ -56,18 +76,24 @@ final class FileHandle: Sendable {
         }
     }
 
+    func write(_ bytes: ArraySlice<UInt8>, at offset: Int) throws(ArchiveError) {
+        try bytes.withUnsafeBufferPointer { bytes throws(ArchiveError) in try write(Bytes(bytes), at: offset) }
+    }
+
     func truncate(to size: Int) throws(ArchiveError) {
+        try CrashPoint.check()
         guard ftruncate(descriptor, size) == 0 else { throw ArchiveError(failedTo: "truncate \(path)") }
     }
 
     func sync() throws(ArchiveError) {
+        try CrashPoint.check()
         guard fsync(descriptor) == 0 else { throw ArchiveError(failedTo: "sync \(path)") }
     }
 }
 
-enum Folder {
+package enum Folder {
     /// Sorted; empty if the folder is missing or is a file.
-    static func names(in path: String) throws(ArchiveError) -> [String] {
+    package static func names(in path: String) throws(ArchiveError) -> [String] {
         guard let folder = opendir(path) else {
             guard errno == ENOENT || errno == ENOTDIR else { throw ArchiveError(failedTo: "list \(path)") }
             return []
@@ -96,8 +122,17 @@ enum Folder {
     }
 
     /// A file that is missing counts as removed.
-    static func remove(file path: String) throws(ArchiveError) {
+    package static func remove(file path: String) throws(ArchiveError) {
+        try CrashPoint.check()
         guard unlink(path) == 0 || errno == ENOENT else { throw ArchiveError(failedTo: "delete \(path)") }
+    }
+
+    @discardableResult
+    static func removeIfEmpty(_ path: String) -> Bool { rmdir(path) == 0 }
+
+    static func rename(_ path: String, to target: String) throws(ArchiveError) {
+        try CrashPoint.check()
+        guard Glibc.rename(path, target) == 0 else { throw ArchiveError(failedTo: "rename \(path)") }
     }
 }
 

@@ -3,22 +3,27 @@ import Buffers
 /// The keys of one frame: client ids, topic levels with their positions, and the ids of earlier messages. The hash and the
 /// probes are part of the file format.
 enum BloomFilter {
-    private static let bitsPerKey = 10
+    /// With these, 0.15 % of the frames without a key are read for it.
+    private static let bitsPerKey = 14
     private static let probes: UInt64 = 7
 
     static func key(client: Bytes) -> UInt64 { hash(client, seed: 1) }
     static func key(id: Bytes) -> UInt64 { hash(id, seed: 2) }
     static func key(level: Bytes, at position: Int) -> UInt64 { hash(level, seed: 3 + UInt64(position)) }
 
-    static func collectKeys(of row: ArchiveRow, in keys: inout [UInt64]) {
+    static func collectKeys(of row: RowHead, in keys: inout [UInt64]) {
         keys.append(key(client: row.clientID))
-        // A row at the time in its id is found by that time.
-        if !row.id.isEmpty, ArchiveRow.time(ofID: row.id) != row.timestamp { keys.append(key(id: row.id)) }
+        collectKey(id: row.id, at: row.timestamp, in: &keys)
         var (start, position) = (0, 0)
         for end in 0...row.topic.count where end == row.topic.count || row.topic[end] == UInt8(ascii: "/") {
             keys.append(key(level: Bytes(rebasing: row.topic[start..<end]), at: position))
             (start, position) = (end + 1, position + 1)
         }
+    }
+
+    /// A line at the time in its id is found by that time.
+    static func collectKey(id: Bytes, at time: Int64, in keys: inout [UInt64]) {
+        if !id.isEmpty, ArchiveRow.time(ofID: id) != time { keys.append(key(id: id)) }
     }
 
     /// Appends the filter of the keys, and empties them.
@@ -63,7 +68,7 @@ enum BloomFilter {
     }
 
     /// FNV-1a, then MurmurHash3's finalizer.
-    private static func hash(_ bytes: Bytes, seed: UInt64) -> UInt64 {
+    static func hash(_ bytes: Bytes, seed: UInt64) -> UInt64 {
         var hash = 0xCBF2_9CE4_8422_2325 ^ seed &* 0x9E37_79B9_7F4A_7C15
         for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
         hash = (hash ^ hash >> 33) &* 0xFF51_AFD7_ED55_8CCD

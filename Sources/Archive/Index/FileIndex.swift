@@ -41,8 +41,8 @@ struct FileIndex {
         fileprivate let dataBytes: Int
 
         /// Nil if it is missing, damaged or of another version.
-        init?(_ file: FileHandle) throws(ArchiveError) {
-            let (fileSize, buffer) = (try file.status().st_size, OutputBuffer())
+        init?(_ file: any ByteSource) throws(ArchiveError) {
+            let (fileSize, buffer) = (try file.size(), OutputBuffer())
             defer { withExtendedLifetime(buffer) {} }
             try file.read(Self.size, at: max(0, fileSize - Self.size), into: buffer)
             var fields = FieldReader(buffer.bytes)
@@ -94,8 +94,11 @@ struct FileIndex {
     }
 
     /// Nil if any part that it reads is damaged.
-    static func read(_ file: FileHandle, withFilters: Bool) throws(ArchiveError) -> FileIndex? {
-        guard let footer = try Footer(file) else { return nil }
+    /// - Parameter known: its footer, if that has been read.
+    static func read(_ file: any ByteSource, withFilters: Bool, footer known: Footer? = nil) throws(ArchiveError)
+        -> FileIndex?
+    {
+        guard let footer = known == nil ? try Footer(file) : known else { return nil }
         var index = FileIndex()
         let buffer = OutputBuffer()
         defer { withExtendedLifetime(buffer) {} }

@@ -28,14 +28,55 @@ package struct ArchiveFilter: Sendable, Codable {
     /// Rule SQL: what follows WHERE, and what follows SELECT.
     package var condition: String?
     package var selection: String?
+    /// Nil for the rows. Of the other conditions, only the archive, the period and the id apply to trace records.
+    package var series: ArchiveSeries?
 
     package init() {}
+
+    /// The time in ``id``.
+    package var publishedAt: Int64? {
+        id.flatMap { Array($0.uppercased().utf8).withUnsafeBytes(ArchiveRow.time(ofID:)) }
+    }
+
+    /// The first and the last millisecond that a match may have. Events about a message are not earlier than it, except by
+    /// the difference between the nodes' clocks.
+    package var period: (earliest: Int64, latest: Int64) {
+        (
+            max(since ?? .min, publishedAt.map { $0 - 3_600_000 } ?? .min), until.map { max($0, .min + 1) - 1 } ?? .max
+        )
+    }
+
+    var dates: ClosedRange<String> {
+        ArchiveFileName.date(min(period.earliest, period.latest))...ArchiveFileName.date(period.latest)
+    }
+
+    package func overlaps(_ first: Int64, _ last: Int64) -> Bool {
+        let period = period
+        return last >= period.earliest && first <= period.latest
+    }
+
+    func mayMatch(_ entry: FileEntry) -> Bool {
+        entry.name.series == series ?? .rows && (archive ?? entry.name.archive) == entry.name.archive
+            && overlaps(entry.bounds.earliest, entry.bounds.latest)
+    }
+
+    /// Without the times that earlier pages have covered.
+    package func resumed(after position: ArchivePosition?, _ order: ArchiveOrder) -> ArchiveFilter {
+        guard let position else { return self }
+        var filter = self
+        switch order {
+        case .oldest: filter.since = max(since ?? .min, position.time)
+        // A position without a row lies between two milliseconds.
+        case .newest: filter.until = min(until ?? .max, min(position.time, .max - 1) + (position.row < 0 ? 0 : 1))
+        }
+        return filter
+    }
 }
 
 /// A filter's conditions other than SQL, for frames and for rows.
 struct RowMatcher {
-    var earliest: Int64
-    var latest: Int64
+    let earliest: Int64
+    let latest: Int64
     private let client: [UInt8]?
     private let topic: [UInt8]?
     private let events: [[UInt8]]?
@@ -53,7 +94,7 @@ struct RowMatcher {
             let filters = sources.filters.map(ArchiveRow.escaped).filter { $0.withUnsafeBytes(TopicSyntax.isFilter) }
             return (filters, sources.events.map(ArchiveRow.escaped))
         }
-        (earliest, latest) = (filter.since ?? .min, filter.until.map { max($0, .min + 1) - 1 } ?? .max)
+        (earliest, latest) = filter.period
         (client, topic) = (filter.client.map(ArchiveRow.escaped), filter.topic.map(ArchiveRow.escaped))
         events = filter.events?.map(ArchiveRow.escaped)
         id = filter.id.map { ArchiveRow.escaped($0.uppercased()) }.map { text in
@@ -74,15 +115,9 @@ struct RowMatcher {
 
     var usesFilters: Bool { !keys.isEmpty || id != nil }
 
-    var dates: ClosedRange<String> { ArchiveFile.date(min(earliest, latest))...ArchiveFile.date(latest) }
-
-    /// Events about a message are not earlier than it, except by the difference between the nodes' clocks.
-    func overlaps(_ first: Int64, _ last: Int64) -> Bool {
-        last >= earliest && first <= latest && last >= (id?.time ?? 0) - 3_600_000
-    }
-
     func mayMatch(_ frame: Frame, of index: FileIndex) -> Bool {
-        guard overlaps(frame.earliest, frame.latest), keys.allSatisfy({ index.mayContain($0, in: frame) }) else {
+        guard frame.latest >= earliest, frame.earliest <= latest, keys.allSatisfy({ index.mayContain($0, in: frame) })
+        else {
             return false
         }
         guard let id else { return true }
@@ -102,16 +137,11 @@ struct RowMatcher {
         return text?.matches(row) ?? true
     }
 
-    private static func matches(_ filter: [UInt8], _ row: ArchiveRow) -> Bool {
-        filter.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
+    func matches(_ record: TraceLine) -> Bool {
+        record.timestamp >= earliest && record.timestamp <= latest && id.map { record.id.equals($0.text) } ?? true
     }
 
-    /// Leaves out the times that earlier pages have covered.
-    mutating func resume(after position: ArchivePosition, _ order: ArchiveOrder) {
-        switch order {
-        case .oldest: earliest = max(earliest, position.time)
-        // A position without a row lies between two milliseconds.
-        case .newest: latest = min(latest, position.row < 0 ? max(position.time, .min + 1) - 1 : position.time)
-        }
+    private static func matches(_ filter: [UInt8], _ row: ArchiveRow) -> Bool {
+        filter.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
     }
 }

@@ -11,6 +11,12 @@ package struct ArchivePosition: Sendable, Codable, Comparable {
     }
 }
 
+extension ArchivePosition {
+    init(_ name: ArchiveFileName, time: Int64, row: Int) {
+        self.init(time: time, node: name.node, archive: name.archive, file: name.number, row: row)
+    }
+}
+
 /// A part of a query's result.
 package struct ArchivePage: Sendable, Codable {
     package struct Match: Sendable, Codable {
@@ -29,6 +35,8 @@ package struct ArchivePage: Sendable, Codable {
         /// The files in the period, and those that have been searched. Nil from a node of an earlier version.
         package var files: Int?
         package var filesDone: Int?
+        /// From object storage, without its listings.
+        package var fetchedBytes: Int?
 
         package init() {}
 
@@ -37,6 +45,7 @@ package struct ArchivePage: Sendable, Codable {
             sum.skippedFrames += more.skippedFrames
             sum.scannedRows += more.scannedRows
             sum.failedRows += more.failedRows
+            sum.fetchedBytes = (sum.fetchedBytes ?? 0) + (more.fetchedBytes ?? 0)
         }
     }
 
@@ -52,6 +61,10 @@ package struct ArchivePage: Sendable, Codable {
     /// One sentence for each damaged or unreadable file.
     package var damage: [String] = []
     package var warnings: [String] = []
+    /// The files that ``damage`` is about.
+    @OrEmpty package var unreadable: [ArchiveFileName] = []
+    /// Files of the search's scope that had been deleted from the node.
+    @OrEmpty package var moved: [ArchiveFileName] = []
 
     package init() {}
 
@@ -61,7 +74,7 @@ package struct ArchivePage: Sendable, Codable {
             matches += page.matches
             ends += page.ends
             statistics += page.statistics
-            damage += page.damage
+            damage += page.damage.filter { !damage.contains($0) }
             warnings += page.warnings.filter { !warnings.contains($0) }
         }
         statistics.files = pages.compactMap(\.statistics.files).reduce(0, +)

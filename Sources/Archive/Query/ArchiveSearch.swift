@@ -1,19 +1,18 @@
-/// Searches the archives in a folder. Each call is bounded in rows, bytes and time, and keeps nothing but the cache.
+/// Searches a node's files. Each call is bounded in rows, bytes and time, and keeps nothing but the store's caches.
 package struct ArchiveSearch {
-    private let directory: String
+    private let sources: SearchSources
     private let filter: ArchiveFilter
-    private let cache: IndexCache
     private let hidesPayloads: Bool
     private let budget: Duration
 
     /// - Parameter budget: after this time a call returns what it has.
     package init(
-        _ directory: String, _ filter: ArchiveFilter, cache: IndexCache, hidesPayloads: Bool = false,
-        budget: Duration = .seconds(1)
+        _ sources: SearchSources, _ filter: ArchiveFilter, hidesPayloads: Bool = false, budget: Duration = .seconds(1)
     ) {
-        (self.directory, self.filter, self.cache, self.hidesPayloads, self.budget) = (
-            directory, filter, cache, hidesPayloads, budget
-        )
+        self.sources = sources
+        self.filter = filter
+        self.hidesPayloads = hidesPayloads
+        self.budget = budget
     }
 
     /// - Throws: what is wrong with the filter.
@@ -27,90 +26,120 @@ package struct ArchiveSearch {
         after: ArchivePosition?, limit: Int, order: ArchiveOrder = .oldest
     ) throws(ArchiveError) -> ArchivePage {
         let deadline = ContinuousClock.now + budget
-        let reader = try FrameReader(filter, cache: cache, hidesPayloads: hidesPayloads)
-        if let after { reader.matcher.resume(after: after, order) }
+        let filter = filter.resumed(after: after, order)
+        let reader = try FrameReader(filter, sources, hidesPayloads: hidesPayloads)
+        let opener = reader.files
         let start = order.rank(from: reader.matcher.earliest, to: reader.matcher.latest)
+        func ranked(_ file: SearchedFile, isResolved: Bool) -> (file: SearchedFile, rank: Int64, isResolved: Bool) {
+            (file, order.rank(from: file.entry.bounds.earliest, to: file.entry.bounds.latest), isResolved)
+        }
         // Both have the next to be read at their end.
-        var files = try candidates(reader).map { (file: $0.file, rank: order.rank(from: $0.earliest, to: $0.latest)) }
-            .sorted { $0.rank > $1.rank }
-        var frames: [(frame: Frame, file: FrameReader.OpenFile, rank: Int64)] = []
+        var files = try opener.candidates(filter).map { ranked($0, isResolved: $0.local != nil) }.sorted {
+            $0.rank > $1.rank
+        }
+        var frames: [(frame: Frame, file: FileOpener.OpenFile, rank: Int64)] = []
         let fileCount = files.count
-        var (bytes, scanned, trimAt) = (0, 0, limit)
+        var (bytes, firstRank, trimAt) = (0, Int64?.none, limit)
         while let rank = [files.last?.rank, frames.last?.rank].compactMap({ $0 }).min(),
-            rank <= reader.page.next.map({ order.rank($0.time) }) ?? .max
+            rank <= opener.page.next.map({ order.rank($0.time) }) ?? .max
         {
-            if scanned > 0, rank > start, ContinuousClock.now > deadline {
-                reader.page.next = order.boundary(before: rank)
+            if let firstRank, rank > max(start, firstRank), ContinuousClock.now > deadline {
+                opener.page.next = order.boundary(before: rank)
                 break
             }
-            scanned += 1
-            if files.last?.rank == rank {
-                guard let file = reader.open(files.removeLast().file) else { continue }
-                let inOrder = order == .oldest ? file.frames.reversed() : file.frames
-                frames = (inOrder.map { ($0, file, order.rank(from: $0.earliest, to: $0.latest)) } + frames).sorted {
-                    $0.rank > $1.rank
+            firstRank = firstRank ?? rank
+            if var next = files.last, next.rank == rank {
+                files.removeLast()
+                if !next.isResolved {
+                    guard opener.resolve(&next.file), filter.mayMatch(next.file.entry) else { continue }
+                    next = ranked(next.file, isResolved: true)
+                    files.insert(next, at: files.lastIndex { $0.rank > next.rank }.map { $0 + 1 } ?? 0)
+                } else if let file = opener.open(next.file, reader.matcher) {
+                    let inOrder = order == .oldest ? file.frames.reversed() : file.frames
+                    frames = (inOrder.map { ($0, file, order.rank(from: $0.earliest, to: $0.latest)) } + frames)
+                        .sorted { $0.rank > $1.rank }
                 }
                 continue
             }
-            let ((frame, file, _), end) = (frames.removeLast(), reader.page.next)
-            bytes += reader.scan(frame, of: file) { position in
-                after.map { order.precedes($0, position) } ?? true && end.map { !order.precedes($0, position) } ?? true
+            let ((frame, file, _), end) = (frames.removeLast(), opener.page.next)
+            bytes += reader.scan(frame, of: file) { time, row in
+                guard after?.time == time || end?.time == time else {
+                    return end.map { order.rank(time) < order.rank($0.time) } ?? true
+                }
+                let position = ArchivePosition(file.name, time: time, row: row)
+                return after.map { order.precedes($0, position) } ?? true
+                    && end.map { !order.precedes($0, position) } ?? true
             }
-            guard reader.page.matches.count > trimAt || bytes > ArchivePage.maxBytes else { continue }
-            reader.page.trim(to: limit, order)
+            guard opener.page.matches.count > trimAt || bytes > ArchivePage.maxBytes else { continue }
+            opener.page.trim(to: limit, order)
             (bytes, trimAt) = (0, 2 * limit)
         }
-        reader.page.trim(to: limit, order)
-        reader.page.statistics.files = fileCount
-        reader.page.statistics.filesDone = fileCount - files.count - Set(frames.map(\.file.file.path)).count
-        return reader.page
+        opener.page.trim(to: limit, order)
+        return finish(opener, files: fileCount, done: fileCount - files.count - Set(frames.map(\.file.name)).count)
     }
 
     /// The matches that were written after the `ends` of the previous page. Unlike a time, that misses no row that is written late.
     package func follow(after ends: [ArchivePosition], limit: Int) throws(ArchiveError) -> ArchivePage {
         let deadline = ContinuousClock.now + budget
-        let reader = try FrameReader(filter, cache: cache, hidesPayloads: hidesPayloads)
+        let reader = try FrameReader(filter, sources, hidesPayloads: hidesPayloads)
+        let opener = reader.files
         var bytes = 0
         var hasRoom: Bool {
-            reader.page.matches.count < limit && bytes < ArchivePage.maxBytes
-                && (reader.page.statistics.scannedFrames == 0 || .now < deadline)
+            opener.page.matches.count < limit && bytes < ArchivePage.maxBytes
+                && (opener.page.statistics.scannedFrames == 0 || .now < deadline)
         }
-        let all = try candidates(reader).map(\.file)
+        let all = try opener.candidates(filter)
         var done = 0
-        for files in Dictionary(grouping: all, by: { [$0.node, $0.archive] }).values {
+        for files in Dictionary(grouping: all, by: { [$0.entry.name.node, $0.entry.name.archive] }).values {
+            let first = files[0].entry.name
             var end =
-                ends.first { $0.node == files[0].node && $0.archive == files[0].archive }
-                ?? ArchivePosition(time: 0, node: files[0].node, archive: files[0].archive)
-            for file in files.sorted(by: { $0.number < $1.number }) where file.number >= end.file && hasRoom {
-                guard let open = reader.open(file) else { continue }
-                if file.number > end.file { (end.file, end.row) = (file.number, -1) }
+                ends.first { $0.node == first.node && $0.archive == first.archive }
+                ?? ArchivePosition(time: 0, node: first.node, archive: first.archive)
+            for file in files.sorted(by: { $0.entry.name.number < $1.entry.name.number })
+            where file.entry.name.number >= end.file && hasRoom {
+                guard let open = opener.open(file, reader.matcher) else { continue }
+                if open.name.number > end.file { (end.file, end.row) = (open.name.number, -1) }
                 for frame in open.frames where frame.firstRow + frame.rows - 1 > end.row && hasRoom {
-                    bytes += reader.scan(frame, of: open) { [last = end.row] in $0.row > last }
+                    bytes += reader.scan(frame, of: open) { [last = end.row] _, row in row > last }
                     end.row = frame.firstRow + frame.rows - 1
                 }
                 if hasRoom { end.row = max(end.row, open.rows - 1) }
             }
-            reader.page.ends.append(end)
-            done += files.count { hasRoom || $0.number < end.file }
+            opener.page.ends.append(end)
+            done += files.count { hasRoom || $0.entry.name.number < end.file }
         }
-        (reader.page.statistics.files, reader.page.statistics.filesDone) = (all.count, done)
-        reader.page.trim(to: .max)
-        return reader.page
+        opener.page.trim(to: .max)
+        return finish(opener, files: all.count, done: done)
     }
 
-    /// The files that their folder's date and their footer do not exclude.
-    private func candidates(_ reader: FrameReader) throws(ArchiveError) -> [(
-        file: ArchiveFile, earliest: Int64, latest: Int64
-    )] {
-        try ArchiveFile.all(in: directory, dates: reader.matcher.dates).filter {
-            (filter.archive ?? $0.archive) == $0.archive
-        }.compactMap { file in
-            // Opening it later reports what is wrong with it.
-            guard file.isFinished, let footer = try? FileIndex.Footer(FileHandle(file.path)) else {
-                return (file, .min, .max)
+    /// Counts the matches of whole files, the newest first, until the time is up.
+    /// - Returns: the counts, the files that they cover, and a page without matches.
+    package func tally(_ grouping: ArchiveTally.Grouping) throws(ArchiveError) -> ArchiveTally {
+        let deadline = ContinuousClock.now + budget
+        let reader = try FrameReader(filter, sources, hidesPayloads: hidesPayloads)
+        let opener = reader.files
+        var files = try opener.candidates(filter).sorted { $0.entry.earliest < $1.entry.earliest }
+        let count = files.count
+        var counter = GroupCounter(grouping)
+        while counter.groups.count <= ArchiveTally.maxGroups, files.count == count || .now < deadline,
+            var file = files.popLast()
+        {
+            guard file.local != nil || opener.resolve(&file) && filter.mayMatch(file.entry),
+                let open = opener.open(file, reader.matcher)
+            else { continue }
+            for frame in open.frames where counter.groups.count <= ArchiveTally.maxGroups {
+                reader.forEachMatch(in: frame, of: open) { row, _ in counter.add(row) }
             }
-            return reader.matcher.overlaps(footer.earliest, footer.latest)
-                ? (file, footer.earliest, footer.latest) : nil
         }
+        return ArchiveTally(
+            groups: counter.result, unread: files.map(\.entry.name),
+            page: finish(opener, files: count, done: count - files.count))
+    }
+
+    private func finish(_ opener: FileOpener, files: Int, done: Int) -> ArchivePage {
+        opener.page.statistics.files = files
+        opener.page.statistics.filesDone = done
+        opener.page.statistics.fetchedBytes = opener.fetchedBytes
+        return opener.page
     }
 }

@@ -1,105 +1,117 @@
 import Buffers
-import Glibc
 import RuleEngine
 
-/// Opens files and adds the matching rows of their frames to a page. Confined to one thread.
+/// Finds the matching lines of frames. Confined to one thread.
 final class FrameReader {
-    struct OpenFile {
-        let file: ArchiveFile
-        let handle: FileHandle
-        /// Those that may have a match, in the file's order.
-        let frames: [Frame]
-        let rows: Int
-    }
-
-    private static let foreignLines = "it has lines that are not rows of an archive"
-
-    var page = ArchivePage()
-    var matcher: RowMatcher
+    let files: FileOpener
+    let matcher: RowMatcher
     private let statement: RowStatement?
-    private let cache: IndexCache
     private let hidesPayloads: Bool
     private let decompressor: ZstdDecompressor
     private let (stored, lines, output) = (OutputBuffer(), OutputBuffer(), OutputBuffer())
 
-    init(_ filter: ArchiveFilter, cache: IndexCache, hidesPayloads: Bool) throws(ArchiveError) {
+    init(_ filter: ArchiveFilter, _ sources: SearchSources, hidesPayloads: Bool) throws(ArchiveError) {
+        files = FileOpener(sources)
         matcher = try RowMatcher(filter, hidesPayloads: hidesPayloads)
-        (statement, decompressor) = (try RowStatement(filter), try ZstdDecompressor())
-        (self.cache, self.hidesPayloads) = (cache, hidesPayloads)
-        page.warnings = statement?.warnings ?? []
+        statement = try RowStatement(filter)
+        decompressor = try ZstdDecompressor()
+        self.hidesPayloads = hidesPayloads
+        files.page.warnings = statement?.warnings ?? []
     }
 
-    func report(_ problem: String, of file: ArchiveFile) {
-        let sentence = "\(file.path) on \(file.node): \(problem)"
-        if page.damage.count < 100, !page.damage.contains(sentence) { page.damage.append(sentence) }
-    }
-
-    /// Nil if the file is gone or, after a report, unreadable.
-    func open(_ file: ArchiveFile) -> OpenFile? {
-        do throws(ArchiveError) {
-            let handle = try FileHandle(file.path)
-            let entry = try cache.entry(of: handle, isFinished: file.isFinished, withFilters: matcher.usesFilters)
-            if let damage = entry.damage { report(damage, of: file) }
-            if entry.index.frames.contains(where: { $0.earliest > $0.latest }) { report(Self.foreignLines, of: file) }
-            let frames = entry.index.frames.filter { matcher.mayMatch($0, of: entry.index) }
-            page.statistics.skippedFrames += entry.index.frames.count - frames.count
-            return OpenFile(file: file, handle: handle, frames: frames, rows: entry.index.nextFrame.firstRow)
-        } catch {
-            if error.code != ENOENT { report(error.description, of: file) }
-            guard error.code == ENOENT, !file.isFinished else { return nil }
-            var finished = file
-            finished.isFinished = true
-            return open(finished)
-        }
-    }
-
-    /// - Parameter isWanted: asked for each row that matches the filter, before the SQL.
-    /// - Returns: the bytes of the matches.
-    func scan(_ frame: Frame, of open: OpenFile, where isWanted: (ArchivePosition) -> Bool) -> Int {
-        do throws(ArchiveError) {
-            try open.handle.read(frame.size, at: frame.offset, into: open.file.isFinished ? stored : lines)
-            if open.file.isFinished { try decompressor.expand(stored.bytes, into: lines) }
-        } catch {
-            report("\(frame.rows) rows at byte \(frame.offset) are unreadable (\(error))", of: open.file)
-            return 0
-        }
-        page.statistics.scannedFrames += 1
-        page.statistics.scannedRows += frame.rows
-        statement?.setNode(open.file.node)
-        let (matcher, nodeMember) = (
-            matcher, Array(#","node":""#.utf8) + ArchiveRow.escaped(open.file.node) + #""}"#.utf8
-        )
-        var position = ArchivePosition(
-            time: 0, node: open.file.node, archive: open.file.archive, file: open.file.number, row: frame.firstRow - 1)
-        var bytes = 0
+    /// Calls `body` for each row that passes the filter with its SQL.
+    /// - Parameter isWanted: asked with the row's time and number, before the SQL.
+    @inline(__always)
+    func forEachMatch(
+        in frame: Frame, of file: FileOpener.OpenFile, where isWanted: (Int64, Int) -> Bool = { _, _ in true },
+        _ body: (ArchiveRow, _ number: Int) -> Void
+    ) {
+        guard load(frame, of: file) else { return }
+        statement?.setNode(file.name.node)
+        let matcher = matcher
+        var number = frame.firstRow - 1
         ArchiveRow.forEachLine(in: lines.bytes) { line in
-            position.row += 1
+            number += 1
             guard let row = ArchiveRow(line) else {
-                return report(Self.foreignLines, of: open.file)
+                return files.report(damage: FileOpener.foreignLines, of: file.name, local: file.local)
             }
-            position.time = row.timestamp
-            guard matcher.matches(row), isWanted(position), render(row, nodeMember, of: open.file) else { return }
-            page.matches.append(.init(position: position, json: output.description))
+            if matcher.matches(row), isWanted(row.timestamp, number), passes(row) { body(row, number) }
+        }
+    }
+
+    /// Adds the frame's matches to the page.
+    /// - Returns: their bytes.
+    func scan(_ frame: Frame, of file: FileOpener.OpenFile, where isWanted: (Int64, Int) -> Bool) -> Int {
+        let nodeMember = Array(#","node":""#.utf8) + ArchiveRow.escaped(file.name.node) + #""}"#.utf8
+        var bytes = 0
+        func add(time: Int64, _ number: Int) {
+            do throws(EvaluationError) { try JSON.check(output.bytes) } catch {
+                guard statement?.hasSelection == true else {
+                    return files.report(damage: "it has lines that are not JSON", of: file.name, local: file.local)
+                }
+            }
+            files.page.matches.append(
+                .init(position: .init(file.name, time: time, row: number), json: output.description))
             bytes += output.count
+        }
+        guard file.name.series == .trace else {
+            forEachMatch(in: frame, of: file, where: isWanted) { row, number in
+                if statement?.hasSelection != true { render(row, nodeMember) }
+                add(time: row.timestamp, number)
+            }
+            return bytes
+        }
+        guard load(frame, of: file) else { return 0 }
+        var number = frame.firstRow - 1
+        ArchiveRow.forEachLine(in: lines.bytes) { line in
+            number += 1
+            guard let record = TraceLine(line), matcher.matches(record), isWanted(record.timestamp, number) else {
+                return
+            }
+            output.removeAll()
+            output.append(Bytes(rebasing: line.dropLast()))
+            output.append(nodeMember)
+            add(time: record.timestamp, number)
         }
         return bytes
     }
 
-    /// - Returns: whether the row passes; its JSON is in `output` then.
-    private func render(_ row: ArchiveRow, _ nodeMember: [UInt8], of file: ArchiveFile) -> Bool {
-        output.removeAll()
-        do throws(EvaluationError) {
-            guard try statement?.evaluate(row, into: output) ?? true else { return false }
+    /// - Returns: false, after a report, if its lines cannot be had.
+    private func load(_ frame: Frame, of file: FileOpener.OpenFile) -> Bool {
+        guard files.isReachable(file) else { return false }
+        do throws(ArchiveError) {
+            try file.source.read(frame.size, at: frame.offset, into: file.isCompressed ? stored : lines)
         } catch {
-            // A condition on the payload does not apply to an event without one.
-            if case .decodeJSON = error, row.payload.isEmpty { return false }
-            if page.statistics.failedRows == 0 {
-                page.warnings.append("the SQL failed for some rows, such as with \(error.name)")
-            }
-            page.statistics.failedRows += 1
+            files.report(error, of: file.name, local: file.local)
             return false
         }
-        guard statement?.hasSelection != true else { return true }
+        do throws(ArchiveError) {
+            if file.isCompressed { try decompressor.expand(stored.bytes, into: lines) }
+        } catch {
+            let problem = "\(frame.rows) rows at byte \(frame.offset) are unreadable (\(error))"
+            files.report(damage: problem, of: file.name, local: file.local)
+            return false
+        }
+        files.page.statistics.scannedFrames += 1
+        files.page.statistics.scannedRows += frame.rows
+        return true
+    }
+
+    /// Evaluates the SQL. A selection's result is in `output` afterwards.
+    private func passes(_ row: ArchiveRow) -> Bool {
+        output.removeAll()
+        do throws(EvaluationError) { return try statement?.evaluate(row, into: output) ?? true } catch {
+            // A condition on the payload does not apply to an event without one.
+            if case .decodeJSON = error, row.payload.isEmpty { return false }
+            if files.page.statistics.failedRows == 0 {
+                files.page.warnings.append("the SQL failed for some rows, such as with \(error.name)")
+            }
+            files.page.statistics.failedRows += 1
+            return false
+        }
+    }
+
+    private func render(_ row: ArchiveRow, _ nodeMember: [UInt8]) {
         var rest = row.line.dropLast()
         // The detail of a message has its properties, and that of a rule's own row anything.
         let isAboutClient = row.event.starts(with: "client.".utf8) || row.event.starts(with: "session.".utf8)
@@ -110,10 +122,5 @@ final class FrameReader {
         }
         output.append(Bytes(rebasing: rest))
         output.append(nodeMember)
-        do throws(EvaluationError) { try JSON.check(output.bytes) } catch {
-            report("it has lines that are not JSON", of: file)
-            return false
-        }
-        return true
     }
 }

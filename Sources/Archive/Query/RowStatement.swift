@@ -18,10 +18,11 @@ final class RowStatement {
         func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
             guard let row else { return .undefined }
             func text(_ escaped: Bytes) throws(EvaluationError) -> Value {
-                guard let start = escaped.baseAddress, escaped.contains(UInt8(ascii: "\\")) else {
-                    return .string(escaped)
-                }
-                return try JSON.decode(Bytes(start: start - 1, count: escaped.count + 2), in: context.arena)
+                guard escaped.contains(UInt8(ascii: "\\")),
+                    let start = try context.arena.bytes(count: escaped.count).baseAddress
+                else { return .string(escaped) }
+                let count = JSONEscapes.unescape(escaped, into: start.assumingMemoryBound(to: UInt8.self))
+                return .string(Bytes(start: start, count: count))
             }
             switch column {
             case .payload:

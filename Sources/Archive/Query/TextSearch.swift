@@ -2,10 +2,16 @@ import Buffers
 import Glibc
 import RuleEngine
 
-/// Finds a text in a row's topic, client id or payload, without unescaping them. It is case-sensitive.
+/// Finds a text in a row's topic, client id or payload, also where a JSON payload has escaped it. It is case-sensitive.
+/// Confined to one thread.
 struct TextSearch {
     static let maxBytes = 1024
 
+    /// JSON inside a string of JSON is escaped once more.
+    private static let maxEscapings = 3
+    private static let escapedBackslash = Array(#"\\"#.utf8)
+
+    private let scratch = OutputBuffer()
     private let plain: [UInt8]
     private let escaped: [UInt8]
     private let includesPayloads: Bool
@@ -21,7 +27,9 @@ struct TextSearch {
     func matches(_ row: ArchiveRow) -> Bool {
         if isPart(ofEscaped: row.topic) || isPart(ofEscaped: row.clientID) { return true }
         guard includesPayloads else { return false }
-        guard row.payloadEncoding.equals("base64") else { return isPart(ofEscaped: row.payload) }
+        guard row.payloadEncoding.equals("base64") else {
+            return isPart(ofEscaped: row.payload) || isPart(ofUnescaped: row.payload)
+        }
         return ByteEncodings.decodeBase64(row.payload)?.withUnsafeBytes { Self.find(plain, in: $0, from: 0) } != nil
     }
 
@@ -33,6 +41,24 @@ struct TextSearch {
                 offset += text[offset] != UInt8(ascii: "\\") ? 1 : text[offset + 1] == UInt8(ascii: "u") ? 6 : 2
             }
             if offset == found { return true }
+        }
+        return false
+    }
+
+    private func isPart(ofUnescaped payload: Bytes) -> Bool {
+        // A backslash of the payload is two in the row.
+        guard Self.find(Self.escapedBackslash, in: payload, from: 0) != nil,
+            payload.starts(with: #"\""#.utf8) || payload.contains(where: "{[".utf8.contains)
+        else { return false }
+        scratch.removeAll()
+        JSONEscapes.appendUnescaped(payload, to: scratch)
+        let start = scratch.start + scratch.head
+        var text = scratch.bytes
+        for _ in 0..<Self.maxEscapings {
+            let count = JSONEscapes.unescape(text, into: start.assumingMemoryBound(to: UInt8.self))
+            guard count < text.count else { return false }
+            text = Bytes(start: start, count: count)
+            if Self.find(plain, in: text, from: 0) != nil { return true }
         }
         return false
     }

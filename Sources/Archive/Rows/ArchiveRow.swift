@@ -11,13 +11,7 @@ package struct ArchiveRow {
 
     /// Without the line feed.
     let line: Bytes
-    let timestamp: Int64
-    let id: Bytes
-    let event: Bytes
-    let clientID: Bytes
-    let username: Bytes
-    let peerHost: Bytes
-    let topic: Bytes
+    private let head: RowHead
     let qos: Int
     let isRetained: Bool
     let payload: Bytes
@@ -25,21 +19,23 @@ package struct ArchiveRow {
     let reason: Bytes
     let detail: Bytes
 
+    var timestamp: Int64 { head.timestamp }
+    var id: Bytes { head.id }
+    var event: Bytes { head.event }
+    var clientID: Bytes { head.clientID }
+    var username: Bytes { head.username }
+    var peerHost: Bytes { head.peerHost }
+    var topic: Bytes { head.topic }
+
     /// Nil unless the line is laid out exactly as ``ArchiveRowWriter`` writes it.
     init?(_ line: Bytes) {
-        var scanner = Scanner(line)
+        var scanner = LineScanner(line)
         self.line = line
-        timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
-        id = scanner.text(after: #","id":""#)
-        event = scanner.text(after: #","event":""#)
-        clientID = scanner.text(after: #","clientid":""#)
-        username = scanner.text(after: #","username":""#)
-        peerHost = scanner.text(after: #","peerhost":""#)
-        topic = scanner.text(after: #","topic":""#)
+        head = RowHead(&scanner)
         qos = scanner.number(after: #","qos":"#)
         isRetained = scanner.skip(#","retain":true"#)
         if !isRetained { scanner.require(#","retain":false"#) }
-        payload = scanner.text(after: #","payload":""#)
+        payload = scanner.longText(after: #","payload":""#)
         payloadEncoding = scanner.text(after: #","payload_encoding":""#)
         reason = scanner.text(after: #","reason":""#)
         detail = scanner.text(after: #","detail":""#)
@@ -47,9 +43,15 @@ package struct ArchiveRow {
         guard scanner.isValid, scanner.offset == line.count else { return nil }
     }
 
+    /// In the payload's original bytes.
+    var payloadSize: Int {
+        guard payloadEncoding.equals("base64") else { return JSONEscapes.unescapedCount(payload) }
+        return payload.count / 4 * 3 - payload.suffix(2).count { $0 == UInt8(ascii: "=") }
+    }
+
     /// Without reading the rest of the line.
     static func timestamp(of line: Bytes) -> Int64? {
-        var scanner = Scanner(line)
+        var scanner = LineScanner(line)
         let time = scanner.number(after: #"{"timestamp":"#)
         return scanner.isValid ? Int64(time) : nil
     }
@@ -84,77 +86,41 @@ package struct ArchiveRow {
     }
 }
 
-private struct Scanner {
-    private let line: Bytes
-    private(set) var offset = 0
-    private(set) var isValid = true
+/// The first members of a row, which are all that its file's index needs.
+struct RowHead {
+    let timestamp: Int64
+    let id: Bytes
+    let event: Bytes
+    let clientID: Bytes
+    let username: Bytes
+    let peerHost: Bytes
+    let topic: Bytes
 
-    init(_ line: Bytes) { self.line = line }
-
-    @inline(__always)
-    mutating func skip(_ literal: StaticString) -> Bool {
-        let count = literal.utf8CodeUnitCount
-        // A literal of one character has no pointer.
-        guard offset + count <= line.count, let start = line.baseAddress,
-            literal.withUTF8Buffer({ memcmp(start + offset, $0.baseAddress.unsafelyUnwrapped, count) }) == 0
-        else { return false }
-        offset += count
-        return true
+    init?(_ line: Bytes) {
+        var scanner = LineScanner(line)
+        self.init(&scanner)
+        guard scanner.isValid else { return nil }
     }
 
     @inline(__always)
-    mutating func require(_ literal: StaticString) { if !skip(literal) { isValid = false } }
-
-    @inline(__always)
-    mutating func number(after key: StaticString) -> Int {
-        require(key)
-        let isNegative = skip("-")
-        var (value, digits) = (0, 0)
-        while offset < line.count, digits < 18, line[offset] &- 0x30 < 10 {
-            value = value * 10 + Int(line[offset] - 0x30)
-            (offset, digits) = (offset + 1, digits + 1)
-        }
-        if digits == 0 { isValid = false }
-        return isNegative ? -value : value
-    }
-
-    /// - Parameter key: up to the opening quote.
-    @inline(__always)
-    mutating func text(after key: StaticString) -> Bytes {
-        require(key)
-        let start = offset
-        while offset < line.count {
-            if offset + 8 <= line.count {
-                let found = Self.quotesAndBackslashes(
-                    line.loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian)
-                offset += found.trailingZeroBitCount >> 3
-                if found == 0 { continue }
-            }
-            let byte = line[offset]
-            if byte == UInt8(ascii: "\"") {
-                offset += 1
-                return Bytes(rebasing: line[start..<offset - 1])
-            }
-            offset += byte == UInt8(ascii: "\\") ? 2 : 1
-        }
-        (isValid, offset) = (false, line.count)
-        return Bytes(start: nil, count: 0)
-    }
-
-    /// The lowest set bit is in the first byte that is one of them.
-    @inline(__always)
-    private static func quotesAndBackslashes(_ word: UInt64) -> UInt64 {
-        let (ones, quotes, backslashes): (UInt64, UInt64, UInt64) = (
-            0x0101_0101_0101_0101, word ^ 0x2222_2222_2222_2222, word ^ 0x5C5C_5C5C_5C5C_5C5C
-        )
-        return (((quotes &- ones) & ~quotes) | ((backslashes &- ones) & ~backslashes)) & 0x8080_8080_8080_8080
+    fileprivate init(_ scanner: inout LineScanner) {
+        timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
+        id = scanner.text(after: #","id":""#)
+        event = scanner.text(after: #","event":""#)
+        clientID = scanner.text(after: #","clientid":""#)
+        username = scanner.text(after: #","username":""#)
+        peerHost = scanner.text(after: #","peerhost":""#)
+        topic = scanner.text(after: #","topic":""#)
     }
 }
 
 extension Bytes {
+    /// - Parameter literal: of two or more characters.
     @inline(__always)
     func equals(_ literal: StaticString) -> Bool {
-        count == literal.utf8CodeUnitCount && literal.withUTF8Buffer { compareBytes(self, Bytes($0)) == 0 }
+        // With a constant size, the compiler needs no call.
+        count == literal.utf8CodeUnitCount
+            && memcmp(baseAddress.unsafelyUnwrapped, literal.utf8Start, literal.utf8CodeUnitCount) == 0
     }
 
     func equals(_ other: [UInt8]) -> Bool {

@@ -9,19 +9,22 @@ package struct ArchiveRowWriter {
     private var (flags, payload, reason, properties) = (
         Value.undefined, Value.undefined, Value.undefined, Value.undefined
     )
+    private var isRedacted = false
 
     /// - Parameter row: what `SELECT *` gives.
-    package static func append(_ row: Value, at milliseconds: Int64, to output: OutputBuffer, arena: Arena)
-        throws(EvaluationError)
-    {
+    package static func append(
+        _ row: Value, at milliseconds: Int64, redaction: Redaction? = nil, to output: OutputBuffer, arena: Arena
+    ) throws(EvaluationError) {
         guard row.kind == .object else { throw .badArgument(function: "archive", reason: "the row is not an object") }
         var writer = ArchiveRowWriter()
         // The members without a column are collected at the output's end, and then become one text.
         let mark = output.count
         for member in row.members where !writer.take(member) {
-            try appendDetail(member.key, member.value, to: output, mark)
+            try appendDetail(member.key, writer.redacted(properties: member.value, redaction, arena), to: output, mark)
         }
+        if redaction != nil, writer.hasContent { try writer.redactContent(redaction, scratch: output, arena) }
         try writer.appendDetails(to: output, mark, arena)
+        if writer.isRedacted { try appendDetail(Value.string("redacted").bytes, .true, to: output, mark) }
         if output.count > mark { output.append(UInt8(ascii: "}")) }
         let detail =
             output.count > mark ? try arena.string(copying: Bytes(rebasing: output.bytes[mark...])) : .undefined
@@ -30,6 +33,7 @@ package struct ArchiveRowWriter {
     }
 
     /// - Returns: false for a member that belongs in `detail`.
+    @inline(__always)
     private mutating func take(_ member: Member) -> Bool {
         let (key, value) = (member.key, member.value)
         switch key.first ?? 0 {
@@ -51,6 +55,23 @@ package struct ArchiveRowWriter {
                 || key.equals("publish_received_at")
         }
         return true
+    }
+
+    private mutating func redacted(properties value: Value, _ redaction: Redaction?, _ arena: Arena)
+        throws(EvaluationError) -> Value
+    {
+        guard let rest = try redaction?.redacted(properties: value, arena: arena) else { return value }
+        isRedacted = true
+        return rest
+    }
+
+    private mutating func redactContent(_ redaction: Redaction?, scratch: OutputBuffer, _ arena: Arena)
+        throws(EvaluationError)
+    {
+        properties = try redacted(properties: properties, redaction, arena)
+        guard let rest = try redaction?.redacted(payload: payload.bytes, scratch: scratch, arena: arena) else { return }
+        payload = rest
+        isRedacted = true
     }
 
     /// Events about a message that has a row of its own do not repeat its content.
@@ -98,9 +119,10 @@ package struct ArchiveRowWriter {
     }
 
     private func appendLine(at milliseconds: Int64, detail: Value, to output: OutputBuffer) {
+        @inline(__always)
         func append(_ key: StaticString, _ text: Bytes) {
             output.append(key)
-            JSON.appendString(text, to: output)
+            if text.isEmpty { output.append("\"\"" as StaticString) } else { JSON.appendString(text, to: output) }
         }
         output.append(#"{"timestamp":"# as StaticString)
         output.append(decimal: Int(milliseconds))

@@ -1,7 +1,7 @@
 package import Buffers
 import Glibc
 
-/// Appends one node's rows to one archive, each exactly once. Not thread-safe.
+/// Appends one node's rows to one series of one archive, each exactly once. Not thread-safe.
 package final class ArchiveWriter {
     /// A producer numbers its rows in the order in which they are appended.
     package struct RowID {
@@ -14,6 +14,7 @@ package final class ArchiveWriter {
     package struct Row {
         let id: RowID
         let milliseconds: Int64
+        /// Whole lines, or none.
         let line: Bytes
 
         package init(id: RowID, milliseconds: Int64, line: Bytes) {
@@ -28,10 +29,12 @@ package final class ArchiveWriter {
         let dueAt: Int64
     }
 
-    private static let day: Int64 = 86_400_000
+    private static let day = ArchiveFileName.day
     private static let hour: Int64 = 3_600_000
 
-    private let directory: String
+    private let root: String
+    private let archive: String
+    private let series: ArchiveSeries
     private let node: String
     private let maxFileBytes: Int
     private let onSealed: (ArchiveFile) -> Void
@@ -45,10 +48,17 @@ package final class ArchiveWriter {
 
     /// Recovers from a crash.
     /// - Parameter onSealed: gets each plain file that is complete, also those of an earlier run.
-    package init(directory: String, node: String, maxFileBytes: Int, onSealed: @escaping (ArchiveFile) -> Void)
-        throws(ArchiveError)
-    {
-        (self.directory, self.node, self.maxFileBytes, self.onSealed) = (directory, node, maxFileBytes, onSealed)
+    package init(
+        _ series: ArchiveSeries, of archive: String, in store: ArchiveStore, node: String, maxFileBytes: Int,
+        onSealed: @escaping (ArchiveFile) -> Void
+    ) throws(ArchiveError) {
+        root = store.own.root
+        self.archive = archive
+        self.series = series
+        self.node = node
+        self.maxFileBytes = maxFileBytes
+        self.onSealed = onSealed
+        let directory = store.directory(of: archive) + series.subfolder
         try Folder.make(directory)
         checkpointFile = try FileHandle(directory + "/.checkpoint", O_RDWR | O_CREAT)
         guard flock(checkpointFile.descriptor, LOCK_EX | LOCK_NB) == 0 else {
@@ -59,14 +69,18 @@ package final class ArchiveWriter {
         let stored = try Checkpoint.read(checkpointFile)
         checkpoint = stored ?? Checkpoint()
         recovered = Dictionary(checkpoint.lastRows.map { ($0.producer, $0.number) }) { $1 }
-        let files = try ArchiveFile.all(in: directory, includesLeftovers: true).filter { $0.node == node }
-        for file in files where !file.isFinished && file.number == stored?.fileNumber {
-            let handle = try FileHandle(file.openPath, O_RDWR)
+        let files = try NodeFolder.all(in: store.directory(of: archive), names: Folder.names)
+            .filter { $0.series == series && $0.node == node }
+            .map { folder throws(ArchiveError) in
+                folder.files(among: try Folder.names(in: folder.path), includesLeftovers: true)
+            }.flatMap(\.self)
+        for file in files where file.form == .open && file.name.number == stored?.fileNumber {
+            let handle = try FileHandle(file.path, O_RDWR)
             try handle.truncate(to: min(handle.status().st_size, checkpoint.fileSize))
             try handle.sync()
         }
-        checkpoint.fileNumber = max(checkpoint.fileNumber, files.map(\.number).max() ?? 0)
-        files.filter { !$0.isFinished }.forEach(onSealed)
+        checkpoint.fileNumber = max(checkpoint.fileNumber, files.map(\.name.number).max() ?? 0)
+        files.filter { $0.form == .open }.forEach(onSealed)
     }
 
     /// Returns when the rows are on the disk.
@@ -76,7 +90,7 @@ package final class ArchiveWriter {
         if try current?.handle.status().st_nlink == 0 { current = nil }
         sealIfDue(now: now)
         while committed < rows.count {
-            guard !isCommitted(rows[committed]) else {
+            guard !isCommitted(rows[committed]), !rows[committed].line.isEmpty else {
                 committed += 1
                 continue
             }
@@ -136,9 +150,10 @@ package final class ArchiveWriter {
     private func startFile(at milliseconds: Int64, now: Int64) throws(ArchiveError) -> Current {
         var next = checkpoint
         (next.fileNumber, next.fileSize) = (checkpoint.fileNumber + 1, 0)
-        let file = ArchiveFile(new: next.fileNumber, in: directory, node: node, at: milliseconds)
+        let name = ArchiveFileName(new: next.fileNumber, archive: archive, series: series, node: node, at: milliseconds)
+        let file = ArchiveFile(name, .open, root: root)
         try Folder.make(file.folder)
-        let handle = try FileHandle(file.openPath, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
+        let handle = try FileHandle(file.path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
         try FileHandle(file.folder).sync()
         try next.write(to: checkpointFile)
         checkpoint = next

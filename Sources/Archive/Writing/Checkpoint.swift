@@ -44,6 +44,16 @@ struct Checkpoint {
         return newest
     }
 
+    /// The bytes of an open file that a crash or a failed write would not take back.
+    static func committedLength(of listed: ListedFile) -> Int {
+        let directory = Folder.parent(of: Folder.parent(of: listed.file.folder))
+        // A folder that was copied without its checkpoint has no writer.
+        guard let checkpoint = try? read(FileHandle(directory + "/.checkpoint")),
+            checkpoint.fileNumber == listed.file.name.number
+        else { return listed.entry.bytes }
+        return min(checkpoint.fileSize, listed.entry.bytes)
+    }
+
     static func allocate(_ file: FileHandle) throws(ArchiveError) {
         errno = posix_fallocate(file.descriptor, 0, 2 * slotSize)
         guard errno == 0 else { throw ArchiveError(failedTo: "allocate \(file.path)") }

@@ -3,7 +3,7 @@ package import Logging
 package import RuleFiles
 package import Dispatcher
 package import RowQueue
-import Sinks
+package import Sinks
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.
 ///
@@ -70,7 +70,7 @@ package final class ActiveRules: Sendable {
 
     package let runtime: SinkRuntime
     private let distributor: RuleDistributor
-    private let environment: SinkEnvironment
+    package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
     private let state = Guarded(State())
@@ -139,7 +139,8 @@ package final class ActiveRules: Sendable {
                     loaded.definition, sinks: Dictionary(handles) { $1 }, generation: state.installs
                 )
                 .rules(replacing: state.rules, &changes)
-                distributor.install(RuleSnapshot(rules: state.rules))
+                distributor.install(
+                    RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs))
                 distributor.whenInstalled(installation.confirm)
                 for change in changes.backlog {
                     logger.notice(
@@ -215,6 +216,11 @@ package final class ActiveRules: Sendable {
 
     /// Sorted by id; also of the actions that are disabled or could not start.
     package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }
+
+    /// By rule, what a trace record has for its SQL.
+    package var sqlVersions: [String: String] {
+        Dictionary(distributor.active.rules.map { ($0.id, $0.sqlVersion) }) { $1 }
+    }
 
     /// In the order of the files.
     package var ruleStatuses: [RuleStatus] { distributor.active.rules.map(RuleStatus.init) }

@@ -27,7 +27,7 @@ enum DeadLetterOutlets {
     }
 
     static func makePublisher(for rules: RuleDistributor) -> DeadLetterPublisher {
-        { [weak rules] action, ruleID, row, templates in
+        { [weak rules] action, ruleID, row, templates, parent in
             guard let shard = rules?.shards.first,
                 let made = try? action.message(row: row, event: RepublishEvent(), context: templates),
                 made.problem(maxTopicLevels: shard.context.settings.maxTopicLevels) == nil
@@ -41,8 +41,9 @@ enum DeadLetterOutlets {
                     let made = try? action.message(row: row, event: RepublishEvent(), context: templates)
                 else { return }
                 let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
-                shard.rules.deferred.append(
-                    made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context))
+                let message = made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context)
+                if let parent { shard.rules.tracer.note(deadLetter: message.view, of: parent) }
+                shard.rules.deferred.append(message)
             }
             return true
         }

@@ -1,6 +1,7 @@
 import Buffers
 import Dispatcher
 import MQTTCodec
+import RowQueue
 import RuleEngine
 import RuleFiles
 import Synchronization
@@ -34,6 +35,12 @@ final class InstalledRule: Sendable {
     let isEnabled: Bool
     /// What the rule's text, actions and sinks hash to: equal for a rule that a reload leaves as it is.
     let contentHash: String
+    /// Tells a trace whether the SQL has changed since its record.
+    let sqlVersion: String
+    /// Whether all its actions are archives.
+    let onlyArchives: Bool
+    /// Whether it stands for an entry of `archive`, which traces leave out.
+    let isArchiveEntry: Bool
     /// One for each shard that runs the rule.
     private let counters = Mutex<[RuleCounters]>([])
 
@@ -59,6 +66,9 @@ final class InstalledRule: Sendable {
         writtenSQL = definition.writtenSQL
         isEnabled = definition.isEnabled
         self.contentHash = contentHash
+        sqlVersion = String(stableHash(text: definition.writtenSQL ?? definition.sql) >> 32, radix: 16)
+        onlyArchives = !actions.isEmpty && actions.allSatisfy { $0.archiveKey != 0 }
+        isArchiveEntry = onlyArchives && RuleObjectDocument.isArchiveEntry(ruleID: definition.id)
     }
 
     /// The topic filters of FROM.
@@ -103,6 +113,20 @@ enum InstalledAction: Sendable {
 
     var condition: RowCondition? {
         if case .guarded(let condition, _) = self { condition } else { nil }
+    }
+
+    static let republishName = "republish"
+
+    /// See ``SinkDefinition/archiveKey``.
+    var archiveKey: UInt64 { if case .sink(let worker, _, _) = unguarded { worker.archiveKey } else { 0 } }
+
+    /// What traces call it.
+    var traceName: String {
+        switch unguarded {
+        case .republish: Self.republishName
+        case .sink(let worker, _, _): worker.id
+        case .missing, .disabled, .guarded: name
+        }
     }
 
     /// Itself without its condition.

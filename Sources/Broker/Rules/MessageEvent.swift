@@ -26,9 +26,14 @@ final class MessageEvent: EventColumns {
     private static let columns: [EventName: [Column]] = Dictionary(
         uniqueKeysWithValues: EventName.allCases.map { ($0, $0.columns.map { Column($0) } + [.metadata]) })
     private static let publishColumns = EventName.messagePublish.columns.map { Column($0) }
+    private static let droppedColumns = columns[.messageDropped] ?? []
 
     var present: [Column] {
-        kind == .messagePublish ? Self.publishColumns : Self.columns[kind] ?? Self.publishColumns
+        switch kind {
+        case .messagePublish: Self.publishColumns
+        case .messageDropped: Self.droppedColumns
+        default: Self.columns[kind] ?? Self.publishColumns
+        }
     }
 
     func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {

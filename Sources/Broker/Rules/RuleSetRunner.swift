@@ -17,6 +17,10 @@ final class RuleSetRunner {
     /// Its sinks with `buffer.replicate: always`.
     private let strictSinks: [SinkHandle]
     let requiresReplication: Bool
+    /// Whether one of the rules writes to an archive.
+    let archives: Bool
+    /// The keys of the archives that are written by rules with other actions too.
+    let mixedArchives: UInt64
     /// Its sinks that may ask publishers to wait, and whether one did at that tick.
     private let congestibleSinks: [SinkHandle]
     private var congestion = (tick: -1, isCongested: false)
@@ -30,6 +34,10 @@ final class RuleSetRunner {
         isStored = runners.contains { $0.rule.workers.contains(where: \.isStored) }
         strictSinks = runners.flatMap(\.rule.workers).filter(\.requiresReplication)
         congestibleSinks = runners.flatMap(\.rule.workers).filter(\.canCongest)
+        archives = runners.contains { $0.rule.workers.contains { $0.archiveKey != 0 } }
+        mixedArchives = runners.filter { !$0.rule.onlyArchives }.flatMap(\.rule.workers).reduce(0) {
+            $0 | $1.archiveKey
+        }
         requiresReplication = !strictSinks.isEmpty
         members = .allocate(capacity: runners.count)
         _ = members.initialize(from: runners.map(Unmanaged.passUnretained))

@@ -4,8 +4,11 @@ import RuleEngine
 final class RuleSnapshot: Sendable {
     let rules: [InstalledRule]
     let byEvent: [EventName: [InstalledRule]]
+    /// As `sluice ctl cluster status` shows it.
+    let generation: Int
 
-    init(rules: [InstalledRule]) {
+    init(rules: [InstalledRule], generation: Int = 0) {
+        self.generation = generation
         self.rules = rules
         var byEvent: [EventName: [InstalledRule]] = [:]
         for rule in rules where rule.isEnabled {

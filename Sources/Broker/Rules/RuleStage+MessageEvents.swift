@@ -20,7 +20,7 @@ extension RuleStage {
     }
 
     func messageDropped(_ message: MessageView, reason: StaticString) {
-        guard let set = eventSets[.messageDropped], !isIgnored(message) else { return }
+        guard let set = droppedSet, !isIgnored(message) else { return }
         evaluateBacklog()
         event.reason = reason
         event.kind = .messageDropped

@@ -55,6 +55,9 @@ extension RuleStage {
             }
             let republished = made.message(by: runner.publisher, hops: hops, on: shard)
             if !journaledMessages.isEmpty { journaledMessages[republished.header.id] = journaledSinks(of: message) }
+            withExtendedLifetime(republished) {
+                tracer.note(runner.rule, republished: republished.view, of: message?.id)
+            }
             deferred.append(republished, isChained: hops > 1)
             return true
         } catch {

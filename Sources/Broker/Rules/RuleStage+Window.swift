@@ -96,6 +96,7 @@ extension RuleStage {
         evaluateBacklog()
         if !journaledMessages.isEmpty { journaledMessages = [:] }
         if !exactlyOnceMessages.isEmpty { exactlyOnceMessages.removeAll(keepingCapacity: true) }
+        if deferred.isEmpty { tracer.forgetParents() }
         due = .max
         guard !dirtyAppenders.isEmpty else { return }
         if storesRows, let rowStore {

@@ -17,6 +17,9 @@ final class RuleStage {
     let event = MessageEvent()
     /// What sinks are told of the event under evaluation.
     private var record = RowEvent(timestamp: 0)
+    let tracer = MessageTracer()
+    /// Set during a replay, whose rows' outcomes go to all archives.
+    private var isReplaying = false
     private var snapshot = RuleSnapshot.empty
     private var runners: [ObjectIdentifier: RuleRunner] = [:]
     /// This shard's end of each sink that its rules use.
@@ -41,6 +44,8 @@ final class RuleStage {
     var journaledMessages: [MessageID: Set<String>] = [:]
     private var sets: [[ObjectIdentifier]: RuleSetRunner] = [:]
     var eventSets: [EventName: RuleSetRunner] = [:]
+    /// One of them, which may run for every message.
+    private(set) var droppedSet: RuleSetRunner?
     let shard: ShardContext
     let rowStore: (any RowStore)?
     /// What republish actions have made.
@@ -96,7 +101,8 @@ final class RuleStage {
         for (event, rules) in snapshot.byEvent { eventSets[event] = makeSet(rules) }
         wantsDelivered = eventSets[.messageDelivered] != nil
         wantsAcked = eventSets[.messageAcked] != nil
-        wantsDropped = eventSets[.messageDropped] != nil
+        droppedSet = eventSets[.messageDropped]
+        wantsDropped = droppedSet != nil
         wantsDeliveryDropped = eventSets[.deliveryDropped] != nil
         wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.takesOnlyDenials } ?? false
         watchesAccess = authorizes || wantsAuthorization
@@ -106,6 +112,8 @@ final class RuleStage {
         let used = Set(workers.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
         strictSinks = workers.filter(\.requiresReplication)
+        tracer.generation = snapshot.generation
+        tracer.hasArchives = workers.contains { $0.archiveKey != 0 }
         installs += 1
     }
 
@@ -141,6 +149,8 @@ final class RuleStage {
     private static let mostSets = 4096
 
     private func makeSet(_ rules: [InstalledRule], mayWait: Bool = true) -> RuleSetRunner {
+        // Archives first, so that the other rules' rows can say which archives have their message.
+        let rules = rules.filter(\.onlyArchives) + rules.filter { !$0.onlyArchives }
         let members = rules.map { rule in
             if let known = runners[ObjectIdentifier(rule)] { return known }
             let made = RuleRunner(rule, appender: appender(of:))
@@ -156,7 +166,9 @@ final class RuleStage {
         guard let set = runner(for: rules, topic: message.topic) else { return }
         evaluateBacklog()
         (event.kind, event.message, event.receiver) = (.messagePublish, message, nil)
+        isReplaying = true
         run(message, set)
+        isReplaying = false
     }
 
     /// The sink counts a row that it cannot render.
@@ -169,7 +181,8 @@ final class RuleStage {
         var record = RowEvent(
             timestamp: context.nowNanoseconds / 1_000_000,
             clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
-        record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
+        record.messageID = SourceMessageID(message.id)
+        record.archives = tracer.hasArchives ? .max : 0
         let appender = appender(of: worker)
         if appender.append(row: rows[0], use: worker.replayUse, event: record, context: context) {
             dirtyAppenders.append(appender)
@@ -184,23 +197,28 @@ final class RuleStage {
     ) {
         record = RowEvent(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
         if let message {
-            record.messageID = SourceMessageID(high: message.id.high, low: message.id.low)
+            record.messageID = SourceMessageID(message.id)
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
             record.isExactlyOnce =
                 !exactlyOnceMessages.isEmpty && self.event.receiver == nil && exactlyOnceMessages.contains(message.id)
         }
+        let tracedID = set.archives && self.event.kind == .messagePublish ? message?.id : nil
+        if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
         context.arena.reset()
         var position = 0
         set.group.evaluate(event, in: context, rows: rows) { _, outcome in
             set.withMember(position) { finish($0, outcome, event: event, message: message) }
             position += 1
         }
+        if let tracedID { tracer.end(tracedID, at: record.timestamp) }
     }
 
     @inline(__always)
     private func finish(_ runner: RuleRunner, _ outcome: Outcome, event: any EventColumns, message: MessageView?) {
         switch outcome {
-        case .noResult: runner.counters.noResult.add(1)
+        case .noResult:
+            runner.counters.noResult.add(1)
+            tracer.note(runner.rule, .noResult)
         case .passed(let count):
             if let gate = runner.gate { return pass(runner, gate, count, event: event, message: message) }
             runner.counters.rows.add(count)
@@ -215,6 +233,7 @@ final class RuleStage {
     private func countPassed(_ runner: RuleRunner) {
         if hasHitBound { runner.counters.exceptions.add(1) } else { runner.counters.passed.add(1) }
         hasHitBound = false
+        tracer.note(runner.rule, .passed)
     }
 
     /// The rows that the rule does not hold back go on. What a row's keys raise ends the match before any of them does.
@@ -225,6 +244,7 @@ final class RuleStage {
         guard gate.gate.takesSample(&context.random) else {
             runner.counters.noResult.add(1)
             gate.counters.matches.add(1)
+            tracer.note(runner.rule, .heldBack, GateVerdict.sampled.option)
             return gate.counters.add(.sampled, rows: count)
         }
         do throws(EvaluationError) {
@@ -235,10 +255,12 @@ final class RuleStage {
                     row: rows[index], topic: record.topic, clientID: record.clientID, context: templates)
             }
             var passed = 0
+            var lastVerdict = GateVerdict.passes
             for index in 0..<count {
                 let verdict = gate.gate.admit(keys[index], now: context.uptimeNanoseconds)
                 guard verdict == .passes else {
                     gate.counters.add(verdict, rows: 1)
+                    lastVerdict = verdict
                     continue
                 }
                 passed += 1
@@ -248,6 +270,7 @@ final class RuleStage {
             guard passed == 0 else { return countPassed(runner) }
             runner.counters.noResult.add(1)
             gate.counters.matches.add(1)
+            tracer.note(runner.rule, .heldBack, lastVerdict.option)
         } catch {
             fail(runner, error, event: event)
         }
@@ -257,6 +280,7 @@ final class RuleStage {
         hasHitBound = false
         runner.counters.exceptions.add(1)
         runner.counters.note(error, in: .statement, nanoseconds: context.nowNanoseconds)
+        tracer.note(runner.rule, .failed, error.name)
         shard.lines.debug("A rule failed.", metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])
         guard let letter = runner.deadLetter else { return }
         runner.counters.deadLetters.add(1)
@@ -269,7 +293,8 @@ final class RuleStage {
         let (appender, use) = letter
         do throws(EvaluationError) {
             let row = try error.row(of: event, ruleID: runner.rule.id, in: context)
-            if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
+            context.actionFailure = nil
+            append(row, to: appender, use, runner, detail: "on_error")
             // A letter that can't be rendered is counted there, and no failure of the action that comes next.
             context.actionFailure = nil
         } catch {
@@ -318,15 +343,28 @@ final class RuleStage {
             {
                 return
             }
-            if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
+            append(row, to: appender, use, runner)
         case .republish(let action):
             let succeeded = republish(action, runner, row: row, event: event, message: message)
             let counters = runner.counters.republished[index]
             if succeeded { counters.success.add(1) } else { counters.failed.add(1) }
-        case .missing: runner.counters.republished[index].failed.add(1)
-        case .disabled: break  // the status counts its rows
+            if let error = context.actionFailure { tracer.note(runner.rule, action: index, .failed, error.name) }
+        case .missing:
+            runner.counters.republished[index].failed.add(1)
+            tracer.note(runner.rule, action: index, .failed, "the action could not run on this node")
+        // The status counts its rows.
+        case .disabled: tracer.note(runner.rule, action: index, .skipped, "the action was disabled")
         case .guarded: break  // conditions do not nest
         }
+    }
+
+    @inline(__always)
+    private func append(
+        _ row: Value, to appender: SinkAppender, _ use: RuleUse, _ runner: RuleRunner, detail: String = ""
+    ) {
+        record.archives = isReplaying && tracer.hasArchives ? .max : tracer.archives
+        if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
+        tracer.note(runner.rule, appended: appender, failure: context.actionFailure, detail: detail)
     }
 
     /// The sinks that have this event's rows from an earlier run. A message's deliveries are new events.
@@ -342,9 +380,12 @@ final class RuleStage {
     ) -> Bool {
         do throws(EvaluationError) {
             let holds = try guarded.condition.holds(for: row, event: event, in: context)
-            if !holds { guarded.counters.skipped.add(1) }
-            return holds
+            guard !holds else { return true }
+            guarded.counters.skipped.add(1)
+            tracer.note(runner.rule, action: index, .skipped, "its condition did not hold")
+            return false
         } catch {
+            tracer.note(runner.rule, action: index, .failed, error.name)
             guarded.counters.failed.add(1)
             runner.counters.note(error, in: .condition, nanoseconds: context.nowNanoseconds)
             shard.lines.debug(

@@ -6,12 +6,16 @@ package struct ControlChannel: Sendable {
     package typealias Reply = @Sendable (Result<[UInt8], MeshError>) -> Void
 
     private let mesh: any ClusterMesh
+    private let method: MeshMethod
 
-    package init(_ node: ClusterNode) { mesh = node.context.mesh }
+    package init(_ node: ClusterNode, method: MeshMethod = .control) {
+        mesh = node.context.mesh
+        self.method = method
+    }
 
     /// - Parameter handler: runs on the mesh's thread, so it must not block.
     package func serve(_ handler: @escaping @Sendable (_ request: [UInt8], _ reply: @escaping Reply) -> Void) {
-        mesh.handle(.control) { _, body, reply in handler(body, reply) }
+        mesh.handle(method) { _, body, reply in handler(body, reply) }
     }
 
     /// Sends a request to several nodes at once.
@@ -27,7 +31,7 @@ package struct ControlChannel: Sendable {
         for node in nodes {
             group.enter()
             results.byNode.withLock { $0[node] = .failure(.timedOut) }
-            mesh.call(NodeName(node), method: .control, body: request, timeoutMilliseconds: milliseconds) { result in
+            mesh.call(NodeName(node), method: method, body: request, timeoutMilliseconds: milliseconds) { result in
                 results.byNode.withLock { $0[node] = result }
                 group.leave()
             }

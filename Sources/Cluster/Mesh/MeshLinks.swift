@@ -151,4 +151,6 @@ package enum MeshMethod: UInt8, Sendable {
     case findClient = 16
     /// To search sessions' queues for a message.
     case findQueued = 17
+    /// Copies of archive files, and the lists of them.
+    case archive = 18
 }

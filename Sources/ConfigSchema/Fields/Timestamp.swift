@@ -2,9 +2,10 @@ import Glibc
 
 /// Wall-clock time as text.
 package enum Timestamp {
-    /// `2026-01-02T03:04:05.678+00:00`, in UTC.
-    package static func rfc3339(milliseconds: Int64) -> String {
-        var seconds = time_t(milliseconds / 1000)
+    /// `2026-01-02T03:04:05.678+00:00`.
+    /// - Parameter offset: seconds east of UTC.
+    package static func rfc3339(milliseconds: Int64, offset: Int = 0) -> String {
+        var seconds = time_t(milliseconds / 1000) + offset
         var parts = tm()
         gmtime_r(&seconds, &parts)
         func padded(_ value: Int32, _ width: Int) -> String {
@@ -13,7 +14,9 @@ package enum Timestamp {
         }
         let date = "\(padded(parts.tm_year + 1900, 4))-\(padded(parts.tm_mon + 1, 2))-\(padded(parts.tm_mday, 2))"
         let time = "\(padded(parts.tm_hour, 2)):\(padded(parts.tm_min, 2)):\(padded(parts.tm_sec, 2))"
-        return "\(date)T\(time).\(padded(Int32(milliseconds % 1000), 3))+00:00"
+        let minutes = Int32(abs(offset) / 60)
+        let zone = "\(offset < 0 ? "-" : "+")\(padded(minutes / 60, 2)):\(padded(minutes % 60, 2))"
+        return "\(date)T\(time).\(padded(Int32(milliseconds % 1000), 3))\(zone)"
     }
 
     /// Nil for anything else, and for years that nanoseconds have no room for; seconds may have a fraction.
@@ -31,7 +34,8 @@ package enum Timestamp {
             let month = number(5..<7), let day = number(8..<10), let hour = number(11..<13),
             let minute = number(14..<16),
             let second = number(17..<19), (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60,
-            second < 61, (1970..<2200).contains(year)
+            second < 61, (1970..<2200).contains(year),
+            days(year, month, day) < days(year + month / 12, month % 12 + 1, 1)
         else { return nil }
         var index = 19
         var fraction: Int64 = 0

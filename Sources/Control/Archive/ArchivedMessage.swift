@@ -34,6 +34,8 @@ struct ArchivedMessage: Decodable {
         return original
     }
 
+    var isRedacted: Bool { detail.hasSuffix(#""redacted":true}"#) }
+
     private var properties: Properties {
         var properties = Properties()
         guard !detail.isEmpty, let details = JSONValue(Array(detail.utf8)), let given = details["pub_props"] else {

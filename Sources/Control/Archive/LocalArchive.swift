@@ -1,5 +1,6 @@
 import Archive
 import Broker
+import Buffers
 import Dispatch
 import Dispatcher
 import Glibc
@@ -8,51 +9,123 @@ import Synchronization
 
 /// This node's archives. Searches run on two threads of low priority, so that they take no time from clients.
 final class LocalArchive: Sendable {
-    let directory: String
-    private let rules: ActiveRules
-    private let cache = IndexCache()
-    private let workers = WorkerPool("archive-query", threads: 2, queued: 16)
+    /// Who makes a report.
+    struct Identity {
+        var instance = ""
+        var cluster = ""
+        var isCore = true
+    }
 
-    init(dataDirectory: String, rules: ActiveRules) {
-        (directory, self.rules) = (ArchiveFile.root(in: dataDirectory), rules)
+    let store: ArchiveStore
+    private let node: String
+    private let rules: ActiveRules
+    private let listings = ObjectListings()
+    private let workers = WorkerPool("archive-query", threads: 2, queued: 16)
+    private let isStopped = Atomic(false)
+
+    init(node: String, rules: ActiveRules) {
+        self.node = node
+        self.rules = rules
+        store = rules.environment.archives
     }
 
     var sinks: [(archive: ArchiveSink, worker: SinkHandle)] {
-        rules.runtime.sinks.filter { !$0.queue.isRemoved }.sorted { $0.id < $1.id }.compactMap { sink in
-            (sink.controls as? ArchiveSink).map { ($0, sink) }
+        handles.compactMap { sink in (sink.controls as? ArchiveSink).map { ($0, sink) } }
+    }
+
+    /// Also those whose sink cannot be opened.
+    private var handles: [SinkHandle] {
+        rules.runtime.sinks.filter { $0.archiveKey != 0 && !$0.queue.isRemoved }.sorted { $0.id < $1.id }
+    }
+
+    /// By archive.
+    var uploadTargets: [String: UploadTarget] {
+        Dictionary(sinks.compactMap { sink in sink.archive.settings.upload.map { (sink.archive.settings.name, $0) } }) {
+            $1
         }
     }
 
-    /// Waits up to a second for the rows that are on their way, so that what has just happened is found.
-    func awaitQueuedRows() {
+    /// Waits for the rows that are on their way, so that what has just happened is found.
+    /// - Returns: whether they have been written.
+    @discardableResult
+    func awaitQueuedRows(until deadline: ContinuousClock.Instant = .now + .seconds(1)) -> Bool {
         rules.settle()
-        let deadline = ContinuousClock.now + .seconds(1)
-        for (_, worker) in sinks {
-            let received = worker.status().counters.received
-            while .now < deadline, case let counters = worker.status().counters,
+        return handles.map { ($0, $0.status().counters.received) }.allSatisfy { worker, received in
+            while case let counters = worker.status().counters, counters.queuing + counters.inflight > 0,
                 counters.success + counters.failed + counters.dropped < received
-            { usleep(5000) }
+            {
+                guard .now < deadline else { return false }
+                usleep(5000)
+            }
+            return true
         }
     }
 
-    func search(_ request: ArchiveOperations.Search, hidesPayloads: Bool) throws(ControlError) -> ArchivePage {
-        let (result, done) = (Outcome(), DispatchSemaphore(value: 0))
+    /// The same without waiting for full batches.
+    func flushQueuedRows(until deadline: ContinuousClock.Instant) -> Bool {
+        let handles = handles
+        for handle in handles { handle.setUrgent(true) }
+        defer { for handle in handles { handle.setUrgent(false) } }
+        return awaitQueuedRows(until: deadline)
+    }
+
+    /// - Parameter identity: nil on a standalone node.
+    func report(_ identity: Identity?) throws(ArchiveError) -> NodeReport { try listing(identity ?? Identity()).report }
+
+    func listing(_ identity: Identity) throws(ArchiveError) -> (report: NodeReport, files: [ListedFile]) {
+        var report = NodeReport(
+            node: node, instance: identity.instance, cluster: identity.cluster, isCore: identity.isCore,
+            time: WallClock.microseconds / 1000)
+        let oldest = handles.compactMap { $0.status().oldestAge }.max() ?? .zero
+        // A shard may hold rows for a moment.
+        report.completeUntil -= Int64(oldest / .milliseconds(1)) + 100
+        let files = try store.files()
+        report.setFiles(files.map(\.entry))
+        report.archives = try store.states()
+        return (report, files)
+    }
+
+    // MARK: Searches
+
+    /// - Parameter scope: nil for the node's own files.
+    func search<Value: Sendable>(_ scope: SearchScope?, _ body: @escaping @Sendable (SearchSources) throws -> Value)
+        throws(ControlError) -> Value
+    {
+        let (outcome, done) = (Outcome<Value>(), DispatchSemaphore(value: 0))
+        let targets = uploadTargets
         try workers.submit { [self] in
             // On Linux this concerns only the calling thread.
             setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
-            let page = Result { () throws(ControlError) in
-                try request.run(in: directory, cache: cache, hidesPayloads: hidesPayloads)
-            }
-            result.value.withLock { $0 = page }
+            let sources = SearchSources(store, scope: scope, targets: targets, connect: connect)
+            let result = Result { try body(sources) }.mapError(ControlError.init)
+            outcome.value.withLock { $0 = result }
             done.signal()
         }
         done.wait()
-        return try result.value.withLock { $0 }.get()
+        guard let result = outcome.value.withLock({ $0 }) else { preconditionFailure("The search has ended.") }
+        return try result.get()
     }
+
+    func objects(of archive: String, in target: UploadTarget, for filter: ArchiveFilter, token: Int)
+        -> Result<[FileEntry], ArchiveError>
+    {
+        Result { () throws(ArchiveError) in
+            try listings.files(of: archive, in: target, for: filter, token: token) { () throws(ArchiveError) in
+                try connect(target)
+            }
+        }
+    }
+
+    private func connect(_ target: UploadTarget) throws(ArchiveError) -> any ObjectStorage {
+        try S3Client(target.forReading) { [self] in isStopped.load(ordering: .relaxed) }
+    }
+
+    /// Cancels the requests to buckets.
+    func beginStop() { isStopped.store(true, ordering: .relaxed) }
 
     func stop() { workers.stop() }
 
-    private final class Outcome: Sendable {
-        let value = Mutex<Result<ArchivePage, ControlError>>(.success(ArchivePage()))
+    private final class Outcome<Value: Sendable>: Sendable {
+        let value = Mutex<Result<Value, ControlError>?>(nil)
     }
 }

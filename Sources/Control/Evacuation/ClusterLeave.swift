@@ -1,8 +1,10 @@
+import Archive
 import Broker
 import Cluster
 import RowQueue
 
-/// The steps of `cluster leave`: check that the other cores have the sessions and retained messages, redirect the clients, flush, leave.
+/// The steps of `cluster leave`: check that the other cores have the sessions and retained messages, redirect the clients, flush,
+/// hand over the archive, leave.
 struct ClusterLeave {
     private static let failure = "Failed to leave the cluster"
 
@@ -29,10 +31,13 @@ struct ClusterLeave {
         // Disabling discovery would let a pending node serve.
         let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
         var notes = prepare(wasDiscovering: wasDiscovering)
+        defer { plane.archiveCopier?.endHandover() }
+        let handsOverArchive = !isImmediate && plane.archiveCopier?.hasOtherCore == true
         do throws(ControlError) {
             if !isImmediate {
                 plane.rules.active.runtime.queues.handOver(milliseconds: 30_000, isFinal: false)
                 sessions.flush()
+                if handsOverArchive { try handOverArchive() }
                 // Moving the clients may have taken half a minute.
                 try checkOtherCores(sessions)
             }
@@ -69,7 +74,7 @@ struct ClusterLeave {
         if case let count = plane.rules.active.runtime.queues.deadLetters.ownCount, count > 0 {
             notes.append("\(count) dead letters are on this node alone: sluice ctl dlq list")
         }
-        return notes + archiveNotes
+        return notes + (handsOverArchive ? [] : archiveNotes)
     }
 
     private func checkOtherCores(_ sessions: SessionLogMembership) throws(ControlError) {
@@ -87,12 +92,28 @@ struct ClusterLeave {
         }
     }
 
+    private func handOverArchive() throws(ControlError) {
+        guard let left = ArchiveHandover(plane: plane).beforeLeaving(until: .now + .seconds(20)) else {
+            throw refusal(
+                "has rows that its archive has not written yet",
+                next: "try again later; if it lasts, see sluice ctl sinks list")
+        }
+        guard left > 0 else { return }
+        throw refusal(
+            "has \(left) archive files that no other core has yet",
+            next:
+                "try again later, since copying goes on; if it lasts, check the other cores' disks and sluice ctl alarms"
+        )
+    }
+
     private var archiveNotes: [String] {
         do {
-            let bytes = try ArchiveOperations.files(in: plane.archive.directory, .init()).reduce(0) { $0 + $1.bytes }
+            let bytes = try plane.archive.store.own.files().reduce(0) { $0 + $1.entry.bytes }
             return bytes == 0
                 ? []
-                : ["its archive of \(bytes) bytes stays behind: sluice archive query --dir \(plane.archive.directory)"]
+                : [
+                    "its archive of \(bytes) bytes stays behind: sluice archive query --dir \(plane.archive.store.own.root)"
+                ]
         } catch { return ["its archive stays behind, and cannot be read: \(error)"] }
     }
 

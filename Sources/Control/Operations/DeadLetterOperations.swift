@@ -215,7 +215,7 @@ package enum DeadLetterOperations {
     private static func purgeLocally(_ plane: ControlPlane, _ query: DeadLetterQuery) throws -> Purged {
         var count = 0
         try forEachPage(query, plane) { page throws(SinkFailure) in
-            if query.dryRun != true { try plane.rules.active.runtime.queues.deadLetters.remove(page) }
+            if query.dryRun != true { try plane.rules.active.runtime.purge(page) }
             count += page.count
         }
         return Purged(purged: count, dryRun: query.dryRun == true)

@@ -19,7 +19,7 @@ package struct ObjectKey: ControlMessage {
     }
 
     fileprivate func document(_ value: JSONValue = [:]) -> RuleObjectDocument {
-        RuleObjectDocument(kind, type: SinkRegistry.type(named: type)?.name ?? type, name: name, value: value)
+        RuleObjectDocument(kind, type: kind.typeName(type) ?? type, name: name, value: value)
     }
 
     fileprivate var id: String { document().id }
@@ -263,8 +263,11 @@ extension RuleObjectDocument {
     /// `http:alerts`.
     var typedName: String { "\(type):\(name)" }
     var isEnabled: Bool { value["enable"]?.boolean ?? true }
-    /// Nil except for an action that names a connector.
-    var connectorID: String? { kind == .action ? value["connector"]?.string.map { "\(type):\($0)" } : nil }
+    /// Nil except for an action or an archive that names a connector.
+    var connectorID: String? {
+        value["upload"]?["connector"]?.string.map { "s3:\($0)" }
+            ?? (kind == .action ? value["connector"]?.string.map { "\(type):\($0)" } : nil)
+    }
 
     /// Whether an entry of a rule's `actions` names this action.
     fileprivate func isReferenced(by item: JSONValue) -> Bool {

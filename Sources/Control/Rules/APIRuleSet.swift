@@ -44,13 +44,11 @@ struct APIRuleSet {
 
     mutating func put(_ document: RuleObjectDocument) throws(ControlError) {
         try Self.checkName(of: document)
-        guard
-            [.action, .connector].contains(document.kind)
-                ? SinkRegistry.names.contains(document.type) : document.type.isEmpty
-        else {
+        let types = document.kind.typeNames
+        guard types.isEmpty ? document.type.isEmpty : types.contains(document.type) else {
+            let names = types.isEmpty ? SinkRegistry.names : types
             throw ControlError(
-                .rejected,
-                "actions and connectors, and nothing else, have a type: \(SinkRegistry.names.joined(separator: ", "))")
+                .rejected, "actions and connectors, and nothing else, have a type: \(names.joined(separator: ", "))")
         }
         let previous = try editable(document.id)
         var document = document

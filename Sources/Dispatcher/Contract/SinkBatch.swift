@@ -8,6 +8,8 @@ package final class SinkBatch {
     /// When this attempt started, in monotonic nanoseconds.
     package internal(set) var startedAt: Int64 = 0
     private(set) var lastAttempt: DeliveryAttempt?
+    /// Of the last request that has delivered any of its rows.
+    private(set) var successStatus: Int?
     /// The attempts in which single rows were refused.
     private(set) var refusals: [DeliveryID: DeliveryAttempt] = [:]
     /// Its index in the scheduler's set that has it.
@@ -36,6 +38,7 @@ package final class SinkBatch {
     /// For dead letters and the adaptive concurrency.
     package func note(_ attempt: DeliveryAttempt) {
         lastAttempt = attempt
+        if case .delivered = attempt.verdict { successStatus = attempt.status }
         if case .permanent = attempt.verdict, attempt.rows == 1 { refusals[attempt.id] = attempt }
     }
 
@@ -43,6 +46,7 @@ package final class SinkBatch {
         frames.removeAll(keepingCapacity: frames.capacity <= 16_384)
         attempt = 0
         lastAttempt = nil
+        successStatus = nil
         if !refusals.isEmpty { refusals = [:] }
     }
 }

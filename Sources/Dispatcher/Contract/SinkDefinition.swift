@@ -57,6 +57,8 @@ package struct SinkDefinition: Sendable {
     package var origin: String?
     /// Empty to store dead letters in the node's queue.
     package var deadLetterTargets: [DeadLetterTarget] = []
+    /// Of an archive, its ``RowTrace/key(ofArchive:)``; else 0. The bodies of its frames end with lines of ``TraceRecord``.
+    package var archiveKey: UInt64 = 0
 
     package init(
         name: String, type: String, worker: WorkerSettings, renderer: any RowRenderer,

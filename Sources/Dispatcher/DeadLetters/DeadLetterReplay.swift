@@ -55,6 +55,7 @@ package struct DeadLetterReplay {
         let held = injector.heldBytes
         var queued: [DeadLetter] = []
         var problems: [String] = []
+        let start = queues.runtime.read().wall
         do {
             try queues.local.waitForDisk()
             let shared = try injector.inject { appender in
@@ -82,6 +83,7 @@ package struct DeadLetterReplay {
             throw SinkFailure(
                 "the replay stopped after \(replayed) dead letters: \((error as? SinkFailure)?.reason ?? "\(error)")")
         }
+        outlets.recorder.record(queued, as: .replayed, "", action: sink, at: start)
         replayed += queued.count
         for problem in problems { skip(1, problem) }
     }

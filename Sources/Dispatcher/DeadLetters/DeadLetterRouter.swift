@@ -1,19 +1,30 @@
 import Buffers
-import RowQueue
+package import RowQueue
 package import RuleEngine
 import Storage
 
 /// Publishes the message that an action makes of a row. Called on a sink's thread; the row is borrowed.
 /// - Returns: false if the row makes no valid message.
 package typealias DeadLetterPublisher =
-    @Sendable (RepublishAction, _ ruleID: String, _ row: Value, TemplateContext) -> Bool
+    @Sendable (RepublishAction, _ ruleID: String, _ row: Value, TemplateContext, ArchivedParent?) -> Bool
 
-/// What a node offers for dead letters.
+/// The archived message that a dead letter's row was made of.
+package struct ArchivedParent: Sendable {
+    package let id: SourceMessageID
+    /// Records the message that is published for the dead letter. It does not block.
+    package let noteChild: @Sendable (SourceMessageID, _ topic: String) -> Void
+}
+
+/// What a node offers for dead letters and for the outcomes of rows.
 struct DeadLetterOutlets: Sendable {
     let queues: RowQueues
     let publish: DeadLetterPublisher
     /// Of the running sink with that id.
     let injector: @Sendable (String) -> RowInjector?
+    /// Of the running archives.
+    let archives: @Sendable () -> [RowInjector]
+
+    var recorder: OutcomeRecorder { OutcomeRecorder(runtime: queues.runtime, archives: archives) }
 }
 
 /// Turns one sink's failed rows into dead letters, and forwards or stores them. Confined to the worker's thread.
@@ -91,6 +102,18 @@ final class DeadLetterRouter {
         return try arena.object(Array(row.members) + [member("dead_letter", details)])
     }
 
+    private func parent(of frame: RowFrame) -> ArchivedParent? {
+        TracedOutcome(frame, .republished).map { outcome in
+            ArchivedParent(id: outcome.trace.messageID) { [inbox] child, topic in
+                var outcome = outcome
+                outcome.child = child
+                outcome.detail = topic
+                inbox.withBuffer { $0.outcomes.append(outcome) }
+                inbox.wake()
+            }
+        }
+    }
+
     private func send(
         _ row: Value, of letter: DeadLetter, _ frame: RowFrame, _ origin: RowOrigin, to target: DeadLetterTarget
     ) -> Bool {
@@ -99,8 +122,8 @@ final class DeadLetterRouter {
             let templates = TemplateContext(
                 arena: arena, eventMilliseconds: frame.eventMilliseconds, ruleID: letter.ruleID,
                 undefinedAs: origin.undefinedAs)
-            return canPublish
-                && outlets.publish(RepublishAction(arguments, ruleID: letter.ruleID), letter.ruleID, row, templates)
+            let action = RepublishAction(arguments, ruleID: letter.ruleID)
+            return canPublish && outlets.publish(action, letter.ruleID, row, templates, parent(of: frame))
         case .action(let id):
             guard let injector = outlets.injector(id),
                 injector.hasRoom(for: 2 * frame.length, beside: injector.heldBytes)

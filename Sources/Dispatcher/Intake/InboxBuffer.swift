@@ -4,6 +4,9 @@ import RowQueue
 
 /// The rows that shards have handed over and the worker has not taken, within `buffer.max_bytes`. A ``SinkInbox`` guards it.
 struct InboxBuffer {
+    /// While the worker hangs in a write, the outcomes beyond these are not recorded.
+    private static let maxOutcomes = 100_000
+
     var settings: WorkerSettings
     var uses = UseCounters()
     private(set) var chunks = Deque<RowChunk>()
@@ -20,6 +23,8 @@ struct InboxBuffer {
     var settled = SettledRows()
     /// Rows that were dropped here for lack of room, for the worker to report.
     var droppedFull = 0
+    /// Of the rows that have ended here, for the worker to record.
+    var outcomes: [TracedOutcome] = []
     /// Since when publishers are to wait; 0 if they are not.
     private(set) var congestedSince: Int64 = 0
     /// See ``LeaseScanner/localEnds()``. Nil while the worker has no lease for local rows, which then stay in their log.
@@ -73,6 +78,12 @@ struct InboxBuffer {
 
     private mutating func end(_ frame: RowFrame, _ outcome: RowOutcome) {
         uses[frame.use].end(1, bytes: frame.length, isStored: frame.place.isStored, outcome)
+        let isDropped = outcome == .queueFull || outcome == .stopped && !frame.place.isStored
+        if isDropped, outcomes.count < Self.maxOutcomes,
+            let traced = TracedOutcome(frame, .dropped, outcome == .stopped ? "stopped" : TracedOutcome.queueFull)
+        {
+            outcomes.append(traced)
+        }
         guard outcome == .queueFull else { return }
         droppedFull += 1
         settled.append(frame.place)

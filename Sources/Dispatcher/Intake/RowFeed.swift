@@ -26,9 +26,14 @@ final class RowFeed: @unchecked Sendable {
         var request: ReadRequest?
         /// The bytes of newly found rows that the worker would read anyway.
         var credit = RowFeed.maxCredit
+        /// Dropped rows that are to be read for their outcomes, and then removed.
+        var dropped: (spans: [RowSpan], recorder: SinkOutcomes?) = ([], nil)
     }
 
     private static let maxCredit = 4 << 20
+    /// Beyond these, dropped rows are removed unread, so that a slow disk does not fill up with them.
+    private static let maxDroppedSpans = 100_000
+    private static let droppedSpansPerRead = 64
 
     let lease: QueueLease
     private let queue: ActionQueue
@@ -62,10 +67,33 @@ final class RowFeed: @unchecked Sendable {
         queue.requestPump()
     }
 
+    /// Removes rows that were dropped while they were on disk only, after recording their outcomes.
+    func remove(dropped spans: [RowSpan], recorder: SinkOutcomes) {
+        let isRecorded =
+            recorder.isRecording
+            && shared.withLock { shared in
+                guard shared.dropped.spans.count < Self.maxDroppedSpans else { return false }
+                shared.dropped.spans += spans
+                shared.dropped.recorder = recorder
+                return true
+            }
+        if isRecorded { queue.requestPump() } else { remove(spans) }
+    }
+
+    /// Before the lease is released.
+    func removeUnreadDropped() { remove(shared.withLock { exchange(&$0.dropped.spans, with: []) }) }
+
+    private func remove(_ spans: [RowSpan]) {
+        var rows = SettledRows()
+        for span in spans { rows.append(span.first, count: span.count) }
+        if !rows.isEmpty { lease.settle(rows) }
+    }
+
     // MARK: The queues' thread
 
     /// See ``QueueReader/pump()``.
     func pump() -> Int64? {
+        let hasDropped = recordDropped()
         var result: ReadResult? = hasBatches ? .complete : loadBatches()
         if result == .complete { result = serveRequest() }
         if result == .complete { result = scan() }
@@ -74,9 +102,30 @@ final class RowFeed: @unchecked Sendable {
         readError = error
         switch result {
         case nil: return 0
-        case .complete: return nil
+        case .complete: return hasDropped ? 1 : nil
         case .pending: return 1
         case .failed: return 100
+        }
+    }
+
+    /// - Returns: whether there are more.
+    private func recordDropped() -> Bool {
+        let (spans, recorder) = shared.withLock {
+            (Array($0.dropped.spans.prefix(Self.droppedSpansPerRead)), $0.dropped.recorder)
+        }
+        guard let recorder, !spans.isEmpty else { return false }
+        var outcomes: [TracedOutcome] = []
+        let (result, _) = lease.scanner.read(spans) { index, row, _ in
+            TracedOutcome(row.frame, use: spans[index].use, .dropped, TracedOutcome.queueFull).map {
+                outcomes.append($0)
+            }
+        }
+        guard result != .pending else { return true }
+        recorder.record(outcomes)
+        remove(spans)
+        return shared.withLock { shared in
+            shared.dropped.spans.removeFirst(min(spans.count, shared.dropped.spans.count))
+            return !shared.dropped.spans.isEmpty
         }
     }
 

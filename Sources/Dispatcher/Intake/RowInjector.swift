@@ -5,10 +5,13 @@ import RuleEngine
 import Storage
 import Synchronization
 
-/// Queues rows for one version of a sink from outside the shards: replayed and forwarded dead letters. Any thread.
+/// Queues rows for one version of a sink from outside the shards: dead letters, and an archive's trace records. Any thread.
 ///
-/// `@unchecked Sendable`: the appender and ``recent`` are used under `lock`.
+/// `@unchecked Sendable`: the appender, ``traceUse`` and ``recent`` are used under `lock`.
 final class RowInjector: @unchecked Sendable {
+    /// Stands for the rule of an archive's frames that hold only trace records.
+    static let recordsRuleID = "@trace"
+
     /// The `place` of these rows among a rule's uses of the sink. They do not count as the rule's own rows.
     private static let place = Int(Int32.min)
 
@@ -18,6 +21,7 @@ final class RowInjector: @unchecked Sendable {
     private let runtime: any Runtime
     private let lock = Mutex(())
     private lazy var appender = SinkAppender(version, inbox, queue, runtime: runtime)
+    private lazy var traceUse = use(ruleID: Self.recordsRuleID, undefinedAs: .text, payloadEncoding: .utf8)
     /// What has gone to the shared log so lately that the queue's view may lack it.
     private var recent = Deque<(at: Int64, bytes: Int)>()
 
@@ -31,6 +35,14 @@ final class RowInjector: @unchecked Sendable {
     func use(ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding) -> RuleUse {
         let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: Self.place)) }
         return RuleUse(ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, index: index)
+    }
+
+    var archiveKey: UInt64 { version.definition.archiveKey }
+
+    /// Queues the records, if there are any, and empties them. Only within ``inject(_:)``.
+    func append(records: OutputBuffer, at milliseconds: Int64, to appender: SinkAppender) {
+        if !records.isEmpty { appender.append(records: records.bytes, use: traceUse, at: milliseconds) }
+        records.removeAll()
     }
 
     /// The bytes in the sink's buffer, wherever they are.

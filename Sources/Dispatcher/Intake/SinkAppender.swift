@@ -1,5 +1,5 @@
 package import Buffers
-import RowQueue
+package import RowQueue
 package import RuleEngine
 package import Storage
 
@@ -12,17 +12,23 @@ package final class SinkAppender {
     package let requiresReplication: Bool
     /// See ``ActionQueue/storedNames``.
     package private(set) lazy var storedNames = queue.storedNames
+    package let sinkID: String
+    /// See ``SinkDefinition/archiveKey``.
+    package let archiveKey: UInt64
+    /// Of the row that it was given last.
+    package private(set) var lastID: DeliveryID
 
     let encoder: RowEncoder
     private let inbox: SinkInbox
     private let queue: ActionQueue
     private let writer: QueueWriter?
-    private var nextID: DeliveryID
     private var chunk = RowChunk()
     private var tally = AppendTally()
     private var isDirty = false
     /// The beginning of the chunk that has been written to the local log.
     private var storedBytes = 0
+    /// Where the last frame begins in the chunk.
+    private var lastFrame = 0
 
     init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
         self.inbox = inbox
@@ -30,7 +36,9 @@ package final class SinkAppender {
         isStored = version.settings.isStored
         requiresReplication = version.settings.requiresReplication
         encoder = RowEncoder(version.format)
-        nextID = DeliveryID(high: runtime.random(), low: 0)
+        sinkID = version.definition.id
+        archiveKey = version.definition.archiveKey
+        lastID = DeliveryID(high: runtime.random(), low: 0)
         chunk.format = version.format
         writer =
             isStored
@@ -50,14 +58,45 @@ package final class SinkAppender {
     /// - Returns: true if there was nothing to hand over, so that the shard has to list this appender.
     @discardableResult
     package func append(row: Value, use: RuleUse, event: RowEvent, context: EvaluationContext) -> Bool {
-        nextID.low &+= 1
+        lastID.low &+= 1
+        var event = event
+        if archiveKey != 0 { event.archives = 0 }
         do throws(EvaluationError) {
-            try encoder.append(row, use, event, id: nextID, in: context.arena, to: chunk.buffer)
+            let mark = chunk.buffer.count
+            try encoder.append(row, use, event, id: lastID, in: context.arena, to: chunk.buffer)
+            lastFrame = mark
         } catch {
             tally.addFailure(use.index, "a row could not be rendered: \(error.explanation)")
             context.actionFailure = error
         }
         return !exchange(&isDirty, with: true)
+    }
+
+    /// Adds to the body of an archive's last row, which is not stored yet.
+    package func extendLastRow(_ append: (OutputBuffer) -> Void) {
+        assert(archiveKey != 0 && (storedBytes..<chunk.buffer.count).contains(lastFrame), "The row is still its own.")
+        var header = RowFrame(start: chunk.buffer.start + chunk.buffer.head + lastFrame).header
+        chunk.buffer.truncate(to: lastFrame + header.bodyEnd)
+        append(chunk.buffer)
+        header.bodyLength += UInt32(chunk.buffer.count - lastFrame - header.bodyEnd)
+        chunk.buffer.endFrame(at: lastFrame, header)
+    }
+
+    /// Appends an archive's frame that has trace records and no row.
+    func append(records: Bytes, use: RuleUse, at milliseconds: Int64) {
+        lastID.low &+= 1
+        let header = RowHeader(
+            targetLength: 0, headersLength: 0, bodyLength: records.count + 1, orderKey: 0,
+            eventMilliseconds: milliseconds,
+            id: lastID, use: use.index)
+        withOutput { output in
+            let mark = output.count
+            output.reserve(RowHeader.size)
+            output.advance(RowHeader.size)
+            output.append(UInt8(ascii: "\n"))
+            output.append(records)
+            output.endFrame(at: mark, header)
+        }
     }
 
     /// For frames that ``encoder`` makes of other frames.

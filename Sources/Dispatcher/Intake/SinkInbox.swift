@@ -25,6 +25,7 @@ final class SinkInbox: Sendable {
         var dropBytes = 0
         var settled = SettledRows()
         var droppedFull = 0
+        var outcomes: [TracedOutcome] = []
         var congestedSince: Int64 = 0
     }
 
@@ -138,6 +139,7 @@ final class SinkInbox: Sendable {
             state.buffer.takenBytes -= round.dropBytes
             round.settled = exchange(&state.buffer.settled, with: SettledRows())
             round.droppedFull = exchange(&state.buffer.droppedFull, with: 0)
+            round.outcomes = exchange(&state.buffer.outcomes, with: [])
             round.congestedSince = state.buffer.congestedSince
         }
     }

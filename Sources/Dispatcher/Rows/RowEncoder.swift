@@ -87,7 +87,7 @@ final class RowEncoder {
         made.update { header in
             header.use = UInt32(use)
             header.tag = RowPlace.none.rawValue
-            header.flags.formIntersection(.hasOrigin)
+            header.flags.formIntersection([.hasOrigin, .isTraced])
             if isForeign { header.flags.insert(.hasForeignKey) }
         }
         return nil
@@ -122,7 +122,7 @@ final class RowEncoder {
         output.reserve(RowHeader.size)
         output.advance(RowHeader.size)
         for part in [target, headers, frame.body] { output.append(part) }
-        output.endFrame(at: mark, header)
+        output.endFrame(at: mark, header, trace: frame.trace)
         return true
     }
 
@@ -165,7 +165,7 @@ final class RowEncoder {
                 try origin.append(row, as: isInexact ? .copy : storage, use, to: output)
                 header.flags.insert(.hasOrigin)
             }
-            output.endFrame(at: mark, header)
+            output.endFrame(at: mark, header, trace: origin.trace)
         } catch {
             output.truncate(to: mark)
             throw error

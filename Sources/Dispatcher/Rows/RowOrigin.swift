@@ -39,6 +39,8 @@ struct RowOrigin {
     /// When a dead letter was queued again, in milliseconds since 1970. Its age counts from then.
     var requeuedAt: Int64?
     var keys: (client: UInt64, topic: UInt64)?
+    /// Stored apart, at the frame's end, and also without an origin.
+    var trace: RowTrace?
     private(set) var row = Bytes(start: nil, count: 0)
 
     private static let size = 24
@@ -48,12 +50,14 @@ struct RowOrigin {
     init(_ event: RowEvent) {
         messageID = event.messageID
         isDeadLetter = event.isDeadLetter
+        if event.archives != 0 { trace = RowTrace(messageID: event.messageID, archives: event.archives) }
         keys = (stableHash(event.clientID), stableHash(event.topic))
     }
 
     /// The defaults for a frame without an origin. Borrows from the frame.
     init(_ frame: RowFrame) {
-        let bytes = frame.origin
+        trace = frame.trace
+        let bytes = Bytes(rebasing: frame.origin.dropLast(trace == nil ? 0 : MemoryLayout<RowTrace>.size))
         guard bytes.count >= Self.size else { return }
         func number(at offset: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian }
         messageID = frame.messageID

@@ -13,6 +13,8 @@ package struct RowEvent {
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.
     package var isExactlyOnce = false
+    /// See ``RowTrace/archives``; 0 if the row's outcome is not recorded.
+    package var archives: UInt64 = 0
 
     package init(
         timestamp: Int64, clientID: Bytes = Bytes(start: nil, count: 0), topic: Bytes = Bytes(start: nil, count: 0)

@@ -35,6 +35,8 @@ package final class SinkHandle: Sendable {
     package var name: String { version.definition.name }
     package var type: String { version.definition.type }
     package var id: String { version.definition.id }
+    /// See ``SinkDefinition/archiveKey``.
+    package var archiveKey: UInt64 { version.definition.archiveKey }
 
     // MARK: Rules
 
@@ -52,6 +54,9 @@ package final class SinkHandle: Sendable {
 
     /// For rows that a replay gives to the sink without a rule.
     package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
+
+    /// While it is set, no batch waits for more rows.
+    package func setUrgent(_ isUrgent: Bool) { control.order { $0.isUrgent = isUrgent } }
 
     package func counters(of use: RuleUse) -> SinkCounters { inbox.withBuffer { $0.uses[use.index] } }
 
@@ -115,6 +120,12 @@ package final class SinkHandle: Sendable {
             status.rules = buffer.uses.byRule
             status.bufferedBytes = buffer.bytes + buffer.takenBytes
             return (buffer.chunks.first?.firstQueuedAt, buffer.scannedEnds != nil, buffer.hasAllRows)
+        }
+        if let index = status.rules.firstIndex(where: { $0.ruleID == RowInjector.recordsRuleID }) {
+            // They count while they are queued, but not as archived rows.
+            let written = status.rules.remove(at: index).counters.success
+            status.counters.received -= written
+            status.counters.success -= written
         }
         let orders = control.orders
         let report = control.report

@@ -38,6 +38,7 @@ package final class SinkRuntime: Sendable {
     private final class Directory: Sendable {
         /// By sink id and by action id.
         let running = Mutex<[String: SinkHandle]>([:])
+        let archives = Mutex<[RowInjector]>([])
     }
 
     package let queues: RowQueues
@@ -50,14 +51,15 @@ package final class SinkRuntime: Sendable {
 
     /// - Parameter poller: replaces all threads; the owner then calls ``poll()``.
     package init(
-        queues: RowQueues, publish: @escaping DeadLetterPublisher = { _, _, _, _ in false },
+        queues: RowQueues, publish: @escaping DeadLetterPublisher = { _, _, _, _, _ in false },
         poller: (any Poller)? = nil, logger: Logger
     ) {
         self.queues = queues
         self.logger = logger
-        outlets = DeadLetterOutlets(queues: queues, publish: publish) { [directory] id in
-            directory.running.withLock { $0[id] }?.injector
-        }
+        outlets = DeadLetterOutlets(
+            queues: queues, publish: publish,
+            injector: { [directory] id in directory.running.withLock { $0[id] }?.injector },
+            archives: { [directory] in directory.archives.withLock { $0 } })
         polledLoop = poller.map { SinkLoop($0, runtime: queues.runtime) }
     }
 
@@ -116,6 +118,7 @@ package final class SinkRuntime: Sendable {
                 }
             }
             directory.running.withLock { $0 = running }
+            directory.archives.withLock { $0 = handles.compactMap { $0?.injector }.filter { $0.archiveKey != 0 } }
             return Installation(handles: handles, failures: failures) { [changes] in
                 for (control, number) in changes { control.confirm(number) }
             }
@@ -186,6 +189,12 @@ package final class SinkRuntime: Sendable {
         throws(SinkFailure) -> DeadLetterReplay
     {
         try DeadLetterReplay(filter, to: target, limit: limit, isDryRun: isDryRun, outlets: outlets)
+    }
+
+    /// Blocks until the dead letters, which are of one log, are deleted.
+    package func purge(_ letters: [DeadLetter]) throws(SinkFailure) {
+        try queues.deadLetters.remove(letters)
+        outlets.recorder.record(letters, as: .dropped, "purged", at: queues.runtime.read().wall)
     }
 
     /// Delivers what the sinks have until the timeout, and ends them. Stored rows stay for the next start. Blocks.

@@ -251,7 +251,7 @@ final class DeliveryScheduler {
         delivery.replaceRows(with: rest)
         for (row, outcome) in ended {
             if outcome == .failed { addDeadLetter(row.frame, cause: nil, of: delivery.batch) }
-            ledger.end(row.frame, outcome)
+            ledger.end(row.frame, outcome, of: delivery.batch)
             ledger.release(row.frame)
         }
     }
@@ -278,7 +278,7 @@ final class DeliveryScheduler {
     private func end(_ delivery: Delivery, _ outcome: RowOutcome) {
         lanes.release(delivery.rows)
         for row in delivery.rows {
-            ledger.end(row.frame, outcome)
+            ledger.end(row.frame, outcome, of: delivery.batch)
             ledger.release(row.frame)
         }
         if let key = delivery.savedKey { ledger.settled.batchKeys.append(key) }

@@ -25,6 +25,10 @@ final class Destinations {
 
     /// Batches do not wait to be full.
     private(set) var isFlushing = false
+    /// While it is set, no batch waits for more rows.
+    var isUrgent = false {
+        didSet { if isUrgent != oldValue { for destination in all { _ = change(destination.key) } } }
+    }
     private let settings: WorkerSettings
     /// That of the key 0, which is the only one of most sinks.
     private let main: Destination
@@ -121,7 +125,9 @@ final class Destinations {
             !areSeveral || destination.breaker.failures == 0 || destination.waitingBytes <= settings.memoryBytes / 8
         else { return .max }
         let batch = settings.batch
-        guard batch.maxWait > .zero, !isFlushing, ready.rows < batch.maxMessages, ready.bytes < batch.maxBytes else {
+        guard batch.maxWait > .zero, !isFlushing, !isUrgent, ready.rows < batch.maxMessages,
+            ready.bytes < batch.maxBytes
+        else {
             return .min
         }
         return ready.since.addingSaturating(batch.maxWait.nanoseconds)

@@ -24,9 +24,12 @@ final class RowLedger {
     private(set) var foreignRows = 0
     private(set) var withdrawnRows = 0
 
-    /// For the owner to take, like the next three.
+    /// For the owner to take, like the next five.
     var settled = SettledRows()
     var failed: [FailedRow] = []
+    var outcomes: [TracedOutcome] = []
+    /// Dropped without having been read. They are not among the ``settled`` rows.
+    var droppedSpans: [RowSpan] = []
     var droppedFull = 0
     var expired = 0
 
@@ -37,7 +40,7 @@ final class RowLedger {
     private var isChanged: [Bool] = []
 
     init(_ settings: WorkerSettings, hasDeadLetters: Bool) {
-        pool = FramePool(bytes: settings.batch.isJoined ? min(2 * settings.batch.maxBytes, 4 << 20) : 256 << 10)
+        pool = FramePool(bytes: settings.batch.isJoined ? min(2 * settings.batch.maxBytes, 16 << 20) : 256 << 10)
         self.hasDeadLetters = hasDeadLetters
     }
 
@@ -81,11 +84,31 @@ final class RowLedger {
 
     /// Ends a queued row, whose frame stays valid.
     func end(_ frame: RowFrame, _ outcome: RowOutcome) {
+        if outcome == .queueFull, let traced = TracedOutcome(frame, .dropped, TracedOutcome.queueFull) {
+            outcomes.append(traced)
+        }
         end(frame.place, use: frame.use, count: 1, bytes: frame.length, outcome)
+        if outcome != .withdrawn { settled.append(frame.place) }
+    }
+
+    /// The same for a row of a batch that has been attempted.
+    @inline(__always)
+    func end(_ frame: RowFrame, _ outcome: RowOutcome, of batch: SinkBatch) {
+        if outcome == .delivered, var traced = TracedOutcome(frame, .delivered) {
+            traced.attempts = batch.attempt
+            traced.status = batch.successStatus
+            outcomes.append(traced)
+        }
+        end(frame, outcome)
     }
 
     func end(_ span: RowSpan, _ outcome: RowOutcome) {
         end(span.first, use: span.use, count: span.count, bytes: span.bytes, outcome)
+        if outcome == .queueFull {
+            droppedSpans.append(span)
+        } else if outcome != .withdrawn {
+            settled.append(span.first, count: span.count)
+        }
     }
 
     /// Ends rows that their log no longer has.
@@ -97,10 +120,13 @@ final class RowLedger {
     func addDeadLetter(
         _ frame: RowFrame, cause: String, reason: String, _ complete: (inout FailedRow) -> Void = { _ in }
     ) {
-        guard hasDeadLetters else { return }
-        var row = FailedRow(frame: Array(frame.bytes), cause: cause, reason: reason)
+        var row = FailedRow(frame: hasDeadLetters ? Array(frame.bytes) : [], cause: cause, reason: reason)
         complete(&row)
-        failed.append(row)
+        if hasDeadLetters { failed.append(row) }
+        guard var traced = TracedOutcome(frame, hasDeadLetters ? .deadLetter : .failed, cause) else { return }
+        traced.attempts = row.attempts
+        traced.status = row.lastAttempt?.status
+        outcomes.append(traced)
     }
 
     @inline(__always)
@@ -108,12 +134,11 @@ final class RowLedger {
         take(rows: -count, bytes: -size)
         change(use) { $0.end(count, bytes: size, isStored: place.isStored, outcome) }
         switch outcome {
-        case .withdrawn: return withdrawnRows += count
+        case .withdrawn: withdrawnRows += count
         case .queueFull: droppedFull += count
         case .expired: expired += count
         case .delivered, .failed, .stopped: break
         }
-        settled.append(place, count: count)
     }
 
     // MARK: Counters

@@ -23,6 +23,7 @@ final class DeliveryRun {
     private let settings: WorkerSettings
     private let encoder: RowEncoder
     private let inbox: SinkInbox
+    private let recorder: SinkOutcomes
     private let saver: BatchSaver?
     private var limits: BufferLimits
     /// The rows in memory are older than those in the logs. It holds for the first round only.
@@ -43,6 +44,7 @@ final class DeliveryRun {
         backlog = RowBacklog(settings, ledger, scheduler, clock: runtime.read())
         limits = BufferLimits(settings, ledger, scheduler, backlog)
         router = DeadLetterRouter(version.definition, inbox: inbox, outlets: outlets)
+        recorder = SinkOutcomes(recorder: outlets.recorder, sinkID: version.definition.id, inbox: inbox)
         saver = settings.batchesAreRequests && settings.batch.isJoined ? BatchSaver(feed.lease, inbox) : nil
     }
 
@@ -148,8 +150,15 @@ final class DeliveryRun {
         }
     }
 
-    /// Stores the dead letters, and removes the rows that have their outcome from their logs.
+    /// Records the outcomes, stores the dead letters, and removes the rows that have ended from their logs.
     func settle() {
+        if !ledger.outcomes.isEmpty {
+            recorder.record(ledger.outcomes)
+            ledger.outcomes.removeAll(keepingCapacity: true)
+        }
+        if !ledger.droppedSpans.isEmpty {
+            feed.remove(dropped: exchange(&ledger.droppedSpans, with: []), recorder: recorder)
+        }
         guard !ledger.settled.isEmpty || !ledger.failed.isEmpty else { return }
         let letters = ledger.failed.isEmpty ? [] : router.route(exchange(&ledger.failed, with: []), of: lease)
         if !ledger.settled.isEmpty { lease.settle(ledger.settled, letters: letters) }
@@ -198,6 +207,7 @@ final class DeliveryRun {
     /// Leaves the stored rows to their logs. The sink must have no write.
     /// - Returns: the other rows, oldest first.
     func end() -> [RowChunk] {
+        feed.removeUnreadDropped()
         let (batches, queued) = scheduler.removeAll()
         var chunks: [RowChunk] = []
         func carry(_ row: QueuedRow) {

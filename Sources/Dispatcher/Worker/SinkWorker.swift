@@ -121,6 +121,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         // After the rows have been taken, since a pause applies to all rows that follow it in the log.
         run.scheduler.isPaused = control.queue.isPaused && goal != .flush(ignoresPause: true)
         if goal != .deliver { run.scheduler.destinations.flush(now) }
+        run.scheduler.destinations.isUrgent = orders.isUrgent
         run.settle()
         // A bounded share, so that a sink whose writes block takes new rows and orders.
         let end = now + 100 * .millisecond
@@ -156,6 +157,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
 
     /// Of the rows that the inbox has dropped.
     private func removeDrops(for run: DeliveryRun?, _ now: Int64) {
+        if !round.outcomes.isEmpty { outlets.recorder.record(round.outcomes, of: version.definition.id, inbox) }
         if !round.settled.isEmpty { run?.lease.settle(round.settled) }
         reporter.noteDropped(round.droppedFull, now)
     }
@@ -202,6 +204,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
             }
         }
         guard hasEnded else { return now }
+        outlets.recorder.record(inbox.withBuffer { exchange(&$0.outcomes, with: []) }, of: version.definition.id, inbox)
         reporter.finish(lost: control.lostRows ?? 0)
         return nil
     }

@@ -17,6 +17,8 @@ final class WorkerControl: QueueReader {
         var tests: [TestCall] = []
         var skips: [SkipCall] = []
         var wantsProbe = false
+        /// Batches are written without waiting for more rows.
+        var isUrgent = false
     }
 
     struct Report {

@@ -1,3 +1,4 @@
+import Archive
 import Control
 import JSONTree
 
@@ -44,9 +45,25 @@ private protocol SchemaContainer {
     static func describe() throws -> (value: Any, schema: JSONValue)
 }
 
+/// It has no empty value, so it can be described only as a list's element.
+private protocol EncodedAsText {}
+
+extension ArchiveFileName: EncodedAsText {}
+extension FileEntry: EncodedAsText {}
+
 extension Array: SchemaContainer where Element: Decodable {
     fileprivate static func describe() throws -> (value: Any, schema: JSONValue) {
-        (Self(), ["type": "array", "items": try JSONSchema.describe(Element.self).schema])
+        let isText = Element.self is any EncodedAsText.Type
+        return (
+            Self(),
+            ["type": "array", "items": isText ? ["type": "string"] : try JSONSchema.describe(Element.self).schema]
+        )
+    }
+}
+
+extension OrEmpty: SchemaContainer {
+    fileprivate static func describe() throws -> (value: Any, schema: JSONValue) {
+        (Self(wrappedValue: []), try [Element].describe().schema)
     }
 }
 

@@ -16,11 +16,21 @@ enum ArchiveRoutes {
         var damage: [String]
         var warnings: [String]
         var missingNodes: [String]
+        var gaps: [ArchiveGap]
+        var since: Int64?
+        var until: Int64?
+    }
+    /// For the OpenAPI document: a query's filters, and how to group.
+    struct Count: ControlMessage {
+        var archive, since, until, timezone, client, topic, id, text, `where`: String?
+        var events: [String]?
+        var by: ArchiveTally.Dimension?
+        var every, timeout: String?
     }
 
     private static let filters = [
         "archive", "since", "until", "client", "topic", "events", "id", "where", "select", "limit", "cursor", "follow",
-        "text", "order",
+        "text", "order", "timezone",
     ]
 
     static let all: [Route] = [
@@ -29,8 +39,26 @@ enum ArchiveRoutes {
             try request.rejectMembers(except: filters)
             return try rows(request.decode(ArchiveQuery.self), request)
         }.with(\.bodyType, ArchiveQuery.self).with(\.replyType, Rows.self),
+        .raw(
+            .post, "/archive/stats", "Count archived messages and bytes by topic, client, event, reason or time", .read
+        ) {
+            request in
+            try request.rejectMembers(except: filters + ["by", "every", "timeout"])
+            let count = try request.decode(Count.self)
+            return try stats(
+                .init(
+                    query: request.decode(ArchiveQuery.self), by: count.by, every: count.every, timeout: count.timeout),
+                request)
+        }.with(\.bodyType, Count.self).with(\.replyType, Rows.self),
         .get("/archive/files", "List the archives' files", query: ["archive", "node"] + Route.Parameter.paging) {
-            try $0.page(of: $0.gather(ArchiveOperations.files, .init(archive: $0.string("archive"))).flatMap(\.value))
+            request in
+            let wanted = ArchiveFiles.Request(archive: request.string("archive"))
+            guard request.string("node") == nil else {
+                return try request.page(of: request.gather(ArchiveFiles.here, wanted).flatMap(\.value))
+            }
+            let list = try request.run(ArchiveFiles.list, wanted)
+            request.noteMissing(list.missingNodes)
+            return try request.page(of: list.files)
         },
         .change(.post, "/archive/rotate", "Finish the open files", query: ["archive", "node"]) {
             try $0.broadcast(ArchiveOperations.rotate, .init(archive: $0.string("archive")))
@@ -74,12 +102,24 @@ enum ArchiveRoutes {
 
     private static func rows(_ query: ArchiveQuery, _ request: APIRequest) throws -> HTTPReply {
         let result = try request.run(ArchiveOperations.query, query)
-        request.noteMissing(result.missingNodes)
         let meta = Meta(
             hasnext: result.cursor != nil, cursor: result.cursor, statistics: result.statistics, damage: result.damage,
             warnings: result.warnings,
-            missingNodes: result.missingNodes)
-        var body = Array("{\"data\":[\(result.rows.joined(separator: ","))],\"meta\":".utf8)
+            missingNodes: result.missingNodes, gaps: result.gaps, since: result.since, until: result.until)
+        return try reply(result.rows, meta, request)
+    }
+
+    private static func stats(_ count: ArchiveStatsRequest, _ request: APIRequest) throws -> HTTPReply {
+        let result = try request.run(ArchiveStatsOperations.stats, count)
+        let meta = Meta(
+            hasnext: false, statistics: result.statistics, damage: result.damage, warnings: result.warnings,
+            missingNodes: result.missingNodes, gaps: result.gaps, since: result.since, until: result.until)
+        return try reply(result.groups.map { count.row($0).text }, meta, request)
+    }
+
+    private static func reply(_ rows: [String], _ meta: Meta, _ request: APIRequest) throws -> HTTPReply {
+        request.noteMissing(meta.missingNodes)
+        var body = Array("{\"data\":[\(rows.joined(separator: ","))],\"meta\":".utf8)
         body += try ControlJSON.encode(meta)
         return HTTPReply(body: body + [UInt8(ascii: "}")])
     }

@@ -14,21 +14,20 @@ public struct DeliveryID: BitwiseCopyable, Sendable, Hashable {
 
     private static let textLength = 32
 
-    private func writeHex(to target: UnsafeMutableRawPointer) {
-        Self.write(high, to: target)
-        Self.write(low, to: target + 16)
-    }
-
-    private static func write(_ half: UInt64, to target: UnsafeMutableRawPointer) {
-        for position in 0..<16 {
-            let nibble = UInt8(truncatingIfNeeded: half >> UInt64(60 - position * 4)) & 15
-            target.storeBytes(of: nibble < 10 ? 0x30 + nibble : 0x57 + nibble, toByteOffset: position, as: UInt8.self)
+    /// - Parameter letters: what is added to the digits from 10 on.
+    private func writeHex(to target: UnsafeMutableRawPointer, letters: UInt8 = 0x57) {
+        for position in 0..<Self.textLength {
+            let nibble =
+                UInt8(truncatingIfNeeded: (position < 16 ? high : low) &>> UInt64(60 - (position & 15) * 4)) & 15
+            target.storeBytes(of: nibble &+ (nibble < 10 ? 0x30 : letters), toByteOffset: position, as: UInt8.self)
         }
     }
 
-    package func append(to output: OutputBuffer) {
+    package func append(to output: OutputBuffer) { append(to: output, letters: 0x57) }
+
+    fileprivate func append(to output: OutputBuffer, letters: UInt8) {
         output.reserve(Self.textLength)
-        writeHex(to: output.writePointer)
+        writeHex(to: output.writePointer, letters: letters)
         output.advance(Self.textLength)
     }
 
@@ -56,4 +55,6 @@ package struct SourceMessageID: BitwiseCopyable, Sendable, Equatable {
 
     /// As the column `id` shows it.
     package var text: String? { self == .none ? nil : DeliveryID(high: high, low: low).text.uppercased() }
+
+    package func append(to output: OutputBuffer) { DeliveryID(high: high, low: low).append(to: output, letters: 0x37) }
 }

@@ -12,6 +12,8 @@ public struct RowHeader: BitwiseCopyable {
         @inlinable public static var isExactlyOnce: Flags { Flags(rawValue: 2) }
         /// Its order key was made with a node's own seed, as versions up to 0.2 did.
         @inlinable public static var hasForeignKey: Flags { Flags(rawValue: 4) }
+        /// The frame ends with a ``RowTrace``.
+        @inlinable public static var isTraced: Flags { Flags(rawValue: 8) }
     }
 
     /// Of the whole frame with its padding.
@@ -47,12 +49,14 @@ public struct RowHeader: BitwiseCopyable {
         self.use = UInt32(use)
     }
 
-    @inlinable var bodyEnd: Int { Self.size + Int(targetLength) + Int(headersLength) + Int(bodyLength) }
+    @inlinable package var bodyEnd: Int { Self.size + Int(targetLength) + Int(headersLength) + Int(bodyLength) }
 }
 
 /// A rendered row, read in place:
 ///
-///     header · target · header lines · body · origin, if the flags say so · padding to a multiple of 8
+///     header · target · header lines · body · origin · padding to a multiple of 8 · trace
+///
+/// The flags say whether it has the origin and the trace.
 public struct RowFrame {
     public let start: UnsafeRawPointer
 
@@ -88,8 +92,15 @@ public struct RowFrame {
     /// The length without the origin, which is not sent.
     @inlinable public var requestLength: Int { header.flags.contains(.hasOrigin) ? header.bodyEnd : length }
 
-    /// With the padding. It begins with the message's id.
+    /// With all that follows it. It begins with the message's id.
     @inlinable public var origin: Bytes { Bytes(start: start + requestLength, count: length - requestLength) }
+
+    @inline(__always)
+    package var trace: RowTrace? {
+        let size = MemoryLayout<RowTrace>.size
+        guard header.flags.contains(.isTraced), header.bodyEnd + size <= length else { return nil }
+        return (start + length - size).loadUnaligned(as: RowTrace.self)
+    }
 
     /// Whether the body is the row itself, which holds no secret of the action.
     var isBodyRow: Bool { origin.count > 20 && origin[20] == 1 }
@@ -111,9 +122,14 @@ public struct RowFrame {
 
 extension OutputBuffer {
     /// Pads the frame that begins at `mark`, and writes its header.
-    package func endFrame(at mark: Int, _ header: RowHeader) {
+    package func endFrame(at mark: Int, _ header: RowHeader, trace: RowTrace? = nil) {
         while (count - mark) & 7 != 0 { append(UInt8(0)) }
         var header = header
+        header.flags.remove(.isTraced)
+        if let trace {
+            header.flags.insert(.isTraced)
+            withUnsafeBytes(of: trace) { append($0) }
+        }
         header.length = UInt32(count - mark)
         (start + head + mark).storeBytes(of: header, as: RowHeader.self)
     }

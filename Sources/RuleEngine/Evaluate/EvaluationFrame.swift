@@ -43,7 +43,7 @@ package final class EvaluationFrame {
     let payload = PayloadCache()
     /// Which of the payload's scanned paths is this rule's n-th.
     var pathMap: UnsafePointer<Int32>
-    var starPlans: [Int: StarPlan] = [:]
+    var starPlans: [Int: [StarPlan]] = [:]
     /// One of ``starPlans``, without counting owners.
     var lastStarPlan: Unmanaged<StarPlan>?
 

@@ -81,10 +81,11 @@ final class StarSource: @unchecked Sendable {
     private func plan(
         for present: [Column], _ entries: UnsafeBufferPointer<RowBuilder.Entry>, _ frame: EvaluationFrame
     ) -> StarPlan {
-        if let known = frame.starPlans[serial], known.isFor(present) { return known }
+        // A rule that takes several events has a plan for each.
+        if let known = frame.starPlans[serial]?.last(where: { $0.isFor(present) }) { return known }
         let plan = StarPlan(serial, present, entries, metadata: metadata)
         if frame.starPlans.count >= StarPlan.limit { frame.starPlans.removeAll() }
-        frame.starPlans[serial] = plan
+        frame.starPlans[serial] = (frame.starPlans[serial] ?? []).suffix(StarPlan.limitPerStar - 1) + [plan]
         return plan
     }
 }
@@ -92,6 +93,7 @@ final class StarSource: @unchecked Sendable {
 /// The members of a row with `*`, in order, for one set of columns.
 final class StarPlan {
     static let limit = 4096
+    static let limitPerStar = 16
 
     struct SlotPlace {
         let slot: Int

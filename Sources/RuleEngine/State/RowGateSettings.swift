@@ -99,4 +99,15 @@ package enum GateVerdict: String, Sendable, CaseIterable {
     case suppressed
     /// Held back by `throttle`.
     case throttled
+
+    /// The rule's option that holds such a row back.
+    package var option: String {
+        switch self {
+        case .passes: ""
+        case .sampled: "sample"
+        case .unchanged: "on_change"
+        case .suppressed: "suppress"
+        case .throttled: "throttle"
+        }
+    }
 }

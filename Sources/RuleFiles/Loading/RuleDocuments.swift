@@ -160,11 +160,12 @@ struct RuleDocuments {
             case "connectors", "actions", "sinks":
                 let root = entry.name == "sinks" ? "actions" : entry.name
                 for typed in entries(entry.value, "defaults.\(entry.name)") {
-                    guard let type = SinkRegistry.type(named: typed.name) else {
-                        unknown(typed.key, typed.name, "defaults.\(entry.name)", SinkRegistry.names)
+                    let kind: RawObject.Kind = root == "actions" ? .action : .connector
+                    guard let type = kind.typeName(typed.name) ?? SinkRegistry.type(named: typed.name)?.name else {
+                        unknown(typed.key, typed.name, "defaults.\(entry.name)", kind.typeNames)
                         continue
                     }
-                    addDefault("\(root).\(type.name)", typed)
+                    addDefault("\(root).\(type)", typed)
                 }
             default: unknown(entry.key, entry.name, "defaults", ["rules", "connectors", "actions"])
             }
@@ -206,15 +207,13 @@ struct RuleDocuments {
     private mutating func addTyped(_ kind: RawObject.Kind, _ node: YAMLNode, _ extensions: Bool) {
         let root = kind.root
         for typed in entries(node, root) {
-            guard let type = SinkRegistry.type(named: typed.name) else {
-                unknown(typed.key, typed.name, root, SinkRegistry.names)
-                continue
-            }
-            if kind == .connector, type.connectorFields == nil {
+            if let type = kind.typeName(typed.name) {
+                for entry in entries(typed.value, "\(root).\(typed.name)") { add(kind, type, entry, extensions) }
+            } else if SinkRegistry.type(named: typed.name) != nil {
                 problems.append(typed.key.problem(.unknownKey, "the type \"\(typed.name)\" has no connectors"))
-                continue
+            } else {
+                unknown(typed.key, typed.name, root, kind.typeNames)
             }
-            for entry in entries(typed.value, "\(root).\(typed.name)") { add(kind, type.name, entry, extensions) }
         }
     }
 

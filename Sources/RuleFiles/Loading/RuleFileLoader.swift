@@ -151,7 +151,7 @@ package struct RuleFileLoader {
     // MARK: Objects
 
     private mutating func readConnector(_ object: RawObject) {
-        guard let fields = SinkRegistry.type(named: object.type)?.connectorFields else { return }
+        guard let fields = SinkRegistry.connector(named: object.type)?.fields else { return }
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
         let node = interpolated(object, &missing)
@@ -173,7 +173,6 @@ package struct RuleFileLoader {
 
     private mutating func readAction(_ object: RawObject, _ connectors: DeclaredNames, _ declared: DeclaredNames) {
         guard let type = SinkRegistry.type(named: object.type) else { return }
-        let connectorField = type.connectorFields == nil ? nil : DeliveryFields.connector
         var context = ReadContext(path: object.path)
         var missing: [ConfigProblem] = []
         var node = interpolated(object, &missing)
@@ -187,28 +186,21 @@ package struct RuleFileLoader {
             }
         }
         let values = type.actionFields.read(node, &context)
-        var connector: ConnectorDefinition?
-        if let values, let field = connectorField {
-            connector = self.connector(values, field, type, connectors, &context)
-        } else if values == nil, let field = connectorField, let named = node[field.name] {
-            // The rest of it is wrong.
-            reportMissing(named.text ?? "", type, connectors, at: named, &context)
-        }
+        let reference = type.connectorReference(in: node)
+        let connector = reference.flatMap { self.connector($0, connectors, &context) }
         let targets = values.map { DeadLetterReader.targets(of: object, $0, declared: declared, &context) } ?? []
         for case .action(let id) in targets { deadLetterActions.insert(id) }
         judgeSecrets(&context)
         problems += context.problems
         var errors = context.problems.filter { $0.severity == .error }
-        if values != nil, errors.isEmpty, connectorField != nil, connector == nil, let values,
-            let field = connectorField
-        {
-            errors = result.broken["connector:\(type.name):\(values[field])"] ?? []
+        if errors.isEmpty, connector == nil, let reference {
+            errors = result.broken["connector:\(reference.type):\(reference.node.text ?? "")"] ?? []
         }
-        guard let values, errors.isEmpty, connector != nil || connectorField == nil else {
+        guard let values, errors.isEmpty, connector != nil || reference == nil else {
             result.broken[object.id] = errors
             return
         }
-        let hasConnector = connector?.values[DeliveryFields.enable] ?? true
+        let hasConnector = connector?.values[DeliveryFields.enable] != false || reference?.isEssential == false
         let action = ActionDefinition(
             sinkType: type,
             configuration: SinkConfiguration(
@@ -248,28 +240,16 @@ package struct RuleFileLoader {
     }
 
     /// The connector an action names; a report when nobody defines it, nil as well when it has errors of its own.
-    private func connector(
-        _ values: ConfigValues, _ field: Field<String>, _ type: any SinkType, _ connectors: DeclaredNames,
-        _ context: inout ReadContext
-    ) -> ConnectorDefinition? {
-        let name = values[field]
-        guard !reportMissing(name, type, connectors, at: values.node(field) ?? values.node, &context) else {
-            return nil
-        }
-        return result.definition.connector("\(type.name):\(name)")
-    }
-
-    /// - Returns: whether nobody defines the connector.
-    @discardableResult
-    private func reportMissing(
-        _ name: String, _ type: any SinkType, _ connectors: DeclaredNames, at node: YAMLNode,
-        _ context: inout ReadContext
-    ) -> Bool {
-        guard !connectors.contains("\(type.name):\(name)") else { return false }
-        let near = connectors.nearest(toName: name, type: type.name).map { "did you mean \"\($0)\"?" }
-        context.report(
-            node.problem(.unknownReference, "the connector \"\(type.name):\(name)\" is not defined", hint: near))
-        return true
+    private func connector(_ reference: ConnectorReference, _ connectors: DeclaredNames, _ context: inout ReadContext)
+        -> ConnectorDefinition?
+    {
+        // The action's fields report a name that is not text.
+        guard let name = reference.node.text, !name.isEmpty, !reference.node.isNull else { return nil }
+        let id = "\(reference.type):\(name)"
+        guard !connectors.contains(id) else { return result.definition.connector(id) }
+        let near = connectors.nearest(toName: name, type: reference.type).map { "did you mean \"\($0)\"?" }
+        context.report(reference.node.problem(.unknownReference, "the connector \"\(id)\" is not defined", hint: near))
+        return nil
     }
 
     private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
@@ -296,7 +276,7 @@ package struct RuleFileLoader {
             _ = reader.read()
             problems += reader.context.problems
         case .connector:
-            _ = SinkRegistry.type(named: object.type)?.connectorFields?.read(interpolated(object, &problems), &context)
+            _ = SinkRegistry.connector(named: object.type)?.fields.read(interpolated(object, &problems), &context)
         case .action:
             _ = SinkRegistry.type(named: object.type)?.actionFields.read(interpolated(object, &problems), &context)
         case .webhook, .archive: _ = RootSugar.rule(object, &context)
@@ -332,7 +312,8 @@ package struct RuleFileLoader {
                 action.key.problem(.unusedDefinition, "no rule uses the action \"\(action.id)\"", severity: .warning))
         }
         let connected = Set(
-            actions.compactMap { action in action.node["connector"]?.text.map { "\(action.type):\($0)" } })
+            actions.compactMap { SinkRegistry.type(named: $0.type)?.connectorReference(in: $0.node) }
+                .map { "\($0.type):\($0.node.text ?? "")" })
         for connector in connectors where connector.owner == nil && !connected.contains(connector.id) {
             problems.append(
                 connector.key.problem(

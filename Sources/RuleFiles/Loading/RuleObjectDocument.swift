@@ -1,5 +1,6 @@
 package import ConfigSchema
 package import JSONTree
+import Sinks
 
 /// An object of a rule file as it is written: without defaults, and with its references unresolved.
 package struct RuleObjectDocument: Sendable {
@@ -8,6 +9,16 @@ package struct RuleObjectDocument: Sendable {
 
         /// Its key at the root of a rule file.
         package var root: String { self == .archive ? "archive" : rawValue + "s" }
+
+        /// The types that objects of this kind have.
+        package var typeNames: [String] {
+            self == .action ? SinkRegistry.names : self == .connector ? SinkRegistry.connectors.map(\.name) : []
+        }
+
+        /// The one of ``typeNames`` that a name or an alias means.
+        package func typeName(_ written: String) -> String? {
+            self == .connector ? SinkRegistry.connector(named: written)?.name : SinkRegistry.type(named: written)?.name
+        }
     }
 
     package let kind: Kind
@@ -37,6 +48,8 @@ package struct RuleObjectDocument: Sendable {
     package static func ruleIDs(forName name: String) -> [String] {
         [name, name + RootSugar.suffix(.webhook), name + RootSugar.suffix(.archive)]
     }
+
+    package static func isArchiveEntry(ruleID: String) -> Bool { ruleID.hasSuffix(RootSugar.suffix(.archive)) }
 
     package var hasValidName: Bool { RuleDocuments.isName(name) }
 

@@ -32,17 +32,18 @@ package enum RuleFileSchema {
 
     /// `connectors` and `actions`, each with one key per sink type.
     private static func sinks(_ wrap: (ValueShape) -> ValueShape) -> [any ConfigField] {
-        func byType(_ name: String, _ fields: (any SinkType) -> FieldSet?) -> ValueShape {
-            let types = SinkRegistry.all.compactMap { type -> (any ConfigField)? in
-                guard let set = fields(type) else { return nil }
-                let shape = wrap(.object(named: set.name, described(set)))
+        func byType(_ name: String, _ types: [(name: String, aliases: [String], fields: FieldSet)]) -> ValueShape {
+            let keys = types.map { type in
+                let shape = wrap(.object(named: type.fields.name, described(type.fields)))
                 return key(type.name, shape, aliases: type.aliases, "The \(name) of type \(type.name).")
             }
-            return .object(named: name, types)
+            return .object(named: name, keys)
         }
+        let connectors = byType("connectors", SinkRegistry.connectors.map { ($0.name, $0.aliases, $0.fields) })
+        let actions = byType("actions", SinkRegistry.all.map { ($0.name, $0.aliases, $0.actionFields) })
         return [
-            key("connectors", byType("connectors") { $0.connectorFields }, "Servers that actions send to, by type."),
-            key("actions", byType("actions") { $0.actionFields }, aliases: ["sinks"], "Named actions, by type."),
+            key("connectors", connectors, "Servers that actions send to, by type."),
+            key("actions", actions, aliases: ["sinks"], "Named actions, by type."),
         ]
     }
 

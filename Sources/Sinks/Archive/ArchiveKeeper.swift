@@ -1,28 +1,39 @@
 import Archive
 import Buffers
+import ConfigSchema
 import Dispatch
 import Logging
 import RowQueue
 
 /// Finishes an archive's files and applies its retention, off the writing thread.
 ///
-/// `@unchecked Sendable`: its variables are confined to `queue`.
+/// `@unchecked Sendable`: its variables and `retention` are confined to `queue`.
 final class ArchiveKeeper: @unchecked Sendable {
     private static let spaceInterval = 5
     private static let retentionInterval = Duration.seconds(60)
     /// So that an alarm about files that were deleted early lasts until somebody can have seen it.
     private static let alarmDuration = Duration.seconds(600)
 
+    /// Nil if the archive does not upload.
+    let uploader: ArchiveUploader?
     private let settings: ArchiveSink.Settings
     private let logger: Logger
     private let queue = DispatchQueue(label: "archive-keeper", qos: .utility)
+    private let retention: RetentionRun
     private var sealed: [ArchiveFile] = []
     private var failure: String?
     private var isRunning = false
     private var nextRetention = ContinuousClock.now
-    private var shortOfSpaceUntil: ContinuousClock.Instant?
+    private var shortOfSpace: (until: ContinuousClock.Instant, notUploaded: Int)?
 
-    init(_ settings: ArchiveSink.Settings, logger: Logger) { (self.settings, self.logger) = (settings, logger) }
+    init(_ settings: ArchiveSink.Settings, logger: Logger) throws(ArchiveError) {
+        self.settings = settings
+        self.logger = logger
+        retention = try RetentionRun(
+            archive: settings.name, store: settings.store, policy: settings.retention, copies: settings.copies,
+            upload: settings.upload)
+        uploader = settings.upload.map { ArchiveUploader(settings, target: $0, logger: logger) }
+    }
 
     func add(_ file: ArchiveFile) {
         queue.async {
@@ -32,6 +43,7 @@ final class ArchiveKeeper: @unchecked Sendable {
     }
 
     func start() {
+        uploader?.start { [weak self] in self?.applyRetentionSoon() }
         queue.async {
             self.isRunning = true
             self.repeatWork()
@@ -40,16 +52,34 @@ final class ArchiveKeeper: @unchecked Sendable {
 
     func wake() { queue.async { self.work() } }
 
+    func review() {
+        applyRetentionSoon()
+        uploader?.wake()
+    }
+
     /// Waits for the files that have been added.
     func stop() {
         queue.sync {
             isRunning = false
-            setAlarms(space: false, failure: nil)
+            shortOfSpace = nil
+            failure = nil
+            setAlarms()
+            do throws(ArchiveError) { try retention.end() } catch {
+                logger.warning("The archive's state cannot be saved.", metadata: metadata(["error": "\(error)"]))
+            }
         }
+        uploader?.stop()
     }
 
     func waitUntilFinished() throws(SinkFailure) {
         if let failure = queue.sync(execute: { sealed.isEmpty ? nil : failure }) { throw SinkFailure(failure) }
+    }
+
+    private func applyRetentionSoon() {
+        queue.async {
+            self.nextRetention = .now
+            self.queue.async { self.work() }
+        }
     }
 
     private func repeatWork() {
@@ -67,34 +97,56 @@ final class ArchiveKeeper: @unchecked Sendable {
             do {
                 try ArchiveFinisher.finish(file)
                 nextRetention = .now
+                uploader?.wake()
             } catch {
                 failure = error.description
                 sealed.append(file)
             }
         }
         applyRetentionIfDue()
-        setAlarms(space: shortOfSpaceUntil.map { .now < $0 } ?? false, failure: failure)
+        setAlarms()
     }
 
     private func applyRetentionIfDue() {
         do throws(ArchiveError) {
-            let isShort = try settings.retention.isShortOfSpace(settings.directory)
+            let isShort = try retention.isShortOfSpace()
             guard isShort || .now >= nextRetention else { return }
-            let outcome = try settings.retention.apply(to: settings.directory, now: WallClock.microseconds / 1000)
+            let outcome = try retention.apply(
+                wall: WallClock.microseconds / 1000, monotonic: MonotonicClock.milliseconds)
             nextRetention = .now + min(Self.retentionInterval, settings.retention.maxAge ?? Self.retentionInterval)
+            for (cause, deleted) in outcome.deleted { log(deleted, cause) }
             guard outcome.wasShortOfSpace else { return }
-            shortOfSpaceUntil = .now + Self.alarmDuration
-            guard outcome.deletedFiles > 0 else { return }
-            logger.warning(
-                "Archive files were deleted to free disk space.",
-                metadata: ["archive.name": "\(settings.name)", "archive.files": "\(outcome.deletedFiles)"])
+            let notUploaded = (shortOfSpace?.notUploaded ?? 0) + (outcome.deleted[.minFree]?.notUploaded ?? 0)
+            shortOfSpace = (.now + Self.alarmDuration, notUploaded)
         } catch { failure = error.description }
     }
 
-    private func setAlarms(space: Bool, failure: String?) {
-        let advice =
-            "the disk has less free space than retention.min_free, so the oldest files are deleted early; free space or lower retention.max_bytes"
-        settings.setAlarm("archive_disk_low:\(settings.name)", space ? advice : nil)
+    private func log(_ deleted: RetentionRun.Deleted, _ cause: ArchiveRetention.Cause) {
+        let facts = metadata([
+            "archive.cause": "\(cause.rawValue)", "archive.files": "\(deleted.files)",
+            "archive.bytes": "\(deleted.bytes)",
+            "archive.until": "\(Timestamp.rfc3339(milliseconds: max(0, deleted.latest)))",
+        ])
+        switch cause {
+        case .minFree: logger.warning("Archive files were deleted to free disk space.", metadata: facts)
+        // At the default level, so that the log explains missing rows.
+        case .maxAge, .maxBytes: logger.warning("Retention deleted archive files.", metadata: facts)
+        case .origin: logger.info("Retention deleted copies of archive files.", metadata: facts)
+        }
+    }
+
+    private func metadata(_ more: Logger.Metadata) -> Logger.Metadata {
+        more.merging(["archive.name": "\(settings.name)"]) { $1 }
+    }
+
+    private func setAlarms() {
+        if let shortOfSpace, .now >= shortOfSpace.until { self.shortOfSpace = nil }
+        let advice = shortOfSpace.map {
+            "the disk has less free space than retention.min_free, so the oldest files are deleted early"
+                + ($0.notUploaded > 0 ? ", \($0.notUploaded) of them before their upload" : "")
+                + "; free space or lower retention.max_bytes"
+        }
+        settings.setAlarm("archive_disk_low:\(settings.name)", advice)
         settings.setAlarm(
             "archive_maintenance:\(settings.name)", failure.map { "files cannot be compressed or deleted: \($0)" })
     }

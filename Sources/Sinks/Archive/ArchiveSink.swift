@@ -1,94 +1,142 @@
-import Archive
+package import Archive
 import Buffers
 package import Dispatcher
+import Glibc
 import Logging
 package import RowQueue
 import Synchronization
 
-/// Writes the managed archive.
+/// Writes the managed archive. A frame's body is a row's line, which may be empty, and then any lines of trace records.
 ///
-/// `@unchecked Sendable`: `writer` and `keeper` are used under `lock`, by the worker's thread and by ``finishOpenFile()``.
+/// `@unchecked Sendable`: `parts` is used under `lock`, by the worker's thread and by the methods for operators.
 package final class ArchiveSink: Sink, @unchecked Sendable {
-    struct Settings: Sendable {
-        let name: String
-        let directory: String
+    package struct Settings: Sendable {
+        /// Of its folder.
+        package let name: String
+        package let retention: ArchiveRetention
+        package let upload: UploadTarget?
+        let store: ArchiveStore
         let node: String
         let maxFileBytes: Int
-        let retention: ArchiveRetention
+        let copies: Int
         let setAlarm: SinkEnvironment.AlarmSetter
+    }
+
+    private struct Parts {
+        let rows: ArchiveWriter
+        let trace: ArchiveWriter
+        let keeper: ArchiveKeeper
+
+        @discardableResult
+        func seal() -> Bool {
+            trace.seal()
+            return rows.seal()
+        }
     }
 
     package static let typeName = "archive"
 
-    private let settings: Settings
+    package let settings: Settings
     private let logger: Logger
     private let lock = Mutex(())
-    private var writer: ArchiveWriter?
-    private var keeper: ArchiveKeeper?
+    private var parts: Parts?
+    /// Not under `lock`, which a write holds while it waits for the disk.
+    private let keeper = Mutex<ArchiveKeeper?>(nil)
 
     init(_ settings: Settings, logger: Logger) { (self.settings, self.logger) = (settings, logger) }
 
-    /// Of its folder.
-    package var name: String { settings.name }
     private var wallTime: Int64 { WallClock.microseconds / 1000 }
 
     package func open() throws(SinkFailure) {
-        let keeper = ArchiveKeeper(settings, logger: logger)
-        let writer: ArchiveWriter
-        do {
-            writer = try ArchiveWriter(
-                directory: settings.directory, node: settings.node, maxFileBytes: settings.maxFileBytes,
-                onSealed: keeper.add)
-        } catch {
-            throw SinkFailure(error.description)
-        }
-        keeper.start()
-        lock.withLock { _ in (self.writer, self.keeper) = (writer, keeper) }
+        let parts: Parts
+        do throws(ArchiveError) {
+            let keeper = try ArchiveKeeper(settings, logger: logger)
+            func writer(_ series: ArchiveSeries) throws(ArchiveError) -> ArchiveWriter {
+                try ArchiveWriter(
+                    series, of: settings.name, in: settings.store, node: settings.node,
+                    maxFileBytes: settings.maxFileBytes, onSealed: keeper.add)
+            }
+            parts = Parts(rows: try writer(.rows), trace: try writer(.trace), keeper: keeper)
+        } catch { throw SinkFailure(error.description) }
+        parts.keeper.start()
+        lock.withLock { _ in self.parts = parts }
+        keeper.withLock { [keeper = parts.keeper] in $0 = keeper }
     }
 
     package var controls: (any Sendable)? { self }
 
     package func write(_ batch: SinkBatch, completion: WriteCompletion) { completion(write(batch)) }
 
+    /// The records go first. If the rows fail then, a retry writes the records again, and traces take them once.
     private func write(_ batch: SinkBatch) -> WriteOutcome {
-        let rows = (0..<batch.count).map { index in
-            let record = batch[index]
-            return ArchiveWriter.Row(
-                id: .init(producer: record.id.high, number: record.id.low), milliseconds: record.eventMilliseconds,
-                line: record.body)
+        var (rows, records) = ([ArchiveWriter.Row](), [ArchiveWriter.Row]())
+        rows.reserveCapacity(batch.count)
+        records.reserveCapacity(batch.count)
+        for index in 0..<batch.count {
+            let frame = batch[index]
+            let (line, rest) = Self.split(frame.body)
+            let id = ArchiveWriter.RowID(producer: frame.id.high, number: frame.id.low)
+            rows.append(.init(id: id, milliseconds: frame.eventMilliseconds, line: line))
+            if !rest.isEmpty { records.append(.init(id: id, milliseconds: frame.eventMilliseconds, line: rest)) }
         }
-        var committed = 0
+        var (committed, committedRecords) = (0, 0)
         return lock.withLock { _ in
-            guard let writer else { preconditionFailure("A sink is written to only while it is open.") }
-            do throws(ArchiveError) { try writer.append(rows, committed: &committed, now: wallTime) } catch {
+            guard let parts else { preconditionFailure("A sink is written to only while it is open.") }
+            do throws(ArchiveError) {
+                try parts.trace.append(records, committed: &committedRecords, now: wallTime)
+                try parts.rows.append(rows, committed: &committed, now: wallTime)
+            } catch {
                 // Retention may make room.
-                keeper?.wake()
+                parts.keeper.wake()
                 return WriteOutcome(.retryable(reason: error.description), delivered: committed)
             }
             return WriteOutcome(.delivered)
         }
     }
 
+    private static func split(_ body: Bytes) -> (row: Bytes, records: Bytes) {
+        guard let start = body.baseAddress, let feed = UnsafeRawPointer(memchr(start, 0x0A, body.count)) else {
+            return (Bytes(start: nil, count: 0), Bytes(start: nil, count: 0))
+        }
+        let end = feed - start + 1
+        return (Bytes(start: start, count: end > 1 ? end : 0), Bytes(rebasing: body[end...]))
+    }
+
     package func tick(now: Int64) -> Int64? {
         let time = wallTime
+        let due = lock.withLock { _ in [parts?.trace, parts?.rows].compactMap { $0?.sealIfDue(now: time) }.min() }
         // At least once a minute, in case the wall clock jumps.
-        return lock.withLock { _ in writer?.sealIfDue(now: time) }.map { now + min($0 - time, 60_000) * 1_000_000 }
+        return due.map { now + min($0 - time, 60_000) * 1_000_000 }
     }
 
     package func close() {
+        keeper.withLock { $0 = nil }
         lock.withLock { _ in
-            writer?.seal()
-            keeper?.stop()
-            (writer, keeper) = (nil, nil)
+            parts?.seal()
+            parts?.keeper.stop()
+            parts = nil
         }
     }
 
-    /// Blocks until the open file is compressed. Any thread.
-    /// - Returns: whether there was one.
+    // MARK: Any thread
+
+    /// Blocks until the open files are compressed.
+    /// - Returns: whether there was one with rows.
     package func finishOpenFile() throws(SinkFailure) -> Bool {
-        let (wasOpen, keeper) = lock.withLock { _ in (writer?.seal() ?? false, self.keeper) }
-        guard let keeper else { throw SinkFailure("the archive \(name) is not open; see sluice ctl sinks list") }
+        let (wasOpen, keeper) = lock.withLock { _ in (parts?.seal() ?? false, parts?.keeper) }
+        guard let keeper else {
+            throw SinkFailure("the archive \(settings.name) is not open; see sluice ctl sinks list")
+        }
         try keeper.waitUntilFinished()
         return wasOpen
+    }
+
+    /// Has retention and uploads run soon, since what the other nodes hold has changed.
+    package func reviewFiles() { keeper.withLock { $0 }?.review() }
+
+    /// Blocks until all finished files are uploaded, an upload fails, or the deadline.
+    /// - Returns: whether they are.
+    package func awaitUploads(until deadline: ContinuousClock.Instant) -> Bool {
+        keeper.withLock { $0 }?.uploader?.flush(until: deadline) ?? true
     }
 }

@@ -12,7 +12,7 @@ struct ArchiveSinkType: SinkType {
             "folder", .nonEmptyString, hotReload: true, doc: "Its name below `archive/`; default the action's name.")
         static let maxAge = Field("max_age", .duration, doc: "Files whose last row is older are deleted.")
         static let maxBytes = Field(
-            "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Of all its files on a node.")
+            "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Of a node's own files.")
         static let minFree = Field(
             "min_free", .byteSize(.kilobytes(0)...(.gigabytes(1 << 20))),
             doc: "With less free space, files are deleted early; default 5 % of the disk, 32MB to 1GB.")
@@ -25,10 +25,26 @@ struct ArchiveSinkType: SinkType {
         static let rotate = Field(
             group: "rotate", FieldSet("rotate", [size]), hotReload: true,
             doc: "When a file is finished before the full hour.")
+        static let copies = Field(
+            "copies", .int(1...9), default: ArchiveState.defaultCopies, hotReload: true,
+            doc: "In a cluster, how many nodes have each file, with the one that wrote it.")
+        static let upload = Field(
+            "upload", .object(S3Fields.upload), hotReload: true, doc: "Sends finished files to S3.")
+        static let members = Field(
+            "payload", .list(.nonEmptyString), default: [], doc: "Members of a JSON payload, at any depth.")
+        static let properties = Field(
+            "user_properties", .list(.nonEmptyString), default: [], doc: "MQTT 5 user properties.")
+        static let redact = Field(
+            "redact",
+            .either(
+                .object(FieldSet("redact", [members, properties])), whenKind: .mapping, or: .list(.nonEmptyString)),
+            hotReload: true,
+            doc: "What is removed before a row is stored. A list names members and user properties alike.")
         static let all = FieldSet(
             "actions.archive",
             [
-                folder, DeliveryFields.enable, retention, rotate, DeliveryFields.description, DeliveryFields.tags,
+                folder, DeliveryFields.enable, retention, rotate, copies, upload, redact, DeliveryFields.description,
+                DeliveryFields.tags,
                 DeliveryFields.memoryBuffer, DeliveryFields.batch,
             ])
     }
@@ -38,6 +54,12 @@ struct ArchiveSinkType: SinkType {
 
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] { [] }
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON? { nil }
+
+    func connectorReference(in action: YAMLNode) -> ConnectorReference? {
+        action[Fields.upload.name]?[S3Fields.connectorName.name].map {
+            ConnectorReference(type: S3Fields.typeName, node: $0, isEssential: false)
+        }
+    }
 
     func destination(_ action: SinkConfiguration) -> String { folder(action) }
 
@@ -58,37 +80,58 @@ struct ArchiveSinkType: SinkType {
         (retention.maxAge, retention.maxBytes, retention.minFreeBytes) = (
             limits[Fields.maxAge], limits[Fields.maxBytes]?.bytes, limits[Fields.minFree]?.bytes
         )
+        let upload = try values[Fields.upload].map { upload throws(SinkFailure) in
+            try S3Fields.target(upload, connector: action.requiredConnector)
+        }
         let settings = ArchiveSink.Settings(
-            name: values[Fields.folder] ?? action.name,
-            directory: "\(ArchiveFile.root(in: environment.dataDirectory))/\(folder(action))",
-            node: environment.nodeName, maxFileBytes: values[Fields.rotate][Fields.size].bytes, retention: retention,
+            name: values[Fields.folder] ?? action.name, retention: retention, upload: upload,
+            store: environment.archives,
+            node: environment.nodeName, maxFileBytes: values[Fields.rotate][Fields.size].bytes,
+            copies: values[Fields.copies],
             setAlarm: environment.setAlarm)
         var worker = WorkerSettings.file
         worker.isStored =
             environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"
         if worker.isStored { worker.maxBytes = 1 << 30 }
-        // Each batch costs two syncs.
+        // Each batch costs four syncs.
         worker.batch.maxMessages = 10_000
         worker.readBufferAndBatch(values, environment)
-        return SinkDefinition(
-            name: action.name, type: name, worker: worker, renderer: ArchiveRenderer(directory: settings.directory),
+        if !values[DeliveryFields.batch].isSet(DeliveryFields.Batch.maximumBytes) { worker.batch.maxBytes = 8 << 20 }
+        let renderer = ArchiveRenderer(directory: environment.archives.directory(of: settings.name), redaction(values))
+        var definition = SinkDefinition(
+            name: action.name, type: name, worker: worker, renderer: renderer,
             makeSink: { ArchiveSink(settings, logger: $0.logger) })
+        definition.archiveKey = RowTrace.key(ofArchive: settings.name)
+        return definition
+    }
+
+    private func redaction(_ values: ConfigValues) -> Redaction? {
+        switch values[Fields.redact] {
+        case .first(let names): Redaction(members: names[Fields.members], userProperties: names[Fields.properties])
+        case .second(let names): Redaction(members: names, userProperties: names)
+        case nil: nil
+        }
     }
 
     private func folder(_ action: SinkConfiguration) -> String {
-        ArchiveFile.encoded(action.values[Fields.folder] ?? action.name)
+        ArchiveFileName.encoded(action.values[Fields.folder] ?? action.name)
     }
 }
 
 private final class ArchiveRenderer: RowRenderer {
     private let directory: String
+    private let redaction: Redaction?
 
-    init(directory: String) { self.directory = directory }
+    init(directory: String, _ redaction: Redaction?) {
+        self.directory = directory
+        self.redaction = redaction
+    }
 
     func render(row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError)
         -> RenderedParts
     {
-        try ArchiveRowWriter.append(row, at: context.eventMilliseconds, to: output, arena: context.arena)
+        try ArchiveRowWriter.append(
+            row, at: context.eventMilliseconds, redaction: redaction, to: output, arena: context.arena)
         return RenderedParts()
     }
 

@@ -1,3 +1,4 @@
+package import Archive
 package import ConfigSchema
 package import Dispatcher
 package import RowQueue
@@ -6,7 +7,7 @@ package import RowQueue
 package struct SinkConfiguration: Sendable {
     package let name: String
     package let values: ConfigValues
-    /// Present if and only if the type has ``SinkType/connectorFields``.
+    /// Present if and only if the action has a ``SinkType/connectorReference(in:)``.
     package let connector: ConfigValues?
     /// Whether its templates may use what EMQX does not know.
     package let extensions: Bool
@@ -38,12 +39,14 @@ package struct SinkEnvironment: Sendable {
     package let dataDirectory: String
     /// Whether the node has a WAL for buffered rows and dead letters.
     package let hasStore: Bool
+    package let archives: ArchiveStore
     package var nodeName = ""
     package var setAlarm: AlarmSetter = { _, _ in }
 
     package init(dataDirectory: String, hasStore: Bool = true) {
         self.dataDirectory = dataDirectory
         self.hasStore = hasStore
+        archives = ArchiveStore(dataDirectory: dataDirectory)
     }
 }
 
@@ -70,6 +73,22 @@ package struct ExpectedJSON {
     }
 }
 
+/// A kind of server that actions name: a key below `connectors`.
+package struct ConnectorType: Sendable {
+    package let name: String
+    package let aliases: [String]
+    /// Includes ``DeliveryFields/enable``.
+    package let fields: FieldSet
+}
+
+/// Where an action names its connector.
+package struct ConnectorReference {
+    package let type: String
+    package let node: YAMLNode
+    /// False if the action works without it, and so stays enabled when the connector is disabled.
+    package let isEssential: Bool
+}
+
 /// All that rule files need to know about a kind of sink. `rules test` renders rows with the definition's own renderer.
 package protocol SinkType: Sendable {
     var name: String { get }
@@ -81,6 +100,8 @@ package protocol SinkType: Sendable {
     /// The action's keys that hold a condition in rule SQL, each with the columns that it may use.
     var conditions: [(key: String, columns: Set<String>)] { get }
 
+    /// Nil if the action, as it is written, names none.
+    func connectorReference(in action: YAMLNode) -> ConnectorReference?
     /// The values that hold templates, to be checked against what a rule selects.
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?]
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON?
@@ -108,6 +129,10 @@ extension SinkType {
     package var aliases: [String] { [] }
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
+    package func connectorReference(in action: YAMLNode) -> ConnectorReference? {
+        guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
+        return ConnectorReference(type: name, node: node, isEssential: true)
+    }
     package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
     package func destination(_ action: SinkConfiguration) -> String { outputPath(action)?.writtenJSON ?? "" }
     package func credentials(_ action: SinkConfiguration) -> String { "" }

@@ -4,7 +4,9 @@ import ConfigSchema
 /// Hides secrets in a definition before anything is rendered from it, so that no encoding reveals one and rows stay as they are.
 package enum TemplateMask {
     package static let stars = "******"
-    package static let secretKeys: Set = ["password", "secret", "previous_secret", "client_secret", "bearer"]
+    package static let secretKeys: Set = [
+        "password", "secret", "previous_secret", "client_secret", "bearer", "secret_access_key",
+    ]
     package static let urlKeys: Set = ["url", "path", "proxy", "token_url", "webhook", "http"]
     /// Mappings whose keys the user chooses.
     package static let freeMappings: Set = ["headers", "body"]
@@ -38,8 +40,9 @@ package enum TemplateMask {
         guard let values = type.actionFields.read(masked(templates, in: action.values.node), &context) else {
             return nil
         }
-        let connector = action.connector.flatMap {
-            type.connectorFields?.read(masked(templates, in: $0.node), &context)
+        let connector = action.connector.flatMap { values in
+            guard let fields = type.connectorFields else { return values }
+            return fields.read(masked(templates, in: values.node), &context)
         }
         guard (connector == nil) == (action.connector == nil) else { return nil }
         return SinkConfiguration(

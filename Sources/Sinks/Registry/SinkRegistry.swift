@@ -9,6 +9,16 @@ package enum SinkRegistry {
 
     package static let names = all.map(\.name)
 
+    package static let connectors =
+        all.compactMap { type in
+            type.connectorFields.map { ConnectorType(name: type.name, aliases: type.aliases, fields: $0) }
+        }
+        + [ConnectorType(name: S3Fields.typeName, aliases: [], fields: S3Fields.connector)]
+
+    package static func connector(named name: String) -> ConnectorType? {
+        connectors.first { $0.name == name || $0.aliases.contains(name) }
+    }
+
     package static func type(named name: String) -> (any SinkType)? {
         all.first { $0.name == name || $0.aliases.contains(name) }
     }

@@ -47,11 +47,7 @@ extension WebhookSettings {
         proxy = connector[Connector.proxy]
         allowHosts = connector[Connector.allowHosts]
         maxRedirects = connector[Connector.followRedirects]
-        let values = connector[Connector.tls]
-        tls.verifies = values[Connector.TLS.verify] == .peer
-        tls.caFile = values[Connector.TLS.ca]
-        tls.certificateFile = values[Connector.TLS.certificate]
-        tls.keyFile = values[Connector.TLS.key]
+        tls = ClientTLS(connector[Connector.tls])
     }
 
     private mutating func readAuthentication(_ values: ConfigValues) {
@@ -94,5 +90,16 @@ extension JSONTemplateNode {
             case .float, .string: self = .template(text)
             }
         }
+    }
+}
+
+extension ClientTLS {
+    /// - Parameter values: of ``HTTPConnectorFields/tls``.
+    init(_ values: ConfigValues) {
+        self.init()
+        verifies = values[HTTPConnectorFields.TLS.verify] == .peer
+        caFile = values[HTTPConnectorFields.TLS.ca]
+        certificateFile = values[HTTPConnectorFields.TLS.certificate]
+        keyFile = values[HTTPConnectorFields.TLS.key]
     }
 }

@@ -15,6 +15,9 @@ typedef size_t (*sluice_curl_write_callback)(char *data, size_t size, size_t cou
 static inline CURLcode sluice_curl_set_write(CURL *h, CURLoption o, sluice_curl_write_callback v) {
     return curl_easy_setopt(h, o, v);
 }
+static inline CURLcode sluice_curl_set_seek(CURL *h, curl_seek_callback v) {
+    return curl_easy_setopt(h, CURLOPT_SEEKFUNCTION, v);
+}
 static inline CURLcode sluice_curl_get_long(CURL *h, CURLINFO i, long *v) { return curl_easy_getinfo(h, i, v); }
 static inline CURLcode sluice_curl_get_off(CURL *h, CURLINFO i, curl_off_t *v) { return curl_easy_getinfo(h, i, v); }
 static inline CURLcode sluice_curl_get_string(CURL *h, CURLINFO i, char **v) { return curl_easy_getinfo(h, i, v); }

@@ -2,17 +2,18 @@ import Access
 import Archive
 import ArgumentParser
 import Control
-import Glibc
+import JSONTree
 
 struct ArchiveCommands: ParsableCommand {
     static let configuration = group(
-        "archive", "Search and replay the archived message flow.", [Query.self, List.self, Replay.self])
+        "archive", "Search, count and replay the archived message flow.",
+        [Query.self, Stats.self, List.self, ArchiveReplay.self])
 
     struct Query: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Search the archives of all nodes, the oldest row first.",
             discussion:
-                "Exit codes: 0 complete, also without rows; 1 a node did not answer or a file is damaged; 2 usage; 3 node not reachable; 4 no archive in --dir."
+                "Exit codes: 0 complete, also without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
         )
 
         @OptionGroup var filter: ArchiveFilterOptions
@@ -20,6 +21,7 @@ struct ArchiveCommands: ParsableCommand {
             [String] = []
         @Option(help: "The columns to print, as after SELECT in a rule.") var select: String?
         @Option(help: "Stop after so many rows.") var limit: Int?
+        @Option(help: "Continue where an earlier command has ended.") var cursor: String?
         @Flag(help: "Begin with the newest row.") var newestFirst = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
@@ -28,14 +30,52 @@ struct ArchiveCommands: ParsableCommand {
         func run() throws {
             try source.run { search in
                 guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit is at least 1") }
-                var query = filter.query
+                var query = try filter.query(cursor: cursor)
                 (query.events, query.select, query.follow) = (event.isEmpty ? nil : event, select, follow)
                 query.order = newestFirst ? .newest : nil
+                let format = format ?? .standard(json: source.target.json)
                 var printer = RowPrinter(
-                    format ?? (source.target.json || isatty(1) == 0 ? .jsonl : .table), hasSelection: select != nil)
-                try ArchivePager(search: search, limit: limit, allowsPartial: filter.allowPartial).run(query) {
-                    printer.print($0)
-                }
+                    format, columns: select == nil ? format.rowColumns : nil, zone: try filter.time.tableZone())
+                try ArchivePager(
+                    search: search, limit: limit, allowsPartial: filter.allowPartial, zone: filter.time.zone()
+                )
+                .run(query) { try printer.print($0) }
+            }
+        }
+    }
+
+    struct Stats: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Count archived messages and their payload bytes.",
+            discussion:
+                "It counts published messages; with --by event or --by reason, all rows. Exit codes are those of query."
+        )
+
+        @Option(help: "One line for each topic, client, event or reason.") var by: ArchiveTally.Dimension?
+        @Option(help: ArgumentHelp("One line for each period, such as 1h.", valueName: "duration")) var every: String?
+        @OptionGroup var filter: ArchiveFilterOptions
+        @Option(help: "Count this event, such as client.disconnected; may be repeated.") var event: [String] = []
+        @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
+        @OptionGroup var source: ArchiveSource
+
+        func run() throws {
+            try source.reportingErrors {
+                var query = try filter.query()
+                query.events = event.isEmpty ? nil : event
+                var request = ArchiveStatsRequest(query: query, by: by, every: every)
+                if every != nil { request.follow(try filter.time.zone()) }
+                let result = try source.stats(request)
+                var report = SearchReport(zone: try filter.time.zone())
+                report.add(
+                    missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings)
+                // The periods begin at local hours and days.
+                var printer = RowPrinter(
+                    format ?? .standard(json: source.target.json), columns: request.columns,
+                    zone: try filter.time.zone())
+                try printer.print(result.groups.map { request.row($0).text })
+                report.print(since: result.since, until: result.until)
+                report.print(result.statistics, found: result.groups.reduce(0) { $0 + $1.messages })
+                try report.requireComplete(unless: filter.allowPartial)
             }
         }
     }
@@ -49,18 +89,17 @@ struct ArchiveCommands: ParsableCommand {
 
         func run() throws {
             try source.reportingErrors {
-                let (found, missing) = try source.files(.init(archive: archive))
+                let list = try source.files(.init(archive: archive))
                 Console.write(
                     source.target.json
-                        ? try ControlJSON.encode(found, pretty: true) + "\n".utf8 : Array(table(found).utf8))
-                guard missing.isEmpty else {
-                    Problems.print(line: "The list is incomplete: no answer from \(missing.joined(separator: ", "))")
-                    throw ExitCode(1)
-                }
+                        ? try ControlJSON.encode(list.files, pretty: true) + "\n".utf8 : Array(table(list.files).utf8))
+                var report = SearchReport(zone: .system)
+                report.add(missing: list.missingNodes, gaps: list.gaps, damage: list.damage)
+                try report.requireComplete()
             }
         }
 
-        private func table(_ found: [ArchiveOperations.File]) -> String {
+        private func table(_ found: [ArchiveFiles.File]) -> String {
             guard !found.isEmpty else {
                 return "Nothing is archived.\nNext: write `archive: {flow: {}}` into a rule file\n"
             }
@@ -69,84 +108,23 @@ struct ArchiveCommands: ParsableCommand {
             }
             let rows = groups.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { key, group in
                 let (counted, megabytes) = (group.compactMap(\.rows), Double(group.reduce(0) { $0 + $1.bytes }) / 1e6)
-                let count =
-                    counted.isEmpty
-                    ? "open" : "\(counted.reduce(0, &+))" + (counted.count < group.count ? " + open" : "")
+                let uncounted = Set(group.filter { $0.rows == nil }.map { $0.finished ? "unknown" : "open" }).sorted()
+                let count = ((counted.isEmpty ? [] : ["\(counted.reduce(0, &+))"]) + uncounted).joined(separator: " + ")
+                let places =
+                    Set(group.flatMap(\.holders)).sorted() + (group.contains { $0.uploaded == true } ? ["s3"] : [])
                 return [
                     key[0], key[1], key[2], count,
                     megabytes < 1 ? "\((megabytes * 1000).fixedPoint(1)) kB" : "\(megabytes.fixedPoint(1)) MB",
-                    files ? key[3] : "\(group.count)",
+                    files ? key[3] : "\(group.count)", places.joined(separator: ", "),
                 ]
             }
-            return Text.table([["Archive", "Date", "Node", "Rows", "Size", files ? "File" : "Files"]] + rows)
-        }
-    }
-
-    struct Replay: NodeCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Send archived messages to a topic, an action or a rule.",
-            discussion:
-                "Ctrl-C cancels it. A replay that ends early exits with 1 and prints the --cursor that continues it.")
-
-        @OptionGroup var filter: ArchiveFilterOptions
-        @Option(help: "Publish to this template, such as 'replay/${topic}'.") var toTopic: String?
-        @Option(help: "Give the messages to this action or webhook, past its rule's SQL.") var toAction: String?
-        @Option(help: "Give the messages to this rule.") var toRule: String?
-        @Option(help: "Keep the gaps between the messages, such as 1x or 10x.") var speed: String?
-        @Option(help: "The most messages per second, such as 500/s.") var rate: String?
-        @Option(help: "Stop after so many messages.") var limit: Int?
-        @Flag(help: "With --to-topic: keep the retain flag.") var keepRetain = false
-        @Flag(help: "With --to-topic: let the rules see the messages, too.") var throughRules = false
-        @Flag(help: "Only count the messages.") var dryRun = false
-        @OptionGroup var target: NodeTarget
-
-        func run(on node: NodeSession) throws {
-            let request = try ReplayRequest(
-                query: filter.query, toTopic: toTopic, toAction: toAction, toRule: toRule,
-                speed: number(speed, unit: "x"), rate: number(rate, unit: "/s"),
-                limit: limit, keepRetain: keepRetain, throughRules: throughRules, allowPartial: filter.allowPartial,
-                dryRun: dryRun)
-            let job = try watch(node.client.run(ReplayOperations.start, request), node)
-            var text = "\(dryRun ? "Would replay" : "Replayed") \(job.replayed) message\(job.replayed == 1 ? "" : "s")"
-            text += (job.skipped > 0 ? "; \(job.skipped) skipped.\n" : ".\n") + job.notes.lines(\.escaped)
-            if job.state != .done { text += (job.error ?? "Cancelled.") + "\n" }
-            if job.state != .done || job.replayed + job.skipped == limit, !dryRun, let cursor = job.cursor {
-                text += "To continue, add: --cursor \(cursor)\n"
-            }
-            try node.print(job, text: text)
-            guard job.state == .done, job.skipped == 0 else { throw ExitCode(1) }
-        }
-
-        private func watch(_ started: JobRecord, _ node: NodeSession) throws -> JobRecord {
-            let (id, progress) = (Target(id: started.id), ProgressLine())
-            var (job, isCancelled) = (started, false)
-            defer { progress.clear() }
-            Interrupt.trap()
-            while job.state == .running {
-                blockingSleep(seconds: 0.1)
-                // Behind a load balancer the next request may reach another node.
-                if Interrupt.isRequested, !isCancelled {
-                    isCancelled = try !node.client.gather(ReplayOperations.cancel, id).answers.isEmpty
-                }
-                job =
-                    try target.url == nil
-                    ? node.client.run(ReplayOperations.show, id)
-                    : node.client.gather(ReplayOperations.show, id).requiringAnswer().answers[0].value
-                progress.show("\(job.replayed) messages")
-            }
-            return job
-        }
-
-        private func number(_ text: String?, unit: String) throws(ControlError) -> Double? {
-            guard let text else { return nil }
-            guard let number = Double(text.hasSuffix(unit) ? text.dropLast(unit.count) : text[...]), number.isFinite
-            else {
-                throw ControlError(.invalid, "\"\(text)\" is not a number such as 10\(unit)")
-            }
-            return number
+            return Text.table(
+                [["Archive", "Date", "Node", "Rows", "Size", files ? "File" : "Files", "Stored on"]] + rows)
         }
     }
 }
+
+extension ArchiveTally.Dimension: ExpressibleByArgument {}
 
 struct ArchiveControlCommands: ParsableCommand {
     static let configuration = group("archive", "The archive's open files; to search: sluice archive.", [Rotate.self])

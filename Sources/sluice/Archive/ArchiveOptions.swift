@@ -1,12 +1,59 @@
 import Archive
 import ArgumentParser
+import Buffers
+import ConfigSchema
 import Control
 import FoundationEssentials
+import Glibc
 import Management
 
+/// `--timezone`, which applies to the times that are typed and to those that are shown.
+struct TimeZoneOption: ParsableArguments {
+    @Option(help: "For typed and shown times, such as Asia/Shanghai, +08:00 or UTC; default this machine's.")
+    var timezone: String?
+
+    /// A name becomes this process's zone.
+    func zone() throws(ControlError) -> LocalZone {
+        guard let timezone else { return .system }
+        if let fixed = LocalZone(offset: timezone) { return fixed }
+        let folder = ProcessInfo.processInfo.environment["TZDIR"] ?? "/usr/share/zoneinfo"
+        guard FileManager.default.contents(atPath: "\(folder)/\(timezone)")?.starts(with: "TZif".utf8) == true else {
+            throw ControlError(
+                .invalid,
+                "\(folder) has no time zone \"\(timezone)\"\nNext: give a name such as Asia/Shanghai, or an offset such as +08:00"
+            )
+        }
+        setenv("TZ", timezone, 1)
+        return .system
+    }
+
+    /// Tables show UTC unless a zone is given.
+    func tableZone() throws(ControlError) -> LocalZone { timezone == nil ? .fixed(0) : try zone() }
+
+    /// Sets the query's period. Times are read here, because the node may be in another zone; durations by the node's clock.
+    func setPeriod(of query: inout ArchiveQuery, since: String?, until: String?) throws(ControlError) {
+        let zone = try zone()
+        let period = try PastTime.period(since: since, until: until, in: zone, mayBeEmpty: query.cursor != nil)
+        func resolved(_ text: String?, _ time: Int64?) -> String? {
+            guard let text, let time, Units.duration(text) == nil else { return text }
+            if PastTime.isUTCDate(text), zone.offset(at: time) != 0 {
+                Problems.print(line: "\(text) is a date in UTC; the local day is \(text.replacing("-", with: "/"))")
+            }
+            return Timestamp.rfc3339(milliseconds: max(0, time))
+        }
+        query.since = resolved(since, period.since)
+        query.until = resolved(until, period.until)
+        query.timezone = String(zone.text(max(0, period.until ?? WallClock.microseconds / 1000)).suffix(6))
+    }
+}
+
 struct ArchiveFilterOptions: ParsableArguments {
-    @Option(help: "From this time on: a duration such as 2h, a UTC date, or an RFC 3339 time.") var since: String?
+    @Option(
+        help: "From this time on: a duration such as 2h, a local time such as '2026-01-02 09:00', or a row's timestamp."
+    )
+    var since: String?
     @Option(help: "Up to this time, which is not included.") var until: String?
+    @OptionGroup var time: TimeZoneOption
     @Option(help: "Only this client's rows.") var client: String?
     @Option(help: "Only topics that this filter matches.") var topic: String?
     @Option(help: "Only the rows about this message.") var id: String?
@@ -16,15 +63,14 @@ struct ArchiveFilterOptions: ParsableArguments {
         help: ArgumentHelp("A condition in rule SQL, such as 'payload.temp > 40'.", valueName: "sql")) var condition:
         String?
     @Option(help: "Only this archive.") var archive: String?
-    @Option(help: "Continue where an earlier command has ended.") var cursor: String?
     @Flag(help: "Accept a result without the nodes that do not answer, and without damaged parts.") var allowPartial =
         false
 
-    var query: ArchiveQuery {
+    func query(cursor: String? = nil) throws(ControlError) -> ArchiveQuery {
         var query = ArchiveQuery()
-        (query.since, query.until, query.client, query.topic) = (since, until, client, topic)
+        (query.client, query.topic, query.text) = (client, topic, text)
         (query.id, query.where, query.archive, query.cursor) = (id, condition, archive, cursor)
-        query.text = text
+        try time.setPeriod(of: &query, since: since, until: until)
         return query
     }
 }
@@ -36,28 +82,33 @@ struct ArchiveSource: ParsableArguments {
     @OptionGroup var target: NodeTarget
 
     func reportingErrors(_ body: () throws -> Void) throws {
-        do { try body() } catch let error as ControlError { throw error.reported(json: target.json) }
+        do { try body() } catch let error as ControlError { throw error.reported(json: target.json) } catch let error
+            as ArchiveError
+        { throw ControlError(error).reported(json: target.json) }
     }
 
     /// - Parameter body: gets the function that runs one page.
     func run(_ body: (@escaping (ArchiveQuery) throws -> ArchiveResult) throws -> Void) throws {
         try reportingErrors {
-            guard let dir = try folder() else {
+            guard let store = try folder() else {
                 let client = try target.client()
                 return try body { try client.run(ArchiveOperations.query, $0) }
             }
-            let cache = IndexCache()
-            try body { query in try query.run { ([try $0.run(in: dir, cache: cache)], []) } }
+            try body { query in try query.run { try $0.run(in: store) } }
         }
     }
 
-    func files(_ name: ArchiveOperations.Name) throws -> (files: [ArchiveOperations.File], missing: [String]) {
-        if let dir = try folder() { return (try ArchiveOperations.files(in: dir, name), []) }
-        let gathered = try target.client().gather(ArchiveOperations.files, name).requiringAnswer()
-        return (gathered.values.flatMap { $0 }, gathered.missingNodes)
+    func stats(_ request: ArchiveStatsRequest) throws -> ArchiveStats {
+        guard let store = try folder() else { return try target.client().run(ArchiveStatsOperations.stats, request) }
+        return try request.run { count, _ in try count.run(in: store) }
     }
 
-    private func folder() throws -> String? {
+    func files(_ request: ArchiveFiles.Request) throws -> ArchiveFiles.List {
+        guard let store = try folder() else { return try target.client().run(ArchiveFiles.list, request) }
+        return try ArchiveFiles.List(in: store, request)
+    }
+
+    private func folder() throws -> ArchiveStore? {
         guard let dir else { return nil }
         let path = URL(fileURLWithPath: dir).standardizedFileURL.path
         guard try !ArchiveFile.all(in: path).isEmpty else {
@@ -66,6 +117,6 @@ struct ArchiveSource: ParsableArguments {
                 "there are no archive files in \(dir)\nNext: name the folder that has the date=… folders, or the one above it"
             )
         }
-        return path
+        return ArchiveStore(folder: path)
     }
 }

@@ -1,4 +1,5 @@
 import Access
+import Archive
 import ArgumentParser
 import Control
 import JSONTree
@@ -11,17 +12,21 @@ struct TraceCommands: ParsableCommand {
         static let configuration = command(
             "message", "Tell a message's way through rules, sinks and subscribers on all nodes.")
         @OptionGroup var target: NodeTarget
+        @OptionGroup var time: TimeZoneOption
         @Argument(help: "The message's id; sluice archive query finds it.") var id: String
 
         func run(on node: NodeSession) throws {
+            let zone = try time.tableZone()
             let trace = try node.client.run(TraceOperations.message, Target(id: id))
             let rows = trace.steps.map {
                 [
-                    $0.time.map(Text.time) ?? "", $0.node, $0.stage.rawValue, $0.subject,
+                    $0.time.map(zone.text) ?? "", $0.node, $0.stage.rawValue, $0.subject,
                     $0.outcome + ($0.detail.isEmpty ? "" : ": \($0.detail)"),
                 ]
             }
-            let notes = trace.notes + trace.missingNodes.map { "\($0) did not answer." }
+            let notes =
+                trace.notes
+                + ArchiveGap.sentences(missing: trace.missingNodes, gaps: trace.gaps, time: zone.text).map { $0 + "." }
             let title = "Message \(trace.id)" + (trace.topic.map { " on \($0.escaped)" } ?? "") + "\n"
             try node.print(
                 trace,
@@ -36,17 +41,20 @@ struct TraceCommands: ParsableCommand {
             "client", "Show a client's timeline from the archive, also after it has gone.")
 
         @Argument(help: "The client's id.") var clientID: String
-        @Option(help: "From this time on: a duration, a UTC date, or an RFC 3339 time.") var since = "24h"
+        @Option(help: "From this time on: a duration, or a local time such as '2026-01-02 09:00'.") var since = "24h"
         @Option(help: "Up to this time.") var until: String?
+        @OptionGroup var time: TimeZoneOption
         @OptionGroup var source: ArchiveSource
 
         func run() throws {
             try source.run { search in
                 var query = ArchiveQuery()
-                (query.client, query.since, query.until) = (clientID, since, until)
-                var (timeline, isEmpty) = (Timeline(), true)
+                query.client = clientID
+                try time.setPeriod(of: &query, since: since, until: until)
+                var (timeline, isEmpty) = (Timeline(zone: try time.tableZone()), true)
                 defer { timeline.endRun() }
-                try ArchivePager(search: search, limit: nil, allowsPartial: false).run(query) { rows in
+                try ArchivePager(search: search, limit: nil, allowsPartial: false, zone: time.zone()).run(query) {
+                    rows in
                     isEmpty = isEmpty && rows.isEmpty
                     if source.target.json {
                         Console.write(rows.lines { $0 })
@@ -68,10 +76,13 @@ struct TraceCommands: ParsableCommand {
 private struct Timeline {
     private static let shownOfRun = 5
 
+    private let zone: LocalZone
     private var shown = 0
     private var hidden: [String: Int] = [:]
     /// The rows of the latest millisecond. Two archives may have the same event.
     private var latest: (time: Int?, rows: Set<String>) = (nil, [])
+
+    init(zone: LocalZone) { self.zone = zone }
 
     mutating func add(_ row: JSONValue) {
         func text(_ key: String) -> String { row[key]?.string ?? "" }
@@ -84,7 +95,7 @@ private struct Timeline {
         if text("id").isEmpty { endRun() } else { shown += 1 }
         guard shown <= Self.shownOfRun else { return hidden[what, default: 0] += 1 }
         let parts = [
-            Text.time(row["timestamp"]?.integer ?? 0), text("node"), what, text("topic"),
+            zone.text(Int64(row["timestamp"]?.integer ?? 0)), text("node"), what, text("topic"),
             text("id").isEmpty ? text("peerhost") : text("id"),
         ]
         Console.write(parts.filter { !$0.isEmpty }.joined(separator: "  ").escaped + "\n")

@@ -15,6 +15,8 @@ struct ReplayTarget: Sendable {
         var refusals: [String]
         /// Why the next message has failed. Some subscribers may have it, so it is not sent again unasked.
         var failure: String?
+        /// How many of the sent messages are redacted.
+        var redacted = 0
     }
 
     private enum Kind {
@@ -71,19 +73,29 @@ struct ReplayTarget: Sendable {
         return target
     }
 
-    func send(_ rows: [String], isDryRun: Bool) throws -> Outcome {
+    func send(_ rows: [String], isDryRun: Bool, pacer: inout SubscriberPacer) throws -> Outcome {
         let (injector, arena) = (MessageInjector(node), Arena())
-        let prepared = rows.map { row in Result { () throws(ControlError) in try prepare(row, injector, arena) } }
         var (messages, refusals) = ([MessageReplayer.Original](), [String]())
+        var redacted: [Bool] = []
         // A refused row ends the batch, so that the outcome is a prefix of the rows.
-        for entry in prepared {
-            switch entry {
-            case .success(let message) where refusals.isEmpty: messages.append(message)
-            case .failure(let error) where messages.isEmpty: refusals.append(error.message)
-            default: return try deliver(messages, refusals, isDryRun: isDryRun)
+        for json in rows {
+            do throws(ControlError) {
+                let row = try ArchivedMessage(json: json)
+                let message = try prepare(row, json, injector, arena)
+                guard refusals.isEmpty else { break }
+                messages.append(message)
+                redacted.append(row.isRedacted)
+            } catch {
+                guard messages.isEmpty else { break }
+                refusals.append(error.message)
             }
         }
-        return try deliver(messages, refusals, isDryRun: isDryRun)
+        if case .topic = kind, !isDryRun, !messages.isEmpty {
+            messages = Array(messages.prefix(try pacer.room(for: messages.map(\.draft))))
+        }
+        var outcome = try deliver(messages, refusals, isDryRun: isDryRun)
+        outcome.redacted = redacted.prefix(outcome.handled).count { $0 }
+        return outcome
     }
 
     private func deliver(_ messages: [MessageReplayer.Original], _ refusals: [String], isDryRun: Bool) throws -> Outcome
@@ -112,10 +124,10 @@ struct ReplayTarget: Sendable {
         return outcome
     }
 
-    private func prepare(_ json: String, _ injector: MessageInjector, _ arena: Arena) throws(ControlError)
+    private func prepare(_ row: ArchivedMessage, _ json: String, _ injector: MessageInjector, _ arena: Arena)
+        throws(ControlError)
         -> MessageReplayer.Original
     {
-        let row = try ArchivedMessage(json: json)
         guard var message = row.original else { throw ControlError(.rejected, "a payload is damaged") }
         message.draft.properties.userProperties.append(
             .init(name: "sluice-replay-of", value: "\(row.id) \(Timestamp.rfc3339(milliseconds: row.timestamp))"))

@@ -13,7 +13,7 @@ final class ReplayJob: Sendable {
     private let target: ReplayTarget
     private let filter: ArchiveFilter
     private let start: ArchivePosition?
-    private let search: @Sendable (ArchiveOperations.Search) throws -> (pages: [ArchivePage], missing: [String])
+    private let search: ClusterSearch
     private let state: Mutex<JobRecord>
     private let isCancelled = Atomic(false)
 
@@ -37,7 +37,7 @@ final class ReplayJob: Sendable {
         (filter.since, filter.until) =
             cursor.map { ($0.since, $0.until) } ?? (filter.since, filter.until ?? WallClock.microseconds / 1000 + 1)
         (self.request, self.filter, start, target) = (request, filter, cursor?.after, try ReplayTarget(request, plane))
-        search = { try ArchiveOperations.search($0, plane, caller) }
+        search = ClusterSearch(plane: plane, caller: caller)
         state = Mutex(
             JobRecord(
                 id: String(UInt64.random(in: 1 << 60 ... .max), radix: 16), node: plane.nodeName,
@@ -49,15 +49,35 @@ final class ReplayJob: Sendable {
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     func run() {
-        do {
-            try replay()
-            state.withLock { $0.state = .done }
-        } catch is Cancelled {
-            state.withLock { $0.state = .cancelled }
-        } catch { state.withLock { ($0.state, $0.error) = (.failed, "\(error)") } }
+        var pacer = SubscriberPacer(search.plane)
+        let result = Result { try replay(&pacer) }
+        if request.toTopic != nil, request.dryRun != true {
+            // The last messages are on their way to the queues.
+            usleep(200_000)
+            do { try pacer.finish() } catch { add(notes: ["the drops of the last messages are unknown: \(error)"]) }
+        }
+        state.withLock { record in
+            record.dropped = pacer.dropped.values.reduce(0, +)
+            record.notes += Self.notes(dropped: pacer.dropped, redacted: record.redacted ?? 0)
+            switch result {
+            case .success: record.state = .done
+            case .failure(is Cancelled): record.state = .cancelled
+            case .failure(let error):
+                record.state = .failed
+                record.error = "\(error)"
+            }
+        }
     }
 
-    private func replay() throws {
+    private static func notes(dropped: [String: Int], redacted: Int) -> [String] {
+        let drops = dropped.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(10).map {
+            "the queue of \($0.key) was full and dropped \($0.value) messages; it is offline, or was not reading"
+        }
+        let warning = "warning: \(redacted) messages were redacted when they were archived, and lack the removed parts"
+        return drops + (redacted > 0 ? [warning] : [])
+    }
+
+    private func replay(_ pacer: inout SubscriberPacer) throws {
         var (after, count) = (start, 0)
         var (pace, duplicates) = (Pace(speed: request.speed, rate: request.rate), DuplicateFilter())
         let isDryRun = request.dryRun == true
@@ -68,12 +88,15 @@ final class ReplayJob: Sendable {
             while let first = rest.first {
                 if !isDryRun { try wait { pace.isDue(first.position.time, number: count) && target.room > 0 } }
                 let batch = isDryRun ? Array(rest) : due(of: rest, firstNumber: count, &pace)
-                let outcome = try target.send(batch.map(\.json), isDryRun: isDryRun)
+                let outcome = try target.send(batch.map(\.json), isDryRun: isDryRun, pacer: &pacer)
+                if case let count = pacer.dropped.values.reduce(0, +), count > 0 {
+                    state.withLock { $0.dropped = count }
+                }
                 if outcome.handled > 0 { try note(outcome, last: batch[outcome.handled - 1].position) }
                 if let failure = outcome.failure {
                     throw ControlError(.unavailable, "the next message has failed: \(failure)")
                 }
-                if outcome.handled == 0 { try wait(atLeast: 100_000) { true } }
+                if outcome.handled == 0 { try wait(atLeast: 20_000) { true } }
                 (rest, count) = (rest.dropFirst(outcome.handled), count + outcome.handled)
             }
             after = page.next
@@ -97,10 +120,10 @@ final class ReplayJob: Sendable {
     }
 
     private func read(after: ArchivePosition?, limit: Int) throws -> ArchivePage {
-        let (pages, missing) = try search(.init(filter: filter, limit: limit, after: after))
-        let page = ArchivePage(merging: pages, limit: limit)
-        let gaps = missing.map { "\($0) did not answer" } + page.damage
-        guard gaps.isEmpty || request.allowPartial == true else {
+        let found = try search.page(.init(filter: filter, limit: limit, after: after))
+        let page = ArchivePage(merging: found.pages, limit: limit)
+        let gaps = found.absences + page.damage
+        guard found.missing.isEmpty && page.damage.isEmpty || request.allowPartial == true else {
             throw ControlError(
                 .unavailable,
                 gaps.joined(separator: "\n") + "\nNext: continue from the cursor later, or allow a partial replay")
@@ -114,6 +137,7 @@ final class ReplayJob: Sendable {
         state.withLock {
             $0.replayed += outcome.handled - outcome.refusals.count
             $0.skipped += outcome.refusals.count
+            $0.redacted = ($0.redacted ?? 0) + outcome.redacted
             $0.cursor = cursor
         }
         add(notes: outcome.refusals)

@@ -52,14 +52,14 @@ package enum ArchiveTrial {
             throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
         }
         var summary = Summary(changed: request.id == nil ? nil : 0)
-        try evaluate(comparison, limit: request.limit ?? 1000, into: &summary) {
-            try ArchiveOperations.search($0, plane, caller)
-        }
+        try evaluate(
+            comparison, limit: request.limit ?? 1000, into: &summary,
+            search: ClusterSearch(plane: plane, caller: caller).page)
         return summary
     }.slow
 
     private static func hasFiles(_ plane: ControlPlane, _ caller: Caller) throws(ControlError) -> Bool {
-        try plane.gather(ArchiveOperations.files, .init(), as: caller).values.contains { !$0.isEmpty }
+        try plane.gather(ArchiveFiles.here, .init(copies: true), as: caller).values.contains { !$0.isEmpty }
     }
 
     private static func statement(of id: String, _ plane: ControlPlane, _ caller: Caller) throws -> TriedRule {
@@ -72,7 +72,7 @@ package enum ArchiveTrial {
 
     private static func evaluate(
         _ comparison: StatementComparison, limit: Int, into summary: inout Summary,
-        search: (ArchiveOperations.Search) throws -> (pages: [ArchivePage], missing: [String])
+        search: (ArchiveOperations.Search) throws -> ArchivePages
     ) throws {
         let deadline = ContinuousClock.now + timeLimit
         var request = ArchiveOperations.Search(filter: ArchiveFilter(), limit: limit, order: .newest)
@@ -81,10 +81,10 @@ package enum ArchiveTrial {
         var archives: [Int: String] = [:]
         repeat {
             request.limit = min(limit - summary.read, Window.maxLimit)
-            let (pages, missing) = try search(request)
-            let page = ArchivePage(merging: pages, limit: request.limit, order: .newest)
-            summary.missingNodes = Set(summary.missingNodes + missing).sorted()
-            summary.complete = summary.complete && missing.isEmpty && page.damage.isEmpty
+            let found = try search(request)
+            let page = ArchivePage(merging: found.pages, limit: request.limit, order: .newest)
+            summary.missingNodes = Set(summary.missingNodes + found.missing).sorted()
+            summary.complete = summary.complete && found.missing.isEmpty && page.damage.isEmpty
             for match in page.matches {
                 guard .now < deadline else { return summary.complete = false }
                 let first = archives[match.json.hashValue] ?? match.position.archive

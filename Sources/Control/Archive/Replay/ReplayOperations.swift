@@ -51,6 +51,10 @@ package struct JobRecord: ControlMessage {
     package var replayed = 0
     /// Messages of which the target could make nothing.
     package var skipped = 0
+    /// Messages that subscribers of the replayed topics have dropped meanwhile, because their queues were full.
+    package var dropped: Int?
+    /// Replayed messages from which the archive had removed something.
+    package var redacted: Int?
     /// For the query of a replay that continues after the last message.
     package var cursor: String?
     package var error: String?
@@ -58,7 +62,7 @@ package struct JobRecord: ControlMessage {
 }
 
 package enum ReplayOperations {
-    static let all: [any AnyControlOperation] = [start, show, cancel]
+    static let all: [any AnyControlOperation] = [start, show, cancel, SubscriberPacer.here]
 
     package static let start = ControlOperation<ReplayRequest, JobRecord>.change(
         "archive.replay",

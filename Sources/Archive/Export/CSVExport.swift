@@ -1,0 +1,69 @@
+import Buffers
+import RuleEngine
+
+/// Turns JSON objects into lines of CSV.
+package struct CSVExport {
+    private var columns: [[UInt8]]?
+    private var hasHeader = false
+    private let arena = Arena()
+    private let output = OutputBuffer()
+    private let scratch = OutputBuffer()
+
+    /// - Parameter columns: nil for the members of the first rows, sorted.
+    package init(columns: [String]?) { self.columns = columns?.map { Array($0.utf8) } }
+
+    /// The first call's result begins with a byte order mark, which makes spreadsheets read UTF-8, and with the header.
+    package mutating func lines(_ rows: [String]) throws(ArchiveError) -> [UInt8] {
+        output.removeAll()
+        do throws(EvaluationError) {
+            let columns = if let columns { columns } else { try members(of: rows) }
+            self.columns = columns
+            if !exchange(&hasHeader, with: true) {
+                output.append("\u{FEFF}")
+                appendLine(columns) { name in name.withUnsafeBytes { CSVField.append(text: $0, to: output) } }
+            }
+            for row in rows {
+                let object = try decode(row)
+                try appendLine(columns) { name throws(EvaluationError) in
+                    try append(name.withUnsafeBytes { object.kind == .object ? object.member($0) : .undefined })
+                }
+            }
+        } catch { throw ArchiveError("a row cannot be written as CSV: \(error.explanation)") }
+        return Array(output.bytes)
+    }
+
+    private func decode(_ row: String) throws(EvaluationError) -> Value {
+        arena.reset()
+        return try JSON.decode(arena.string(row).bytes, in: arena)
+    }
+
+    private func members(of rows: [String]) throws(EvaluationError) -> [[UInt8]] {
+        var names: Set<[UInt8]> = []
+        for row in rows { for member in try decode(row).members { names.insert(Array(member.key)) } }
+        return names.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    private func appendLine<Failure>(_ columns: [[UInt8]], field: ([UInt8]) throws(Failure) -> Void) throws(Failure) {
+        for (index, name) in columns.enumerated() {
+            if index > 0 { output.append(UInt8(ascii: ",")) }
+            try field(name)
+        }
+        output.append("\r\n" as StaticString)
+    }
+
+    private func append(_ value: Value) throws(EvaluationError) {
+        switch value.kind {
+        case .undefined, .null: break
+        case .string, .atom: CSVField.append(text: value.bytes, to: output)
+        case .float, .boolean: try JSON.append(value, to: output)
+        case .integer, .bigInteger, .array, .object, .bitString:
+            scratch.removeAll()
+            try JSON.append(value, to: scratch)
+            if value.kind == .integer || value.kind == .bigInteger {
+                CSVField.append(integer: scratch.bytes, to: output)
+            } else {
+                CSVField.append(text: scratch.bytes, to: output)
+            }
+        }
+    }
+}

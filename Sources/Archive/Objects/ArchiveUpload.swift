@@ -1,0 +1,66 @@
+import Buffers
+import Cryptography
+import Glibc
+
+/// Uploads finished files, each once. After a crash at any step it can run again. Confined to one thread.
+package struct ArchiveUpload {
+    package enum Outcome: Sendable {
+        case uploaded
+        /// The bucket has other content under its key.
+        case conflict
+        /// It is damaged on this node. An intact copy may replace it.
+        case damaged
+    }
+
+    private let archive: String
+    private let store: ArchiveStore
+    private let target: UploadTarget
+
+    package init(archive: String, store: ArchiveStore, target: UploadTarget) {
+        self.archive = archive
+        self.store = store
+        self.target = target
+    }
+
+    /// The node's own files, and the copies that no member lists as its own; oldest first.
+    package func pending() throws(ArchiveError) -> [ListedFile] {
+        let origins = store.origins
+        let marker = target.marker
+        return try store.files().filter { listed in
+            listed.file.name.archive == archive && listed.file.form == .finished && !listed.uploads.contains(marker)
+                && (!listed.entry.isCopy || origins?.listed.contains(listed.file.name) == false)
+        }.sorted { ($0.entry.latest, $0.file.name) < ($1.entry.latest, $1.file.name) }
+    }
+
+    /// - Parameter acceptsDamage: whether to upload a damaged file, so that its readable rows outlast it.
+    package func upload(_ listed: ListedFile, to storage: any ObjectStorage, acceptsDamage: Bool = false)
+        throws(ArchiveError) -> Outcome
+    {
+        let file = try FileHandle(listed.file.path)
+        if !acceptsDamage, try !CopyReceiver.isIntact(file.path) {
+            store.noteDamage(of: listed)
+            return .damaged
+        }
+        let hash = try Self.hash(of: file)
+        let key = target.key(of: listed.file.name)
+        guard try storage.create(key, from: file.descriptor, size: file.size(), sha256: hash) == hash else {
+            return .conflict
+        }
+        // If a crash loses the marker, the next attempt finds the object.
+        _ = try FileHandle(target.markerPath(of: listed.file), O_WRONLY | O_CREAT | O_NOFOLLOW)
+        return .uploaded
+    }
+
+    private static func hash(of file: FileHandle) throws(ArchiveError) -> String {
+        let hasher = IncrementalHash(.sha256)
+        let buffer = OutputBuffer()
+        defer { withExtendedLifetime(buffer) {} }
+        var offset = 0
+        repeat {
+            try file.read(1 << 20, at: offset, into: buffer)
+            hasher.add(buffer.bytes)
+            offset += buffer.count
+        } while !buffer.isEmpty
+        return S3Client.hex(hasher.finish())
+    }
+}

@@ -1,0 +1,14 @@
+import Buffers
+
+/// One line of a trace file, read in place. It begins like a row, and only that part is read here.
+struct TraceLine {
+    let timestamp: Int64
+    let id: Bytes
+
+    init?(_ line: Bytes) {
+        var scanner = LineScanner(line)
+        timestamp = Int64(scanner.number(after: #"{"timestamp":"#))
+        id = scanner.text(after: #","id":""#)
+        guard scanner.isValid, line.last == UInt8(ascii: "}") else { return nil }
+    }
+}

@@ -1,0 +1,115 @@
+import Buffers
+import Dispatcher
+import RowQueue
+import RuleEngine
+
+/// Collects what the rules do with one published message, for the archives that take it. Confined to its shard. [ADR-0038]
+final class MessageTracer {
+    /// A FOREACH may give thousands of rows.
+    private static let maxStepBytes = 32 << 10
+
+    /// The keys of the archives that have the message or may still take it; 0 while nothing is recorded.
+    private(set) var archives: UInt64 = 0
+    /// Of the active rules.
+    var generation = 0
+    /// Whether any of them archives.
+    var hasArchives = false
+
+    /// Whether the event is a publish that an archive may take.
+    private var isListening = false
+    private var takers: [SinkAppender] = []
+    private let steps = OutputBuffer(capacity: 1024)
+    private var hasOmitted = false
+    /// By the id of a republished message that the rules have not seen yet.
+    private var parents: [MessageID: SourceMessageID] = [:]
+
+    /// - Parameter pending: the keys of archives whose rules have other actions too, and so may come after other rules.
+    @inline(__always)
+    func begin(pending: UInt64) {
+        isListening = true
+        archives = pending
+    }
+
+    /// Gives the record to the archives that have taken the message.
+    func end(_ id: MessageID, at milliseconds: Int64) {
+        let parent = parents.isEmpty ? nil : parents.removeValue(forKey: id)
+        for archive in takers {
+            archive.extendLastRow { output in
+                TraceRecord.append(
+                    SourceMessageID(id), at: milliseconds, generation: generation,
+                    parent: parent ?? .none, steps: steps.bytes, to: output)
+            }
+        }
+        takers.removeAll(keepingCapacity: true)
+        steps.removeAll()
+        archives = 0
+        isListening = false
+        hasOmitted = false
+    }
+
+    /// When all republished messages have been through the rules.
+    func forgetParents() { if !parents.isEmpty { parents.removeAll(keepingCapacity: true) } }
+
+    // MARK: Steps
+
+    @inline(__always)
+    func note(_ rule: InstalledRule, _ result: TraceResult, _ detail: @autoclosure () -> String = "") {
+        guard archives != 0, !rule.isArchiveEntry else { return }
+        add(rule, "", result, detail()) { $0.append(rule.sqlVersion) }
+    }
+
+    @inline(__always)
+    func note(_ rule: InstalledRule, action index: Int, _ result: TraceResult, _ detail: @autoclosure () -> String) {
+        if archives != 0 { add(rule, rule.actions[index].traceName, result, detail()) { _ in } }
+    }
+
+    /// The appender has just been given a row.
+    /// - Parameter failure: why it could not render it.
+    @inline(__always)
+    func note(_ rule: InstalledRule, appended appender: SinkAppender, failure: EvaluationError?, detail: String = "") {
+        guard isListening else { return }
+        if appender.archiveKey != 0, failure == nil {
+            archives |= appender.archiveKey
+            if !takers.contains(where: { $0 === appender }) { takers.append(appender) }
+        } else if archives != 0 {
+            add(rule, appender.sinkID, failure == nil ? .queued : .failed, failure?.name ?? detail) {
+                if failure == nil { appender.lastID.append(to: $0) }
+            }
+        }
+    }
+
+    func note(_ rule: InstalledRule, republished child: MessageView, of parent: MessageID?) {
+        if hasArchives, let parent { parents[child.id] = SourceMessageID(parent) }
+        guard archives != 0, hasRoom(rule) else { return }
+        TraceRecord.appendStep(
+            rule: rule.id, action: InstalledAction.republishName, .republished, detail: child.topic, to: steps,
+            reference: SourceMessageID(child.id).append)
+    }
+
+    func note(deadLetter child: MessageView, of parent: ArchivedParent) {
+        parents[child.id] = parent.id
+        parent.noteChild(SourceMessageID(child.id), String(decoding: child.topic, as: UTF8.self))
+    }
+
+    @inline(never)
+    private func add(
+        _ rule: InstalledRule, _ action: String, _ result: TraceResult, _ detail: String,
+        reference: (OutputBuffer) -> Void
+    ) {
+        // The rules' own results are bounded by their number.
+        guard action.isEmpty || hasRoom(rule) else { return }
+        withBytes(detail) {
+            TraceRecord.appendStep(rule: rule.id, action: action, result, detail: $0, to: steps, reference: reference)
+        }
+    }
+
+    private func hasRoom(_ rule: InstalledRule) -> Bool {
+        guard steps.count >= Self.maxStepBytes else { return true }
+        if !exchange(&hasOmitted, with: true) { add(rule, "", .omitted, "") { _ in } }
+        return false
+    }
+}
+
+extension SourceMessageID {
+    init(_ id: MessageID) { self.init(high: id.high, low: id.low) }
+}

@@ -1,0 +1,156 @@
+import Archive
+import Buffers
+import ConfigSchema
+import Sinks
+
+/// What the nodes and the buckets have for one query, and what an answer from that lacks. [ADR-0038]
+struct ArchiveInventory {
+    struct Request: ControlMessage {
+        var filter: ArchiveFilter
+        /// Whether to wait for the rows that are being written.
+        var settles: Bool
+    }
+
+    struct Part: ControlMessage {
+        var own: NodeReport
+        /// The last reports of nodes that are down or gone.
+        var absent: [NodeReport]
+        var linked: [String]
+        /// All that run or have files.
+        var archives: [String]
+    }
+
+    static let here = ControlOperation<Request, Part>.query("archive.inventory") { plane, _, request in
+        if request.settles { plane.archive.awaitQueuedRows() }
+        let own = try plane.archive.report(plane.archiveCopier?.identity)
+        let names = own.files.map(\.name.archive) + own.archives.keys + plane.archive.sinks.map(\.archive.settings.name)
+        return Part(
+            own: own.limited(to: request.filter),
+            absent: plane.archiveCopier?.absent.map { $0.limited(to: request.filter) } ?? [],
+            linked: Array((plane.cluster?.alive ?? [:]).keys), archives: Array(Set(names)))
+    }.unredacted.with(peerTimeout: .seconds(10))
+
+    let filter: ArchiveFilter
+    let reports: [NodeReport]
+    /// Members of an earlier version, which search only their own files.
+    let outdated: [String]
+    private(set) var objects: [FileEntry] = []
+    /// Has the warnings and the damage that planning has found.
+    private(set) var notes = ArchivePage()
+    private let absent: [NodeReport]
+    private let silent: [String]
+    private let linked: Set<String>
+    private let settings: [String: ArchiveSink.Settings]
+    /// The archives whose buckets have answered.
+    private var listed: Set<String> = []
+
+    /// - Parameters:
+    ///   - excluded: members that are not asked.
+    ///   - listsObjects: false to leave out the buckets.
+    init(
+        _ request: Request, _ plane: ControlPlane, _ caller: Caller, excluding excluded: Set<String>, listsObjects: Bool
+    ) throws {
+        filter = request.filter
+        let outdated = plane.archiveCopier?.outdatedMembers ?? []
+        let members = plane.members.filter { !outdated.contains($0) }
+        let parts = try plane.gather(Self.here, request, as: caller, on: members.filter { !excluded.contains($0) })
+            .requiringAnswer().values
+        let reports = parts.map(\.own)
+        self.outdated = outdated
+        self.reports = reports
+        silent = members.filter { member in !reports.contains { $0.node == member } }
+        linked = Set(parts.flatMap(\.linked))
+        absent = Dictionary(grouping: parts.flatMap(\.absent), by: \.instance).values
+            .compactMap { $0.max { $0.time < $1.time } }
+            .filter { stored in !reports.contains { $0.instance == stored.instance } }.sorted { $0.node < $1.node }
+        settings = Dictionary(plane.archive.sinks.map { ($0.archive.settings.name, $0.archive.settings) }) { $1 }
+        let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))
+        if silent.isEmpty, outdated.isEmpty { try Self.check(filter.archive, among: known) }
+        for archive in known.sorted() where (filter.archive ?? archive) == archive {
+            if listsObjects { listObjects(of: archive, plane) }
+            noteRetention(of: archive)
+        }
+    }
+
+    static func check(_ archive: String?, among known: Set<String>) throws(ControlError) {
+        guard let archive, !known.contains(archive) else { return }
+        let next =
+            didYouMean(archive, known.sorted()).map { "did you mean \"\($0)\"?" }
+            ?? (known.isEmpty
+                ? "write `archive: {flow: {}}` into a rule file"
+                : "there are \(known.sorted().joined(separator: ", "))")
+        throw ControlError(.notFound, "there is no archive \"\(archive)\"\nNext: \(next)")
+    }
+
+    /// - Returns: the plan, and the nodes whose rows are or may be missing from it.
+    func plan(reader: String, avoiding avoided: Set<QueryPlan.Source>) -> (plan: QueryPlan, missing: [String]) {
+        var plan = QueryPlan(reports: reports, objects: objects, reader: reader, avoided: avoided)
+        plan.findGaps(of: absent, in: filter, isDeleted: isDeleted)
+        let unknown = silent.filter { node in
+            linked.contains(node) || !absent.contains { $0.node == node && $0.endedAt == nil }
+        }
+        // Nothing can bring back the last seconds of a former member, so they do not make every later answer fail.
+        let lacking = plan.gaps.filter { $0.cause == .noCopy || $0.until == nil }.map(\.node)
+        return (plan, Set(unknown + lacking).sorted())
+    }
+
+    // MARK: Retention and buckets
+
+    private func latest(_ time: (ArchiveState) -> Int64, of archive: String, on node: String? = nil) -> Int64 {
+        (reports + absent).filter { (node ?? $0.node) == $0.node }.compactMap { $0.archives[archive].map(time) }.max()
+            ?? 0
+    }
+
+    private func isDeleted(_ archive: String, _ node: String, _ time: Int64, owner: NodeReport?) -> Bool {
+        func latest(_ time: (ArchiveState) -> Int64, of archive: String, on node: String? = nil) -> Int64 {
+            owner.map { $0.archives[archive].map(time) ?? 0 } ?? self.latest(time, of: archive, on: node)
+        }
+        return time <= max(latest(\.deletedUntil, of: archive), latest(\.expiredUntil, of: archive, on: node))
+            || listed.contains(archive) && time <= latest(\.offloadedUntil, of: archive)
+            || settings[archive].map {
+                $0.upload == nil && $0.retention.isExpired(time, now: WallClock.microseconds / 1000)
+            } == true
+    }
+
+    /// Whether the query reaches back to that time.
+    private func reaches(_ time: Int64) -> Bool { time > 0 && time >= filter.publishedAt ?? filter.since ?? .min }
+
+    private mutating func noteRetention(of archive: String) {
+        let deleted = latest(\.deletedUntil, of: archive)
+        if reaches(deleted), filter.series != .trace {
+            notes.warnings.append(
+                "retention has deleted rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: deleted))")
+        }
+        if let target = settings[archive]?.upload,
+            case let moved = latest({ $0.offloadedUntil(outside: target) }, of: archive), reaches(moved)
+        {
+            notes.warnings.append(
+                "rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: moved)) were uploaded to another bucket or prefix, which was not searched"
+            )
+        }
+        let offloaded = latest(\.offloadedUntil, of: archive)
+        if reaches(offloaded), !listed.contains(archive), notes.damage.isEmpty {
+            notes.warnings.append(
+                "rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: offloaded)) are only in object storage, which was not searched"
+            )
+        }
+    }
+
+    private mutating func listObjects(of archive: String, _ plane: ControlPlane) {
+        guard let target = settings[archive]?.upload else { return }
+        let token = reports.map { "\($0.instance) \($0.archives[archive]?.offloads ?? 0)" }.hashValue
+        switch plane.archive.objects(of: archive, in: target, for: filter, token: token) {
+        case .success(let found):
+            objects += found
+            listed.insert(archive)
+        case .failure(let error):
+            let sentence = "the uploaded files of \(archive) cannot be listed: \(error)"
+            // Otherwise the nodes still have all that they have uploaded of the period.
+            if reaches(latest(\.offloadedUntil, of: archive)) {
+                notes.damage.append(sentence)
+            } else {
+                notes.warnings.append(sentence)
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+package import Archive
+import Buffers
+import RuleEngine
+
+/// A search of the archive. All conditions must hold.
+package struct ArchiveQuery: ControlMessage {
+    /// The archive's name; nil for all.
+    package var archive: String?
+    /// A duration before the present such as `2h`, a date, a time, or a row's timestamp. `until` is not included.
+    package var since: String?
+    package var until: String?
+    /// `UTC` or an offset such as `+08:00`, for times without one; nil for the node's zone.
+    package var timezone: String?
+    package var client: String?
+    package var topic: String?
+    package var events: [String]?
+    package var id: String?
+    /// A part of the payload, topic or client id.
+    package var text: String?
+    package var `where`: String?
+    package var select: String?
+    /// Nil means the cursor's order, or else the oldest row first.
+    package var order: ArchiveOrder?
+    /// Of one page.
+    package var limit: Int?
+    package var cursor: String?
+    /// Whether to list rows in the order in which they were written, with a cursor that never ends.
+    package var follow: Bool?
+
+    package init() {}
+
+    package func filter() throws(ControlError) -> ArchiveFilter {
+        var filter = ArchiveFilter()
+        (filter.archive, filter.client, filter.topic, filter.id, filter.condition, filter.selection) = (
+            archive, client, topic, id, self.where, select
+        )
+        filter.text = text
+        (filter.since, filter.until) = try PastTime.period(
+            since: since, until: until, in: zone(), mayBeEmpty: cursor != nil)
+        filter.events = try events?.map { name throws(ControlError) in
+            let names = EventName.allCases.map(\.rawValue)
+            guard let event = names.first(where: { $0 == name || $0.replacing(".", with: "_") == name }) else {
+                throw ControlError(
+                    .invalid, "there is no event \"\(name)\"; there are \(names.joined(separator: ", "))")
+            }
+            return event
+        }
+        do { try ArchiveSearch.check(filter) } catch { throw ControlError(.invalid, error.description) }
+        return filter
+    }
+
+    func zone() throws(ControlError) -> LocalZone {
+        guard let timezone else { return .system }
+        guard let zone = LocalZone(offset: timezone) else {
+            throw ControlError(.invalid, "timezone is UTC or an offset such as +08:00, not \"\(timezone)\"")
+        }
+        return zone
+    }
+
+    /// Runs one page.
+    package func run(_ search: (ArchiveOperations.Search) throws -> ArchivePages) throws -> ArchiveResult {
+        guard (1...Window.maxLimit).contains(limit ?? 1) else {
+            throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
+        }
+        var request = ArchiveOperations.Search(filter: try filter(), limit: limit ?? 100)
+        if follow == true { request.filter.since = request.filter.since ?? WallClock.microseconds / 1000 }
+        var position =
+            try cursor.map(Cursor.init)
+            ?? Cursor(since: request.filter.since, until: request.filter.until, order: order)
+        request.order = try checkedOrder(position)
+        (request.filter.since, request.filter.until, request.after) = (position.since, position.until, position.after)
+        if follow == true { request.ends = position.ends ?? [] }
+        let found = try search(request)
+        var page = ArchivePage(
+            merging: found.pages, limit: follow == true ? .max : request.limit, order: request.order ?? .oldest)
+        if follow != true { position.countFiles(&page.statistics) }
+        position.after = page.next
+        position.ends = request.ends.map {
+            $0.filter { old in !page.ends.contains { $0.node == old.node && $0.archive == old.archive } } + page.ends
+        }
+        return ArchiveResult(
+            rows: page.matches.map(\.json), cursor: page.next != nil || follow == true ? try position.text() : nil,
+            reached: page.next?.time, statistics: page.statistics, damage: page.damage, warnings: page.warnings,
+            missingNodes: found.missing, gaps: found.gaps, since: position.since, until: position.until)
+    }
+
+    private func checkedOrder(_ position: Cursor) throws(ControlError) -> ArchiveOrder {
+        let active = position.order ?? .oldest
+        guard order ?? active == active else {
+            throw ControlError(.invalid, "the cursor is of a query that lists the \(active.rawValue) row first")
+        }
+        guard follow != true || active == .oldest else {
+            throw ControlError(.invalid, "follow lists rows as they are written, so not the newest first")
+        }
+        return active
+    }
+
+    /// It fixes the period, so that `2h` does not move between pages.
+    struct Cursor: ControlMessage {
+        var since: Int64?
+        var until: Int64?
+        var after: ArchivePosition?
+        var ends: [ArchivePosition]?
+        var order: ArchiveOrder?
+        var files: UInt32?
+        var filesDone: UInt32?
+
+        /// A page counts only the files from its start on; this makes the counts those of all pages so far.
+        mutating func countFiles(_ statistics: inout ArchivePage.Statistics) {
+            let (found, done) = (statistics.files ?? 0, statistics.filesDone ?? 0)
+            let total = max(Int(files ?? 0), found)
+            let allDone = min(total, max(Int(filesDone ?? 0), total - (found - done)))
+            (statistics.files, statistics.filesDone) = (total, allDone)
+            (files, filesDone) = (UInt32(clamping: total), UInt32(clamping: allDone))
+        }
+
+        func text() throws(ControlError) -> String { try CursorText.encode(self) }
+    }
+}
+
+extension ArchiveQuery.Cursor {
+    init(_ text: String) throws(ControlError) {
+        guard let cursor = CursorText.decode(Self.self, from: text) else {
+            throw ControlError(.invalid, "the cursor is not one of an archive query")
+        }
+        self = cursor
+    }
+}
+
+package struct ArchiveResult: ControlMessage {
+    /// One JSON text per row, by time. A page may be empty and still have a cursor.
+    package var rows: [String]
+    /// For the next page; nil at the end.
+    package var cursor: String?
+    /// The time up to which the search has come, in milliseconds since 1970.
+    package var reached: Int64?
+    package var statistics: ArchivePage.Statistics
+    /// One sentence for each damaged or unreadable file.
+    package var damage: [String]
+    package var warnings: [String]
+    /// The nodes whose rows are or may be missing.
+    package var missingNodes: [String]
+    @OrEmpty package var gaps: [ArchiveGap]
+    /// The period that is searched, in milliseconds since 1970.
+    package var since: Int64?
+    package var until: Int64?
+}

@@ -1,0 +1,112 @@
+package import Archive
+import ConfigSchema
+
+/// What several nodes have found for one request.
+package struct ArchivePages {
+    package var pages: [ArchivePage]
+    /// The nodes whose rows are or may be missing.
+    var missing: [String] = []
+    var gaps: [ArchiveGap] = []
+
+    package init(_ pages: [ArchivePage]) { self.pages = pages }
+
+    /// One sentence for each missing node or gap.
+    var absences: [String] {
+        ArchiveGap.sentences(missing: missing, gaps: gaps) { Timestamp.rfc3339(milliseconds: $0) }
+    }
+}
+
+extension ArchiveGap {
+    /// - Parameter time: shows milliseconds since 1970.
+    package static func sentences(missing: [String], gaps: [ArchiveGap], time: (Int64) -> String) -> [String] {
+        missing.filter { node in !gaps.contains { $0.node == node } }.map { "\($0) did not answer" }
+            + gaps.map { gap in
+                switch (gap.cause, gap.until) {
+                case (.noCopy, let until):
+                    "rows of \(gap.node) from \(time(gap.since)) to \(time(until ?? gap.since)) are missing: no running node has their files"
+                case (.notHandedOver, nil):
+                    "\(gap.node) did not answer: its rows since \(time(gap.since)) may be missing"
+                case (.notHandedOver, let until?):
+                    "\(gap.node) is gone, and did not hand over its last rows: any from \(time(gap.since)) to \(time(until)) are lost"
+                }
+            }
+    }
+}
+
+/// Searches each file of a query on one of the nodes that have it. If that fails, it plans again with the other copies.
+/// [ADR-0038]
+struct ClusterSearch {
+    /// One attempt's results, by node.
+    struct Attempt<Value> {
+        var value: Value
+        var pages: [(node: String, page: ArchivePage)] = []
+        var failures: [(node: String, error: ControlError)] = []
+    }
+
+    private static let maxAttempts = 3
+
+    let plane: ControlPlane
+    let caller: Caller
+
+    func page(_ request: ArchiveOperations.Search) throws -> ArchivePages {
+        try ArchiveOperations.checkAccess(to: request.filter, caller)
+        let isFollowing = request.ends != nil
+        let wanted = ArchiveInventory.Request(
+            filter: request.filter.resumed(after: request.after, request.order ?? .oldest),
+            settles: request.after == nil && !isFollowing)
+        return try run(wanted, listsObjects: !isFollowing) { plan, inventory in
+            var request = request
+            request.scopes = isFollowing ? nil : plan.scopes
+            let current = isFollowing ? inventory.reports.map(\.node) : Array(plan.scopes.keys)
+            let nodes = current + (request.filter.series == .trace ? [] : inventory.outdated)
+            let gathered = try plane.gather(ArchiveOperations.searchHere, request, as: caller, on: nodes)
+            var attempt = Attempt(value: (), failures: gathered.failures.map { ($0.node, $0.error) })
+            // A node of an earlier version ignores these options, so its answer does not count.
+            let usesNewOptions = request.order == .newest || request.filter.text != nil
+            for answer in gathered.answers {
+                if usesNewOptions, answer.value.statistics.files == nil {
+                    attempt.failures.append((answer.node, ControlError(.unavailable, "it runs an earlier version")))
+                } else {
+                    attempt.pages.append((answer.node, answer.value))
+                }
+            }
+            if isFollowing, plan.scopes.contains(where: { node, scope in scope.files.contains { $0.node != node } }) {
+                var page = ArchivePage()
+                page.warnings = ["following leaves out the rows of nodes that have stopped; a query finds them"]
+                attempt.pages.append((plane.nodeName, page))
+            }
+            return attempt
+        }.found
+    }
+
+    func run<Value>(
+        _ wanted: ArchiveInventory.Request, listsObjects: Bool = true,
+        _ body: (QueryPlan, ArchiveInventory) throws -> Attempt<Value>
+    ) throws -> (value: Value, found: ArchivePages) {
+        var avoided: Set<QueryPlan.Source> = []
+        var excluded: Set<String> = []
+        for number in 1... {
+            let inventory = try ArchiveInventory(wanted, plane, caller, excluding: excluded, listsObjects: listsObjects)
+            let (plan, missing) = inventory.plan(reader: plane.nodeName, avoiding: avoided)
+            let attempt = try body(plan, inventory)
+            // What this node refuses is wrong with the request, or with the node.
+            if let own = attempt.failures.first(where: { $0.node == plane.nodeName }) { throw own.error }
+            let known = (avoided.count, excluded.count)
+            excluded.formUnion(attempt.failures.map(\.node).filter { !inventory.outdated.contains($0) })
+            for (node, page) in attempt.pages {
+                avoided.formUnion(page.unreadable.compactMap { plan.replaceableSource(of: $0, on: node) })
+            }
+            let moved = attempt.pages.flatMap(\.page.moved)
+            if number < Self.maxAttempts, known != (avoided.count, excluded.count) || !moved.isEmpty { continue }
+            var found = ArchivePages(attempt.pages.map(\.page) + [inventory.notes])
+            if let name = moved.first {
+                found.pages[found.pages.count - 1].warnings.append(
+                    "files such as \(name) were deleted during the search")
+            }
+            found.missing = Set(missing + attempt.failures.map(\.node)).sorted()
+            found.gaps = plan.gaps
+            return (attempt.value, found)
+        }
+        preconditionFailure("The last attempt returns.")
+    }
+}

@@ -1,0 +1,55 @@
+package import Archive
+
+/// What happened to one message, from the archive and from the queues of all nodes.
+package struct MessageTrace: ControlMessage {
+    package struct Step: ControlMessage {
+        package enum Stage: String, ControlMessage, CaseIterable { case received, rule, sink, subscriber }
+
+        package var stage: Stage
+        /// Milliseconds since 1970; nil for what is the case at present.
+        package var time: Int64?
+        package var node: String
+        /// A client, a rule or an action; empty if the step concerns all subscribers.
+        package var subject: String
+        package var outcome: String
+        package var detail = ""
+        /// Of a rule's step: the rule set that saw the message.
+        package var generation: Int?
+        /// Of a rule's step: its SQL is another one at present, or it has been removed.
+        package var changed: Bool?
+        /// Of an action's step, like the next three: the rule that made the row.
+        package var rule: String?
+        /// The row's `webhook-id`.
+        package var delivery: String?
+        package var attempts: Int?
+        /// Of the receiver's response.
+        package var status: Int?
+        /// The id of the message that was republished, or that this one was made of.
+        package var message: String?
+    }
+
+    package var id: String
+    package var topic: String?
+    package var steps: [Step] = []
+    /// What was not recorded, and how to record it.
+    package var notes: [String] = []
+    package var missingNodes: [String] = []
+    @OrEmpty package var gaps: [ArchiveGap] = []
+    /// Whether the rules' results are from the archive. Otherwise the active rules were evaluated again.
+    package var recorded: Bool?
+    /// The rules that could not be evaluated for the message; nil if its rules are unknown.
+    package var skippedRules: [String]?
+    /// From one node to the one that was asked.
+    var queues: [QueueState]?
+
+    /// An action that has undelivered rows on a node.
+    struct QueueState: ControlMessage {
+        var action: String
+        /// The rules that have made those rows.
+        var rules: [String] = []
+        /// When the oldest was queued, in milliseconds since 1970; nil if that is not known.
+        var oldest: Int64?
+        /// Why they are not sent.
+        var reason: String?
+    }
+}

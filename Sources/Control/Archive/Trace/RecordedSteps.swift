@@ -1,0 +1,145 @@
+import Dispatcher
+import RowQueue
+
+/// A line of an archive's trace files, as ``TraceRecord`` writes it.
+struct ArchivedRecord: Decodable {
+    struct Step: Decodable {
+        let rule: String
+        let action: String
+        let result: String
+        let ref: String
+        let attempts: Int
+        let status: Int
+        let detail: String
+    }
+
+    let timestamp: Int64
+    let event: String
+    let generation: Int
+    let parent: String
+    let steps: [Step]
+    let node: String
+}
+
+/// Turns a message's records into the steps of its rules and actions. It does no I/O.
+struct RecordedSteps {
+    private typealias Step = MessageTrace.Step
+
+    /// A row is queued this long after its message at most, by the clock of any node.
+    private static let maxQueueDelay: Int64 = 2000
+
+    private(set) var steps: [MessageTrace.Step] = []
+    private(set) var notes: [String] = []
+    /// Nil if the message has no record of its rules.
+    let rules: ArchivedRecord?
+
+    /// - Parameters:
+    ///   - versions: by rule, the version of its SQL at present.
+    ///   - deadLetters: the message's steps for those that are stored at present.
+    init(
+        _ records: [ArchivedRecord], versions: [String: String], queues: [MessageTrace.QueueState],
+        deadLetters: [MessageTrace.Step]
+    ) {
+        rules = records.first { $0.event == "rules" }
+        var outcomes = Self.outcomes(records, deadLetters)
+        let histories = Dictionary(grouping: outcomes, by: \.delivery)
+        for step in rules?.steps ?? [] {
+            guard let rules, let result = TraceResult(rawValue: step.result) else { continue }
+            if result == .omitted {
+                notes.append(
+                    "From the rule \(step.rule) on, only rows that have an outcome are listed: there were too many.")
+            } else if step.action.isEmpty {
+                steps.append(Self.rule(step, of: rules, version: versions[step.rule]))
+            } else if result != .queued {
+                steps.append(Self.action(step, of: rules))
+            } else if histories[step.ref] == nil {
+                steps.append(Self.pending(Self.action(step, of: rules), queues))
+            }
+        }
+        if let rules, notes.isEmpty {
+            // Only a replay of the archived message makes rows that its rules have not queued.
+            let queued = Set(rules.steps.map(\.ref))
+            for (index, step) in outcomes.enumerated() where step.delivery.map(queued.contains) == false {
+                outcomes[index].detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of the archive"
+            }
+        }
+        steps += outcomes
+        for delivery in histories.keys.compactMap(\.self).sorted() {
+            let replays = histories[delivery, default: []].filter { $0.outcome == TraceResult.replayed.rawValue }
+            // The row was queued once more than it was replayed, and each time has one final outcome.
+            guard let last = replays.last, histories[delivery, default: []].count <= 2 * replays.count else { continue }
+            steps.append(Self.pending(last, queues))
+        }
+    }
+
+    /// Whether an action has taken a row of the message.
+    var isForwarded: Bool {
+        rules?.steps.contains { [.queued, .republished].contains(TraceResult(rawValue: $0.result)) } ?? false
+    }
+
+    private static func rule(_ recorded: ArchivedRecord.Step, of record: ArchivedRecord, version: String?) -> Step {
+        let change = version == nil ? "removed since" : version != recorded.ref ? "its SQL has changed since" : ""
+        let detail = [recorded.detail, "generation \(record.generation)", change].filter { !$0.isEmpty }
+        return Step(
+            stage: .rule, time: record.timestamp, node: record.node, subject: recorded.rule, outcome: recorded.result,
+            detail: detail.joined(separator: ", "), generation: record.generation, changed: !change.isEmpty)
+    }
+
+    private static func action(_ recorded: ArchivedRecord.Step, of record: ArchivedRecord) -> Step {
+        var step = Step(
+            stage: .sink, time: record.timestamp, node: record.node, subject: recorded.action, outcome: recorded.result,
+            rule: recorded.rule)
+        if recorded.result == TraceResult.republished.rawValue {
+            step.detail = "to \(recorded.detail) as \(recorded.ref)"
+            step.message = recorded.ref
+            return step
+        }
+        step.delivery = recorded.ref.isEmpty ? nil : recorded.ref
+        step.attempts = recorded.attempts > 0 ? recorded.attempts : nil
+        step.status = recorded.status > 0 ? recorded.status : nil
+        let parts = [step.attempts.map { "attempt \($0)" }, step.status.map { "HTTP \($0)" }].compactMap(\.self)
+        step.detail = (parts + (recorded.detail.isEmpty || parts.contains(recorded.detail) ? [] : [recorded.detail]))
+            .joined(separator: ", ")
+        return step
+    }
+
+    /// In the order of their times. Two archives, or a retried write, may have the same.
+    private static func outcomes(_ records: [ArchivedRecord], _ deadLetters: [Step]) -> [Step] {
+        var seen: Set<[String]> = []
+        var steps = records.filter { $0.event == "outcome" }.flatMap { record in
+            record.steps.map { action($0, of: record) }
+        }
+        // A replayed row may be delivered within the millisecond, before its replay is recorded.
+        .sorted { ($0.time ?? 0, isFinal($0) ? 1 : 0) < ($1.time ?? 0, isFinal($1) ? 1 : 0) }
+        .filter { seen.insert(["\($0.time ?? 0)", $0.delivery ?? "", $0.subject, $0.outcome]).inserted }
+        // Replicated dead letters are on every core.
+        for letter in deadLetters where seen.insert([letter.delivery ?? letter.node, letter.detail]).inserted {
+            let index = steps.lastIndex { $0.delivery == letter.delivery }
+            guard let index, steps[index].outcome == letter.outcome,
+                let number = letter.detail.firstRange(of: ", number ")
+            else {
+                steps.append(letter)
+                continue
+            }
+            steps[index].detail += letter.detail[number.lowerBound...]
+        }
+        return steps
+    }
+
+    /// Whether it is neither a replay nor the removal of an action, which is recorded with the replay.
+    private static func isFinal(_ step: Step) -> Bool {
+        step.outcome != TraceResult.replayed.rawValue && step.detail != DeadLetter.removedCause
+    }
+
+    /// A row without an outcome is queued if its action still has rows of that age.
+    /// - Parameter queued: the step that has queued it.
+    private static func pending(_ queued: Step, _ queues: [MessageTrace.QueueState]) -> Step {
+        let old = queues.filter { $0.oldest ?? .min <= (queued.time ?? 0) + maxQueueDelay }
+        // An edit may have given the action another id.
+        let queue = old.first { $0.action == queued.subject } ?? old.first { $0.rules.contains(queued.rule ?? "") }
+        let unknown = "it was queued, and no outcome is recorded"
+        return Step(
+            stage: .sink, node: queued.node, subject: queued.subject, outcome: queue == nil ? "not recorded" : "queued",
+            detail: queue.map { $0.reason ?? "" } ?? unknown, rule: queued.rule, delivery: queued.delivery)
+    }
+}

@@ -1,0 +1,101 @@
+package import Buffers
+package import RowQueue
+import RuleEngine
+
+/// What a rule or an action did with a message. The raw values are stored in archives.
+package enum TraceResult: String, Sendable {
+    case passed
+    case noResult = "selected nothing"
+    /// By `sample`, `on_change`, `suppress` or `throttle`.
+    case heldBack = "held back"
+    case failed
+    /// The action's `when` did not hold, or the action is disabled.
+    case skipped
+    case queued
+    case republished
+    case delivered
+    case deadLetter = "dead letter"
+    /// From the dead letters, so the row is queued again.
+    case replayed
+    case dropped
+    /// Stands for steps beyond a record's limit.
+    case omitted
+}
+
+/// Writes the lines of an archive's trace files. All have the same keys and types and no null, like the rows. It does not
+/// allocate. [ADR-0038]
+package enum TraceRecord {
+    /// Appends one step to a record's list.
+    /// - Parameter reference: appends hexadecimal digits: of a rule's SQL, a row's delivery or a republished message.
+    package static func appendStep(
+        rule: String, action: String = "", _ result: TraceResult, attempts: Int = 0, status: Int = 0, detail: Bytes,
+        to steps: OutputBuffer, reference: (OutputBuffer) -> Void = { _ in }
+    ) {
+        func append(_ key: StaticString, _ text: String) {
+            var text = text
+            steps.append(key)
+            text.withUTF8 { JSON.appendString(Bytes($0), to: steps) }
+        }
+        if !steps.isEmpty { steps.append(UInt8(ascii: ",")) }
+        append(#"{"rule":"#, rule)
+        append(#","action":"#, action)
+        append(#","result":"#, result.rawValue)
+        steps.append(#","ref":""# as StaticString)
+        reference(steps)
+        steps.append(#"","attempts":"# as StaticString)
+        steps.append(decimal: attempts)
+        steps.append(#","status":"# as StaticString)
+        steps.append(decimal: status)
+        steps.append(#","detail":"# as StaticString)
+        JSON.appendString(detail, to: steps)
+        steps.append(UInt8(ascii: "}"))
+    }
+
+    /// - Parameters:
+    ///   - generation: of the rules that have seen the message; nil for the outcome of a row.
+    ///   - parent: the message that a rule has made this one of.
+    package static func append(
+        _ id: SourceMessageID, at milliseconds: Int64, generation: Int?, parent: SourceMessageID = .none, steps: Bytes,
+        to output: OutputBuffer
+    ) {
+        output.append(#"{"timestamp":"# as StaticString)
+        output.append(decimal: Int(milliseconds))
+        output.append(#","id":""# as StaticString)
+        id.append(to: output)
+        output.append((generation == nil ? #"","event":"outcome""# : #"","event":"rules""#) as StaticString)
+        output.append(#","generation":"# as StaticString)
+        output.append(decimal: generation ?? 0)
+        output.append(#","parent":""# as StaticString)
+        if parent != .none { parent.append(to: output) }
+        output.append(#"","steps":["# as StaticString)
+        output.append(steps)
+        output.append("]}\n" as StaticString)
+    }
+}
+
+/// The final outcome of a row whose message is archived.
+struct TracedOutcome: Sendable {
+    let trace: RowTrace
+    let delivery: DeliveryID
+    let use: Int
+    let result: TraceResult
+    var attempts = 0
+    var status: Int?
+    /// Holds no secret and no payload.
+    var detail = ""
+    /// The message that `dead_letter: {republish: …}` has made of the row.
+    var child: SourceMessageID?
+
+    /// Nil if the row's message is not archived.
+    @inline(__always)
+    init?(_ frame: RowFrame, use: Int? = nil, _ result: TraceResult, _ detail: String = "") {
+        guard let trace = frame.trace else { return nil }
+        self.trace = trace
+        delivery = frame.id
+        self.use = use ?? frame.use
+        self.result = result
+        self.detail = detail
+    }
+
+    static let queueFull = "queue_full"
+}

@@ -1,0 +1,55 @@
+import Archive
+import Foundation
+import HTTPClient
+
+/// A bucket in memory. A crash may come before an object is stored, or before the answer arrives.
+final class MemoryBucket: ObjectStorage {
+    private(set) var objects: [String: (bytes: [UInt8], sha256: String)] = [:]
+    private(set) var fetchedBytes = 0
+    private(set) var reads = 0
+
+    static func target(prefix: String = "p/") throws -> UploadTarget {
+        let url = "http://127.0.0.1:9/bucket"
+        return UploadTarget(
+            endpoint: HTTPEndpoint(try HTTPAddress(url)), url: url, bucket: "bucket", prefix: prefix,
+            signing: .init(region: "r", service: "s3", keyID: "id", secret: "secret"))
+    }
+
+    func create(_ key: String, from descriptor: Int32, size: Int, sha256: String) throws(ArchiveError) -> String? {
+        guard CrashPoint.isReached?() != true else { throw ArchiveError("crashed before the request") }
+        var bytes = [UInt8](repeating: 0, count: size)
+        guard pread(descriptor, &bytes, size, 0) == size else { throw ArchiveError("the file is short") }
+        objects[key] = objects[key] ?? (bytes, sha256)
+        guard CrashPoint.isReached?() != true else { throw ArchiveError("crashed before the answer") }
+        return objects[key]?.sha256
+    }
+
+    func read(_ key: String, _ range: Range<Int>) throws(ArchiveError) -> [UInt8] {
+        guard let bytes = objects[key]?.bytes else { throw ArchiveError("no such key", code: ENOENT) }
+        fetchedBytes += range.count
+        reads += 1
+        return Array(bytes[range])
+    }
+
+    /// The first page is empty, as it is in a bucket that begins with many delete markers.
+    func list(prefix: String, after key: String, token: String?) -> (objects: [(key: String, size: Int)], next: String?)
+    {
+        guard let token else { return ([], key) }
+        let found = objects.filter { $0.key.hasPrefix(prefix) && $0.key > token }.sorted { $0.key < $1.key }
+        return (found.prefix(3).map { ($0.key, $0.value.bytes.count) }, found.count > 3 ? found[2].key : nil)
+    }
+
+    /// A search of the node's files and the objects.
+    func search(_ archive: SampleArchive, _ filter: ArchiveFilter = ArchiveFilter(), budget: Duration = .seconds(60))
+        throws
+        -> ArchiveSearch
+    {
+        let target = try Self.target()
+        let objects = try ObjectListings().files(of: "flow", in: target, for: filter, token: 0) { self }
+        let plan = QueryPlan(reports: [try archive.report()], objects: objects, reader: archive.node)
+        let sources = SearchSources(
+            archive.store, scope: plan.scopes[archive.node] ?? SearchScope(), targets: ["flow": target],
+            connect: { _ in self })
+        return ArchiveSearch(sources, filter, budget: budget)
+    }
+}
