@@ -254,8 +254,21 @@ interface ArchivePage {
     damage: string[];
     warnings: string[];
     missing_nodes: string[];
+    gaps: ArchiveGap[];
+    since?: number;
+    until?: number;
     statistics: { files?: number; files_done?: number };
   };
+}
+interface ArchiveGap {
+  node: string;
+  cause: "no_copy" | "not_handed_over";
+  since: number;
+  until?: number;
+}
+interface ArchiveStats {
+  data: { timestamp: number; messages: number; bytes: number }[];
+  meta: ArchivePage["meta"];
 }
 interface LiveMessage {
   id: string;
@@ -269,6 +282,8 @@ interface Job {
   state: string;
   replayed: number;
   skipped: number;
+  dropped?: number;
+  redacted?: number;
   error?: string;
 }
 interface TraceStep {
@@ -278,8 +293,13 @@ interface TraceStep {
   subject: string;
   outcome: string;
   detail: string;
+  generation?: number;
+  changed?: boolean;
+  message?: string;
 }
 interface Trace {
+  recorded?: boolean;
+  gaps: ArchiveGap[];
   id: string;
   topic?: string;
   steps: TraceStep[];

@@ -1,6 +1,7 @@
 // What the screens that read the archive share.
 
 import { post } from "../core/api.js";
+import { timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { saveObstacle, status } from "../core/status.js";
 import { button } from "./form.js";
@@ -17,6 +18,8 @@ export async function* searchArchive(filter, limit, signal) {
   /** @type {ArchiveRow[]} */
   const rows = [];
   let { cursor } = filter;
+  /** @type {ArchivePage["meta"] | undefined} */
+  let meta;
   do {
     /** @type {ArchivePage} */
     const page = await post(
@@ -26,13 +29,47 @@ export async function* searchArchive(filter, limit, signal) {
     );
     rows.push(...page.data);
     cursor = page.meta.cursor;
-    yield { rows, meta: page.meta };
+    meta = withEarlierProblems(page.meta, meta);
+    yield { rows, meta };
   } while (cursor && rows.length < limit);
 }
 
+/**
+ * @param {ArchivePage["meta"]} meta
+ * @param {ArchivePage["meta"] | undefined} earlier
+ */
+function withEarlierProblems(meta, earlier) {
+  if (!earlier) return meta;
+  const both = (/** @type {"missing_nodes" | "damage" | "warnings"} */ key) => [...new Set([...earlier[key], ...meta[key]])];
+  const isNew = (/** @type {ArchiveGap} */ gap) => !earlier.gaps.some((old) => old.node === gap.node && old.cause === gap.cause);
+  const gaps = [...earlier.gaps, ...meta.gaps.filter(isNew)];
+  return { ...meta, gaps, missing_nodes: both("missing_nodes"), damage: both("damage"), warnings: both("warnings") };
+}
+
+/** @param {ArchiveGap} gap */
+function gapText({ node, cause, since, until }) {
+  const values = { node, since: timestamp(since).slice(0, 19), until: timestamp(until ?? since).slice(0, 19) };
+  if (cause === "no_copy") return t("Rows of {node} from {since} to {until} are missing: no running node has them.", values);
+  return until
+    ? t("{node} is gone. Any rows that it had from {since} to {until} are lost.", values)
+    : t("{node} did not answer. Its rows since {since} may be missing.", values);
+}
+
+/**
+ * The nodes and the periods that an answer lacks.
+ * @param {string[]} missing
+ * @param {ArchiveGap[]} gaps
+ */
+export function absences(missing, gaps) {
+  return [
+    missingNodes(missing.filter((node) => !gaps.some((gap) => gap.node === node))),
+    gaps.map((gap) => notice("warning", gapText(gap))),
+  ];
+}
+
 /** @param {ArchivePage["meta"]} meta */
-export function searchWarnings({ missing_nodes: missing, damage, warnings }) {
-  return [missingNodes(missing), [...damage, ...warnings].map((text) => notice("warning", text))];
+export function searchWarnings({ missing_nodes: missing, gaps, damage, warnings }) {
+  return [absences(missing, gaps), [...damage, ...warnings].map((text) => notice("warning", text))];
 }
 
 export function createArchivePrompt() {
@@ -50,7 +87,7 @@ export function createArchivePrompt() {
     "messages",
     t("Messages are not archived"),
     t(
-      "An archive records every message, connection and drop from its creation. It keeps 7 days, and at most 10 GB on each node.",
+      "An archive records every message, connection and drop from its creation. It keeps 7 days, and at most 10 GB of each node's rows.",
     ),
     obstacle || button(t("Create an archive"), create, { class: "primary" }),
   );

@@ -1,4 +1,4 @@
-// Charts in inline SVG. A chart covers the last hour; a gap in the samples is a gap in its line.
+// Charts in inline SVG. A line chart covers the last hour; a gap in the samples is a gap in its line.
 
 import { h, patch, svg } from "../core/dom.js";
 import { number, timestamp } from "../core/format.js";
@@ -122,6 +122,47 @@ export function lineChart(label) {
       draw();
     },
   };
+}
+
+/**
+ * Counts by period, with axes.
+ * @param {string} label
+ * @param {{ time: number, count: number }[]} bars by time; a period without one has nothing
+ * @param {{ since: number, until: number, step: number }} period
+ * @param {(since: number, until: number) => void} select is given the period of the bar that was clicked
+ */
+export function barChart(label, bars, { since, until, step }, select) {
+  const start = Math.min(since, bars[0].time);
+  const length = Math.max(until, bars[bars.length - 1].time + step) - start;
+  const top = axisTop(Math.max(...bars.map(({ count }) => count)));
+  const halves = [0, 0.5, 1];
+  const [from, to] = length > 86400000 ? [5, 16] : length > 300000 ? [11, 16] : [11, 19];
+  const shapes = bars.map(({ time, count }) => {
+    // Even one row among millions stays visible.
+    const height = Math.max(15, (count / top) * SIZE);
+    const place = { x: ((time - start) / length) * SIZE, y: SIZE - height, width: (step / length) * SIZE * 0.9, height };
+    const bar = svg("rect", place, svg("title", {}, `${timestamp(time).slice(0, 19)} · ${number(count)}`));
+    bar.onclick = () => select(time, time + step);
+    return bar;
+  });
+  const grid = svg("path", { class: "grid", d: halves.map((part) => `M0 ${part * SIZE}H${SIZE}`).join("") });
+  const total = number(bars.reduce((sum, { count }) => sum + count, 0));
+  return h(
+    "div",
+    { class: "chart bars" },
+    h("div", { class: "legend" }, h("span", { class: "first" }, h("i"), label, h("strong", {}, total))),
+    h(
+      "div",
+      { class: "scale" },
+      halves.map((part) => h("span", {}, number(top * (1 - part)))),
+    ),
+    h("div", { class: "plot", role: "img", "aria-label": label }, svg("svg", STRETCHED, grid, shapes)),
+    h(
+      "div",
+      { class: "times" },
+      halves.map((part) => h("span", {}, timestamp(start + length * part).slice(from, to))),
+    ),
+  );
 }
 
 /**

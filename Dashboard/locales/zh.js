@@ -9,14 +9,35 @@ export default {
     "会话已结束的客户端不在列表中，但仍可查看其时间线。",
   "A full buffer is pausing publishers": "缓冲区已满，发布者被暂停",
   "A replay takes a time range. Switch Live off first.": "重放需要时间范围。请先关闭实时模式。",
+  "An archive records every message, connection and drop from its creation. It keeps 7 days, and at most 10 GB of each node's rows.":
+    "消息归档会记录此后的每条消息、连接和丢弃事件。保留 7 天，每个节点的记录最多 10 GB。",
   "Answering: {counts}.": "有响应：{counts}。",
+  "Archive files cannot be uploaded": "归档文件无法上传",
+  "Archive files lack copies": "归档文件的副本不足",
+  "Generation {n}": "第 {n} 代规则",
+  "Held back": "已抑制",
+  "No outcome is recorded, and it is not queued.": "没有记录到结果，也不在队列中。",
+  "No rule matched its topic.": "没有规则命中其主题。",
+  "No rule passed it to an action.": "没有规则将它发往动作。",
+  "No subscribers": "无订阅者",
   "Not all nodes answered.": "部分节点未响应。",
+  "Not all rows could be counted for the chart.": "图表未能统计全部记录。",
   "Not all rules could be evaluated for it.": "部分规则无法对该消息求值。",
   "Only published messages can be replayed. Change the event filter first.":
     "只能重放已发布的消息。请先更改事件筛选条件。",
+  "Parts of {n} of them were removed when they were archived.": "其中 {n} 条在归档时已被脱敏，部分内容缺失。",
   "Purged {n} dead letter.|Purged {n} dead letters.": "已清除 {n} 条死信。",
+  Republished: "已重发布",
+  "Republished from": "重发布自",
+  "Rows of {node} from {since} to {until} are missing: no running node has them.":
+    "缺少 {node} 从 {since} 到 {until} 的记录：运行中的节点都没有这些记录。",
+  "Rows over time": "记录数随时间的分布",
+  Skipped: "已跳过",
   "Someone else has changed this webhook. Note your changes, then reload the page.":
     "其他人已修改此 Webhook。请记下你的修改，然后重新加载页面。",
+  "Subscribers with full queues dropped {n} of them.": "队列已满的订阅者丢弃了其中 {n} 条。",
+  "The chart could not be loaded.": "无法加载图表。",
+  "The rules forwarded it.": "已由规则转发。",
   "Too few of the remaining core nodes are answering for a quorum.": "其余有响应的核心节点不足以形成多数派。",
   "a newer session replaced this one": "会话被更新的会话取代",
   "A node cannot run some rules": "有节点无法运行部分规则",
@@ -42,8 +63,6 @@ export default {
   Alarms: "告警",
   "All messages": "所有消息",
   "All nodes are running": "所有节点运行正常",
-  "An archive records every message, connection and drop from its creation. It keeps 7 days, and at most 10 GB on each node.":
-    "消息归档会记录此后的每条消息、连接和丢弃事件。保留 7 天，每个节点最多 10 GB。",
   "An authenticator is unavailable": "认证器不可用",
   "An authorization source is unavailable": "授权数据源不可用",
   "An SQL condition, as after WHERE.": "SQL 条件，写法与 WHERE 之后相同。",
@@ -172,7 +191,6 @@ export default {
   Input: "输入",
   Inspect: "查看",
   "invalid client id": "客户端 ID 无效",
-  "It is no dead letter, and not among the sink's latest requests.": "它不是死信，也不在该 Sink 最近的请求中。",
   "It may be a topic, or text in a message.": "它可能是主题，或消息中的文本。",
   "It stops on all nodes. History can bring it back.": "它将在所有节点上停止。可通过历史版本恢复。",
   "Its clients move to the other nodes. It accepts no clients until you end the drain.":
@@ -227,8 +245,6 @@ export default {
   Next: "下一页",
   "Next live message": "下一条实时消息",
   No: "否",
-  "No active rule matches its topic.": "没有已启用的规则命中其主题。",
-  "No active rule passes it to a sink.": "没有已启用的规则将它发往 Sink。",
   "No administrator exists yet. Open the link that the node printed when it started, or run:":
     "还没有管理员。请打开节点启动时打印的链接，或运行：",
   "No archive recorded it, or its retention has ended.": "消息归档未记录它，或已超过保留期限。",
@@ -320,6 +336,7 @@ export default {
   "Replay messages": "重放消息",
   "Replay this one": "重放此条",
   "Replay to": "重放到",
+  "Replayed": "已重放",
   "Replayed {n} message.|Replayed {n} messages.": "已重放 {n} 条消息。",
   Replicant: "复制节点",
   "Replication lag": "复制滞后",
@@ -378,6 +395,7 @@ export default {
   "Some stay dead letters: {reason}": "部分仍为死信：{reason}",
   "Someone else has changed this rule. Copy your SQL, then reload the page.":
     "此规则已被他人修改。请先复制你的 SQL，再刷新页面。",
+  "SQL changed since": "SQL 此后已修改",
   "SQL condition": "SQL 条件",
   "Start it again. If it is lost for good, remove it in the node table and add another.|Start them again. If one is lost for good, remove it in the node table and add another.":
     "请重新启动宕机的节点。如果它已永久丢失，请在节点列表中将其移除，并添加新节点。",
@@ -397,6 +415,7 @@ export default {
   "taken over by another connection": "被另一个连接接管",
   "taken over from {address}": "被来自 {address} 的连接接管",
   Text: "文本",
+  "The action's buffer was full.": "该动作的缓冲区已满。",
   "The archive's disk is low": "消息归档的磁盘空间不足",
   "The body is truncated: the log keeps only its beginning.": "请求体已截断：日志只保留开头部分。",
   "The browser refused to copy. Select the text and copy it.": "浏览器拒绝了复制操作，请选中文本后手动复制。",
@@ -410,6 +429,7 @@ export default {
   "the connection closed without a DISCONNECT": "连接关闭，未收到 DISCONNECT",
   "The core nodes have no leader.": "核心节点尚未选出 Leader。",
   "The data cannot be loaded": "无法加载数据",
+  "The dead letter was purged.": "该死信已被清除。",
   "The disk has failed": "磁盘故障",
   "The disk is full": "磁盘已满",
   "The largest {shown} of {count} groups": "最大的 {shown} 组，共 {count} 组",
@@ -523,10 +543,13 @@ export default {
   "{nodes} did not answer, so this is incomplete.": "{nodes} 未响应，因此结果不完整。",
   "{nodes} is down|{nodes} are down": "{nodes} 已宕机",
   "{nodes} is not answering|{nodes} are not answering": "{nodes} 未响应",
+  "{node} did not answer. Its rows since {since} may be missing.": "{node} 未响应。它自 {since} 起的记录可能缺失。",
   "{node} got no answer from {host}. Check the address, and that the broker's host can reach it.":
     "{node} 未收到 {host} 的响应。请检查地址，并确认 Broker 所在主机可以访问它。",
   "{node} got no answer from {host}. This address means the broker's own host.":
     "{node} 未收到 {host} 的响应。此地址指的是 Broker 自己所在的主机。",
+  "{node} is gone. Any rows that it had from {since} to {until} are lost.":
+    "{node} 已不在集群中。它从 {since} 到 {until} 的记录（如有）已丢失。",
   "{n} alarm|{n} alarms": "{n} 条告警",
   "{n} left": "剩余 {n}",
   "{n} message gives other rows than with the saved rule.|{n} messages give other rows than with the saved rule.":

@@ -6,11 +6,12 @@ import { timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { outcome, reason } from "../core/vocabulary.js";
+import { absences } from "../components/archive.js";
 import { payloadViewer } from "../components/code.js";
 import { button } from "../components/form.js";
 import { card, padded, pageHeader, properties } from "../components/layout.js";
-import { clientLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
-import { badge, emptyState, liveRegion, loadingState, missingNodes, notice } from "../components/states.js";
+import { clientLink, messageLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
+import { badge, emptyState, liveRegion, loadingState, notice } from "../components/states.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
 
 const MAX_STEPS = 100;
@@ -26,10 +27,19 @@ const NOTES = {
 };
 
 /** @param {TraceStep} step */
-function detail({ stage, outcome: code, detail: text }) {
+function detail({ stage, outcome: code, detail: text, generation, changed, message }) {
+  if (code === "dropped" && stage === "sink" && text === "queue_full") return t("The action's buffer was full.");
+  if (code === "dropped" && stage === "sink" && text === "purged") return t("The dead letter was purged.");
   if (code === "dropped") return reason(text);
-  if (code === "not recorded") return t("It is no dead letter, and not among the sink's latest requests.");
-  if (code === "selected nothing") return "";
+  if (code === "not recorded") return t("No outcome is recorded, and it is not queued.");
+  if (code === "none") return t("The rules forwarded it.");
+  if (code === "republished") return [topicLink(text.slice(3, text.lastIndexOf(" as "))), " ", messageLink(message ?? "")];
+  if (stage === "received" && message) return [t("Republished from"), " ", messageLink(message)];
+  if (stage === "rule") {
+    const cause = code === "failed" || code === "held back" ? text.split(/[,;]/)[0] : "";
+    const version = generation === undefined ? "" : t("Generation {n}", { n: generation });
+    return [cause, version, changed && t("SQL changed since")].filter(Boolean).join(" · ");
+  }
   if (text === "the client is offline") return t("the client is offline");
   const [, attempt, result] = (stage === "sink" && /^attempt (\d+), (.*)/s.exec(text)) || [];
   return attempt
@@ -48,7 +58,7 @@ function stepView(step) {
       "div",
       { class: "row" },
       badge(step.detail === "no_subscribers" ? "warning" : tone, text),
-      step.subject && link(step.subject),
+      step.subject && step.subject !== "republish" && link(step.subject),
       h("span", {}, detail(step)),
     ),
     h("small", { class: "muted" }, step.time && [timeLabel(step.time), " · "], step.node),
@@ -67,7 +77,7 @@ function notRecorded(howToRecord) {
 }
 
 /** @param {Trace} trace */
-function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped }) {
+function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, recorded }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
   const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
@@ -86,14 +96,15 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
     [
       "rule",
       t("Rules"),
-      none("rule", t("No active rule matches its topic.")) ||
-        h(
-          "small",
-          { class: "muted" },
-          t("Rule results are not recorded. These come from evaluating the active rules again."),
-        ),
+      none("rule", t("No rule matched its topic.")) ||
+        (!recorded &&
+          h(
+            "small",
+            { class: "muted" },
+            t("Rule results are not recorded. These come from evaluating the active rules again."),
+          )),
     ],
-    ["sink", t("Sinks"), none("sink", t("No active rule passes it to a sink."))],
+    ["sink", t("Sinks"), none("sink", t("No rule passed it to an action."))],
     [
       "subscriber",
       t("Subscribers"),
@@ -103,7 +114,7 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
     ],
   ];
   return [
-    missingNodes(missing),
+    absences(missing, gaps),
     h(
       "ol",
       { class: "timeline" },

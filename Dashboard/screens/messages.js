@@ -12,6 +12,7 @@ import { card, pageHeader } from "../components/layout.js";
 import { exportRows } from "../components/progress.js";
 import { emptyState, errorState, loadingState } from "../components/states.js";
 import { archiveQuery, filterForm } from "./messages/filters.js";
+import { histogram } from "./messages/histogram.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
 import { messageTable } from "./messages/rows.js";
 
@@ -122,12 +123,22 @@ function results(page) {
 /** @param {Page} page */
 function searchScreen(page) {
   const list = results(page);
+  const filters = h("div");
+  const chart = histogram(page.signal, (since, until) => {
+    setQuery(page, { range: "custom", since: new Date(since).toISOString(), until: new Date(until).toISOString() });
+    replace(filters, filterForm(page, start));
+    start();
+  });
+  function start() {
+    void list.start();
+    void chart.show(page.query.has("live") ? null : archiveQuery(page.query));
+  }
   const live = button(
     null,
     () => {
       setQuery(page, { live: page.query.has("live") ? null : "on" });
       live.setAttribute("aria-checked", String(page.query.has("live")));
-      list.start();
+      start();
     },
     { class: "switch", role: "switch", "aria-checked": String(page.query.has("live")) },
   );
@@ -139,7 +150,8 @@ function searchScreen(page) {
     if (page.query.has("live")) throw new Error(t("A replay takes a time range. Switch Live off first."));
     confirmArchiveReplay(archiveQuery(page.query));
   };
-  list.start();
+  replace(filters, filterForm(page, start));
+  start();
   return [
     pageHeader(t("Messages"), {
       actions: [
@@ -148,12 +160,7 @@ function searchScreen(page) {
         session.isAdministrator && button(t("Replay"), replay),
       ],
     }),
-    card(
-      "",
-      null,
-      filterForm(page, () => void list.start()),
-      list.element,
-    ),
+    card("", null, filters, chart.element, list.element),
   ];
 }
 

@@ -40,6 +40,19 @@ def test_search_export_and_replay(nodes, tab):
         assert sorted(message.payload.decode() for message in subscriber.receive(3)) == wanted
 
 
+def test_the_histogram_counts_the_searched_rows_and_narrows_the_period(nodes, tab):
+    topic = unique("counted")
+    publish(nodes[1], topic, ["x"] * 7)
+    archived(nodes[0].api, topic, 7)
+    tab.go("messages", topic=topic, event="message.publish")
+    chart = tab.main.locator(".histogram")
+    expect(chart.locator(".legend")).to_have_text("Rows over time7")
+    chart.locator("rect").first.click()
+    expect(tab.field("Time range")).to_have_value("custom")
+    expect(tab.rows.first).to_contain_text(topic)
+    expect(chart.locator(".legend strong")).to_have_text(str(tab.rows.count()))
+
+
 def test_live_rows_wait_during_a_pause_and_are_bounded(nodes, tab):
     topic = unique("live")
     tab.go("messages", topic=topic, event="message.publish")

@@ -29,17 +29,24 @@ async function runJob(replay, report, signal) {
   return job;
 }
 
+/** @param {number} count */
+function redactionWarning(count) {
+  return count > 0 && notice("warning", t("Parts of {n} of them were removed when they were archived.", { n: count }));
+}
+
 /**
  * @param {Record<string, unknown>} replay
- * @param {number} total
+ * @param {Job} dryRun
  */
-function confirmCount(replay, total) {
+function confirmCount(replay, { replayed: total, redacted: counted = 0 }) {
   const run = () =>
     withProgress(t("Replay messages"), total, async (report, signal) => {
-      const { replayed, skipped } = await runJob({ ...replay, limit: total }, report, signal);
+      const { replayed, skipped, dropped = 0, redacted = 0 } = await runJob({ ...replay, limit: total }, report, signal);
       return [
         notice("good", t("Replayed {n} message.|Replayed {n} messages.", { n: replayed })),
         skipped > 0 && notice("warning", t("{n} skipped", { n: skipped })),
+        dropped > 0 && notice("warning", t("Subscribers with full queues dropped {n} of them.", { n: dropped })),
+        redactionWarning(redacted),
       ];
     });
   confirm({
@@ -48,6 +55,7 @@ function confirmCount(replay, total) {
     action: () => void run(),
     content: [
       h("p", {}, t("{n} message will be replayed.|{n} messages will be replayed.", { n: total })),
+      redactionWarning(counted),
       "to_topic" in replay &&
         notice("warning", t("Every subscriber receives them, including those that already have them.")),
     ],
@@ -93,10 +101,10 @@ export function confirmArchiveReplay({ events = [], ...filter }) {
     ],
     async action() {
       const replay = { query, [kind.value]: target.value.trim() };
-      const { replayed } = await runJob({ ...replay, dry_run: true }, () => {}, dialog.signal);
+      const dryRun = await runJob({ ...replay, dry_run: true }, () => {}, dialog.signal);
       if (dialog.signal.aborted) return;
-      if (!replayed) throw new Error(t("No archived message matches"));
-      confirmCount({ ...replay, rate: Number(rate.value) }, replayed);
+      if (!dryRun.replayed) throw new Error(t("No archived message matches"));
+      confirmCount({ ...replay, rate: Number(rate.value) }, dryRun);
     },
   });
 }
