@@ -175,7 +175,7 @@ def test_csv_keeps_formulas_as_text(sluice, client):
 
 
 def test_nodes_merge_by_time_and_a_node_that_is_down_is_named(cluster, client, tmp_path):
-    nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING, rules=archives(flow={"events": False}))
+    nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING, rules=archives(flow={"events": False, "copies": 1}))
     publishers, chance = [client(node) for node in nodes], random.Random(3)
     client(nodes[0]).subscribe("t")
     origins = [chance.randrange(3) for _ in range(60)]

@@ -5,7 +5,7 @@ import re
 import signal
 
 from support.api import serve
-from support.archive import BINARY, GBK, PUBLISHED, archives, background, command, parse, query
+from support.archive import BINARY, GBK, PUBLISHED, archives, background, command, parse, query, steps, trace
 from support.cluster import KEEPING, cores, name
 from support.rule_texts import republish_rule, webhook_rule
 from support.waiting import HANG_TIMEOUT, wait_for
@@ -17,14 +17,6 @@ USER_PROPERTY = 0x26
 
 def replay(broker, *arguments: str, check=True):
     return command(broker, "archive", "replay", *arguments, check=check)
-
-
-def trace(broker, identifier: str) -> dict:
-    return json.loads(command(broker, "trace", "message", identifier, "--json").stdout)
-
-
-def steps(story: dict) -> set[tuple[str, str, str]]:
-    return {(step["stage"], step["subject"], step["outcome"]) for step in story["steps"]}
 
 
 def test_replay_to_a_topic_keeps_the_messages(sluice, client):

@@ -80,6 +80,14 @@ def query(source, *arguments: str) -> list[dict]:
     return parse(command(source, "archive", "query", *arguments).stdout)
 
 
+def trace(broker, identifier: str) -> dict:
+    return json.loads(command(broker, "trace", "message", identifier, "--json").stdout)
+
+
+def steps(story: dict) -> set[tuple[str, str, str]]:
+    return {(step["stage"], step["subject"], step["outcome"]) for step in story["steps"]}
+
+
 @contextlib.contextmanager
 def background(broker, *arguments: str):
     """Gives the command's process and a list that receives its lines; the list is complete after the block."""
