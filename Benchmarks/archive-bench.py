@@ -9,6 +9,7 @@ Exit code: 0 also when a target is missed; 1 when a measurement failed or the tw
 
 import argparse
 import contextlib
+import datetime
 import json
 import os
 import random
@@ -29,10 +30,11 @@ import duckdb
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "Tests/Integration"))
 from support.api import brokers  # noqa: E402
-from support.archive import COLUMNS, archives, finished_files, folder  # noqa: E402
+from support.archive import COLUMNS, archives, finished_files, folder, query  # noqa: E402
 from support.broker import binary, clean_environment  # noqa: E402
 from support.mqtt import Client  # noqa: E402
-from support.waiting import HANG_TIMEOUT  # noqa: E402
+from support.s3 import ENVIRONMENT, SmallS3, uploading  # noqa: E402
+from support.waiting import HANG_TIMEOUT, wait_for  # noqa: E402
 
 # A source address has about 28,000 ephemeral ports, and they get slow to find as they run out.
 CLIENTS_PER_ADDRESS = 5000
@@ -91,8 +93,9 @@ def publish(messages: int, clients: int, copy_to: Path | None) -> float:
     return used
 
 
-def run_sluice(directory: Path, options: list[str]) -> Run:
-    words = [binary(), "archive", "query", "--dir", str(directory), *options]
+def run_sluice(directory: Path, options: list[str], command: str = "query") -> Run:
+    """The result's `ids` are the lines, unless they are whole rows."""
+    words = [binary(), "archive", command, "--dir", str(directory), *options]
     before, peak = resource.getrusage(resource.RUSAGE_CHILDREN), 0
     with tempfile.TemporaryFile() as output:
         with subprocess.Popen(words, stdout=output, stderr=subprocess.PIPE, env=clean_environment()) as process:
@@ -105,17 +108,19 @@ def run_sluice(directory: Path, options: list[str]) -> Run:
                 sys.exit(f"{options} failed: {process.communicate()[1].decode()}")
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
         output.seek(0)
-        ids = sorted(json.loads(line)["id"] for line in output)
+        ids = sorted(json.loads(line)["id"] if line.startswith(b'{"timestamp":') else line.decode() for line in output)
     return Run(after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, ids, peak)
 
 
-def run_duckdb(directory: Path, condition: str) -> Run:
+def run_duckdb(directory: Path, condition: str, select: str = "*") -> Run:
     columns = {name: SQL_TYPES[kind] for name, kind in COLUMNS.items()}
     table = f"read_json('{directory}/*/*/*.jsonl.zst', format = 'newline_delimited', columns = {columns})"
     with duckdb.connect(config={"threads": 1}) as database:
         before = time.process_time()
-        rows = database.execute(f"SELECT * FROM {table} WHERE {condition}").fetchall()
-        return Run(time.process_time() - before, sorted(row[1] for row in rows))
+        rows = database.execute(f"SELECT {select} FROM {table} WHERE {condition}").fetchall()
+        return Run(
+            time.process_time() - before, sorted(row[1] if select == "*" else " ".join(map(str, row)) for row in rows)
+        )
 
 
 def measure_size(directory: Path, messages: int) -> tuple[Row, str]:
@@ -136,7 +141,7 @@ def measure_size(directory: Path, messages: int) -> tuple[Row, str]:
 
 def measure_queries(directory: Path, device: int, message: str, runs: int) -> list[Row]:
     cases = [
-        ("payload condition", 1.0, ["--where", "payload.temp > 40"], "(nullif(payload, '')->>'temp')::DOUBLE > 40"),
+        ("payload condition", 0.5, ["--where", "payload.temp > 40"], "(nullif(payload, '')->>'temp')::DOUBLE > 40"),
         ("one client", 0.1, ["--client", f"dev-{device}"], f"clientid = 'dev-{device}'"),
         ("one device's topic", 0.1, ["--topic", f"plant/+/dev-{device}/#"], f"topic = '{topic(device)}'"),
         ("one message id", 0.05, ["--id", message], f"id = '{message}'"),
@@ -151,6 +156,66 @@ def measure_queries(directory: Path, device: int, message: str, runs: int) -> li
         rows.append((what, f"{target} x", result))
         peaks.append(f"{max(ours.peak_kb for ours, _ in pairs) / 1024:.0f}")
     return [*rows, ("peak memory of these queries", "bounded", ", ".join(peaks) + " MiB")]
+
+
+def measure_statistics(directory: Path, runs: int) -> Row:
+    published = "event = 'message.publish' GROUP BY topic"
+    pairs = [
+        (
+            run_sluice(directory, ["--by", "topic"], "stats"),
+            run_duckdb(directory, published, "topic, count(*), sum(strlen(payload))"),
+        )
+        for _ in range(runs)
+    ]
+    groups = sorted("{topic} {messages} {bytes}".format(**json.loads(line)) for line in pairs[0][0].ids)
+    if groups != pairs[0][1].ids:
+        sys.exit("Sluice and DuckDB counted differently.")
+    sluice, duck = (statistics.median(pair[side].cpu for pair in pairs) for side in (0, 1))
+    return ("statistics by topic", "0.5 x", f"{sluice / duck:.3f} x ({sluice:.3f} s, DuckDB {duck:.3f} s)")
+
+
+def measure_export(directory: Path, runs: int) -> Row:
+    csv, lines = (
+        statistics.median(run_sluice(directory, ["--limit", "200000", "--format", form]).cpu for _ in range(runs))
+        for form in ("csv", "jsonl")
+    )
+    return ("200,000 rows as CSV", "2 x", f"{csv / lines:.2f} x ({csv:.2f} s, JSON Lines {lines:.2f} s)")
+
+
+def spread_over_month(directory: Path, target: Path) -> str:
+    """Writes the rows again as 720 unfinished hourly files. Returns the id of a message of the first day."""
+    rows = subprocess.check_output(["zstdcat", *finished_files(directory)]).splitlines(keepends=True)
+    count, start, wanted = len(rows) // 720, (int(time.time()) // 86_400 - 31) * 86_400_000, ""
+    for hour in range(720):
+        began = datetime.datetime.fromtimestamp(start // 1000 + hour * 3600, datetime.UTC)
+        path = target / f"date={began:%Y-%m-%d}/node=sluice%40127.0.0.1/.{began:%Y%m%dT%H%M%SZ}-{hour + 1:06}.open"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("wb") as file:
+            for number, row in enumerate(rows[hour * count : (hour + 1) * count]):
+                moment = start + hour * 3_600_000 + number * 3_600_000 // count
+                identifier = f"{moment:016X}{hour * count + number:016X}"
+                file.write(f'{{"timestamp":{moment},"id":"{identifier}"'.encode() + row[row.index(b',"event"') :])
+                wanted = identifier if hour == 12 else wanted
+    return wanted
+
+
+def measure_object_storage(directory: Path) -> Row:
+    with contextlib.closing(SmallS3(page_size=1000)) as s3, brokers() as start:
+        node = start(rules=uploading(s3.port, retention={"max_bytes": "1KB"}), env=ENVIRONMENT, run=False)
+        message = spread_over_month(directory, folder(node))
+        node.start()
+        wait_for(lambda: len(s3.stored) == 720 and not list(folder(node).glob("date=*")), 300)
+        shares = []
+        for _ in range(2):
+            before = s3.sent
+            if len(query(node, "--id", message)) != 1:
+                sys.exit("The message was not found in the bucket.")
+            shares.append((s3.sent - before) / sum(map(len, s3.objects().values())) * 100)
+    return (
+        "one id in 720 objects",
+        "1 %",
+        f"{shares[1]:.2f} % of their bytes; {shares[0]:.1f} % without cached indexes",
+    )
 
 
 def main() -> None:
@@ -170,6 +235,8 @@ def main() -> None:
         off, on = (publish(options.messages, options.clients, to) / options.messages * 1e6 for to in (None, directory))
         size, message = measure_size(directory, options.messages)
         rows = [*measure_queries(directory, options.clients // 2, message, options.runs), size]
+        rows += [measure_statistics(directory, options.runs), measure_export(directory, options.runs)]
+        rows.append(measure_object_storage(directory))
     rows.append(("archiving, CPU per message", "4 us", f"{on - off:.1f} us ({on:.1f} with, {off:.1f} without)"))
 
     print(f"{options.messages} messages at QoS 0 from {options.clients} clients; DuckDB {duckdb.__version__}")
