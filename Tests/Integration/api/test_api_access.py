@@ -103,7 +103,8 @@ def test_every_route_refuses_an_insufficient_role(node, routes, role):
 
 def test_a_viewer_can_call_no_route_that_changes_something(node, routes):
     posted = {path for (method, path), needs in routes.items() if needs == "read" and method != "GET"}
-    assert {path for path in posted if "/operations/" not in path} == {"/api/v5/rules_check", "/api/v5/archive/query"}
+    queries = {f"/api/v5/{path}" for path in ("rules_check", "archive/query", "archive/stats")}
+    assert {path for path in posted if "/operations/" not in path} == queries
     entries = node.api.get("audit", limit=10000)["data"]
     for path in posted:
         assert node.api.role("viewer").request("POST", path, {"id": "x"}).status in (200, 400, 404), path
