@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from support.api import serve
-from support.archive import PUBLISHED, command, finished_files, folder, parse, query, steps, trace
+from support.archive import COLUMNS, PUBLISHED, command, finished_files, folder, parse, query, steps, trace
 from support.broker import run_sluice
 from support.cluster import alarms, cores, name
 from support.rule_texts import republish_rule
@@ -152,3 +152,17 @@ def test_a_wrong_definition_is_refused_with_its_place(tmp_path, old, new, messag
     assert result.returncode != 0
     assert message in result.stdout + result.stderr
     assert "a.yaml:1:" in result.stdout + result.stderr
+
+
+@pytest.mark.soak
+def test_a_listing_of_several_pages_is_complete(sluice, s3):
+    broker = sluice(rules=uploading(s3.port, **OFFLOAD), env=ENVIRONMENT)
+    broker.terminate()
+    for number in range(1, 1051):
+        row = {name: kind() for name, kind in COLUMNS.items()} | {"timestamp": 1_767_225_600_000 + number}
+        path = folder(broker) / f"date=2026-01-01/node=sluice%40127.0.0.1/.20260101T000000Z-{number:06}.open"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(json.dumps(row, separators=(",", ":")) + "\n")
+    broker.start()
+    wait_for(lambda: not list(folder(broker).glob("date=*")), 300)
+    assert len(query(broker)) == 1050
