@@ -94,5 +94,5 @@ package struct Account: Codable, Sendable, Equatable {
         revokedTokens = nil
     }
 
-    static func randomHex(bytes: Int) -> String { Encoding.hex(SecureRandom.bytes(count: bytes)) }
+    static func randomHex(bytes: Int) -> String { SecureRandom.bytes(count: bytes).hexadecimal }
 }

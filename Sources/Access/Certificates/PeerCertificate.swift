@@ -1,3 +1,4 @@
+import Cryptography
 import SwiftASN1
 
 /// The names in a client's certificate, which TLS has verified before.
@@ -52,7 +53,7 @@ package struct PeerCertificate: Sendable, Equatable {
         guard items.count == 2 else { throw Self.malformed("a part of the subject is no pair") }
         let kind = try ASN1ObjectIdentifier(derEncoded: items[0])
         guard let short = Self.attributeNames[kind] else {
-            return "\(kind)=#\(Encoding.hex(Array(items[1].encodedBytes)).uppercased())"
+            return "\(kind)=#\(Array(items[1].encodedBytes).hexadecimal.uppercased())"
         }
         guard let value = items[1].text else { throw Self.malformed("a part of the subject is no text") }
         if kind == .commonName { commonName = value }

@@ -1,11 +1,5 @@
-/// Hexadecimal and Base64, both ways. RFC 4648.
+/// Reads hexadecimal, and reads and writes Base64. RFC 4648.
 enum Encoding {
-    static func hex(_ bytes: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef".utf8)
-        return String(
-            decoding: bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
-    }
-
     /// Nil for anything but pairs of hexadecimal digits.
     static func unhex(_ text: String) -> [UInt8]? {
         let digits = text.utf8.map { Character(UnicodeScalar($0)).hexDigitValue }

@@ -91,9 +91,9 @@ package enum SmallFile {
     /// After a crash it has the old content or the new one.
     package static func replace(_ path: String, with bytes: [UInt8]) throws(ArchiveError) {
         try Folder.make(Folder.parent(of: path))
-        let file = try FileHandle(path + ".tmp", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
-        try file.write(bytes[...], at: 0)
-        try file.sync()
-        try Folder.rename(file.path, to: path)
+        try CrashPoint.check()
+        do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path, mode: nil) } catch {
+            throw ArchiveError("cannot write \(error)", code: error.code)
+        }
     }
 }

@@ -27,7 +27,7 @@ package enum CrashPoint {
     /// Asked before each change. One for which it returns true fails, and a write is cut off halfway.
     @TaskLocal package static var isReached: (@Sendable () -> Bool)?
 
-    fileprivate static func check(before: () -> Void = {}) throws(ArchiveError) {
+    static func check(before: () -> Void = {}) throws(ArchiveError) {
         guard isReached?() == true else { return }
         before()
         throw ArchiveError("the crash point was reached")

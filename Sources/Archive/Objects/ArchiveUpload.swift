@@ -61,6 +61,6 @@ package struct ArchiveUpload {
             hasher.add(buffer.bytes)
             offset += buffer.count
         } while !buffer.isEmpty
-        return S3Client.hex(hasher.finish())
+        return hasher.finish().hexadecimal
     }
 }

@@ -16,7 +16,7 @@ package final class S3Client: ObjectStorage {
     }
 
     private static let hashHeader = "x-amz-meta-sha256"
-    private static let emptyHash = hex(HashFunction.sha256.hash([]))
+    private static let emptyHash = HashFunction.sha256.hash([]).hexadecimal
     /// A slower transfer counts as timed out.
     private static let minBytesPerSecond = 32 << 10
     private static let maxListBytes = 8 << 20
@@ -38,10 +38,6 @@ package final class S3Client: ObjectStorage {
     deinit {
         connector.close()
         loop.shutDown()
-    }
-
-    static func hex(_ bytes: [UInt8]) -> String {
-        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
     // MARK: ObjectStorage
