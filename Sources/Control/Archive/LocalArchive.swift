@@ -50,8 +50,31 @@ final class LocalArchive: Sendable {
     @discardableResult
     func awaitQueuedRows(until deadline: ContinuousClock.Instant = .now + .seconds(1)) -> Bool {
         rules.settle()
-        return handles.map { ($0, $0.status().counters.received) }.allSatisfy { worker, received in
-            while case let counters = worker.status().counters, counters.queuing + counters.inflight > 0,
+        return Self.awaitRows(of: handles, until: deadline)
+    }
+
+    /// The same without waiting for full batches. The other sinks' rows come first, for up to half of the time, so that
+    /// their outcomes are written too. A sink that is paused or failing is not waited for.
+    func flushQueuedRows(until deadline: ContinuousClock.Instant) -> Bool {
+        guard !handles.isEmpty else { return true }
+        let sinks = rules.runtime.sinks
+        for sink in sinks { sink.setUrgent(true) }
+        defer { for sink in sinks { sink.setUrgent(false) } }
+        rules.settle()
+        _ = Self.awaitRows(of: sinks.filter { $0.archiveKey == 0 }, until: deadline - (deadline - .now) / 2) {
+            $0.isPaused || $0.nextAttempt != nil
+        }
+        return awaitQueuedRows(until: deadline)
+    }
+
+    /// - Returns: false if the time has run out before the rows that the sinks had at the start have ended.
+    private static func awaitRows(
+        of sinks: [SinkHandle], until deadline: ContinuousClock.Instant,
+        unless isStalled: (SinkStatus) -> Bool = { _ in false }
+    ) -> Bool {
+        sinks.map { ($0, $0.status().counters.received) }.allSatisfy { sink, received in
+            while case let status = sink.status(), case let counters = status.counters, !isStalled(status),
+                counters.queuing + counters.inflight > 0,
                 counters.success + counters.failed + counters.dropped < received
             {
                 guard .now < deadline else { return false }
@@ -59,14 +82,6 @@ final class LocalArchive: Sendable {
             }
             return true
         }
-    }
-
-    /// The same without waiting for full batches.
-    func flushQueuedRows(until deadline: ContinuousClock.Instant) -> Bool {
-        let handles = handles
-        for handle in handles { handle.setUrgent(true) }
-        defer { for handle in handles { handle.setUrgent(false) } }
-        return awaitQueuedRows(until: deadline)
     }
 
     /// - Parameter identity: nil on a standalone node.

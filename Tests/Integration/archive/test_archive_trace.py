@@ -9,6 +9,7 @@ import pytest
 from support.api import serve_cluster
 from support.archive import PUBLISHED, archives, command, finished_rows, folder, query, steps, trace
 from support.broker import to_yaml
+from support.cluster import KEEPING, cores, join, name
 from support.waiting import wait_for
 
 
@@ -139,6 +140,21 @@ def test_a_row_is_queued_until_another_core_delivers_it(cluster, client, faulty_
     wait_for(lambda: outcomes(second, identifier) == [("queued", None, None)])
     status[0] = 200
     wait_for(lambda: [outcome[:2] for outcome in outcomes(first, identifier)] == [("delivered", 200)])
+
+
+def test_rows_that_a_replicant_delivers_as_it_stops_have_their_outcomes(cluster, client, faulty_receiver):
+    batch = {"max_messages": 100, "max_wait": "50s"}
+    hook = {"url": faulty_receiver().url, "batch": batch, "buffer": {"replicate": "never"}}
+    written = rules(r=rule({"webhook": hook}, {"file": {"path": "out.jsonl", "batch": batch}}))
+    [core] = cores(cluster, "n1", config=KEEPING, rules=written)
+    added = cluster("r", role="replicant", config=KEEPING)
+    join(added, core)
+    wait_for(lambda: "flow" in added.ctl("rules", "list").stdout)
+    publish(client(added), [1])
+    added.terminate()
+    wait_for(lambda: name(added) not in core.ctl("cluster", "status").stdout)
+    [identifier] = identifiers(core)
+    assert [outcome[0] for outcome in outcomes(core, identifier)] == ["delivered"] * 2
 
 
 @pytest.mark.parametrize("policy", ["drop_oldest", "drop_newest"])
