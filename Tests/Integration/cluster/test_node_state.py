@@ -81,6 +81,8 @@ def test_two_wiped_cores_found_no_second_cluster(cluster, client, topic):
     away = queue_message(survivor, topic)
     for node in wiped:
         destroy(node)
+    # A survivor that still leads would begin a join that it cannot commit.
+    wait_for(lambda: "cluster_no_quorum" in alarms(survivor))
     for node in wiped:
         node.start()
     holds_for(lambda: {state(node) for node in wiped} == {"discovering"}, 3, "that both wait")
