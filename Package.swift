@@ -131,6 +131,7 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
+        .target(name: "EMQXSyntax", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
         .target(
             name: "RuleEngine",
             dependencies: ["Topics", "Buffers", "CBytes", "CPCRE2", "CZlib", "CCrypto", "CJQ"],
@@ -159,6 +160,7 @@ let package = Package(
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
+        .target(name: "NodeConfig", dependencies: ["Access", "ConfigSchema"], swiftSettings: settings),
         .target(
             name: "RuleFiles",
             dependencies: [
@@ -168,12 +170,15 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "EMQXImport",
-            dependencies: ["ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "Topics", "Buffers", "CZlib"],
+            dependencies: [
+                "EMQXSyntax", "NodeConfig", "ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "Topics",
+                "Buffers", "CZlib",
+            ],
             swiftSettings: unoptimised),
         .target(
             name: "Listeners",
             dependencies: [
-                "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", "CSSL", log,
+                "NodeConfig", "Access", "ConfigSchema", "Cryptography", "TLS", "Buffers", "CLinux", "CSSL", log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -183,7 +188,7 @@ let package = Package(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
-                "RuleFiles", "Access",
+                "RuleFiles", "NodeConfig", "Access",
                 "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),
@@ -191,7 +196,7 @@ let package = Package(
             name: "Control",
             dependencies: [
                 "Archive", "Broker", "Replication", "Cluster", "RuleFiles", "Sinks", "Dispatcher", "RowQueue",
-                "RuleEngine", "Access",
+                "RuleEngine", "NodeConfig", "Access",
                 "MQTTCodec",
                 "ConfigSchema",
                 "Topics",
@@ -201,7 +206,8 @@ let package = Package(
         .target(
             name: "Management",
             dependencies: [
-                "Archive", "Control", "Broker", "Access", "RuleFiles", "HTTPClient", "ConfigSchema", "JSONTree", log,
+                "Archive", "Control", "Broker", "NodeConfig", "Access", "RuleFiles", "HTTPClient", "ConfigSchema",
+                "JSONTree", log,
                 "DashboardAssets", "TLSChannel", "TLS", "Cryptography", "Sinks", "Buffers",
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -217,7 +223,7 @@ let package = Package(
                 "ConfigSchema",
                 "Access",
                 "Buffers",
-                "CHangUp", "JSONTree", "Bench", "EMQXImport", "MQTTCodec", "Topics",
+                "CHangUp", "JSONTree", "Bench", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec", "Topics",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -251,7 +257,7 @@ let package = Package(
             name: "Simulation",
             dependencies: [
                 "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Consensus", "Storage",
-                "MQTTCodec", "RuleFiles", "Dispatcher", "RowQueue", "ConfigSchema", "Buffers", log,
+                "MQTTCodec", "RuleFiles", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", log,
             ], path: "Tests/Simulation", swiftSettings: unoptimised),
         .testTarget(
             name: "ClusterTests",
@@ -263,7 +269,9 @@ let package = Package(
             swiftSettings: unoptimised),
         .testTarget(name: "TopicsTests", dependencies: ["Topics"], swiftSettings: unoptimised),
         .testTarget(name: "MQTTCodecTests", dependencies: ["MQTTCodec"], swiftSettings: unoptimised),
-        .testTarget(name: "ConfigSchemaTests", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
+        .testTarget(
+            name: "ConfigSchemaTests", dependencies: ["ConfigSchema", "NodeConfig", "Access"],
+            swiftSettings: unoptimised),
         .testTarget(
             name: "RuleEngineTests", dependencies: ["RuleEngine", "Sinks", "Dispatcher", "RowQueue", "CZlib"],
             swiftSettings: unoptimised),
@@ -275,16 +283,21 @@ let package = Package(
             swiftSettings: unoptimised),
         .testTarget(
             name: "AccessTests",
-            dependencies: ["Access", "ConfigSchema", "Buffers", log],
+            dependencies: ["Access", "NodeConfig", "ConfigSchema", "Buffers", log],
             swiftSettings: unoptimised),
-        .testTarget(name: "ListenersTests", dependencies: ["Listeners", "ConfigSchema"], swiftSettings: unoptimised),
         .testTarget(
-            name: "RuleFilesTests", dependencies: ["RuleFiles", "EMQXImport", "HTTPClient"], swiftSettings: unoptimised
+            name: "ListenersTests", dependencies: ["Listeners", "NodeConfig", "ConfigSchema"],
+            swiftSettings: unoptimised),
+        .testTarget(
+            name: "RuleFilesTests",
+            dependencies: ["RuleFiles", "EMQXImport", "EMQXSyntax", "NodeConfig", "HTTPClient"],
+            swiftSettings: unoptimised
         ),
         .testTarget(
             name: "BrokerTests",
             dependencies: [
-                "Broker", "Control", "Cluster", "Consensus", "ConfigSchema", "MQTTCodec", "RuleEngine", "Sinks",
+                "Broker", "Control", "Cluster", "Consensus", "NodeConfig", "ConfigSchema", "MQTTCodec", "RuleEngine",
+                "Sinks",
                 "Dispatcher", "RowQueue",
                 "Storage", "Listeners",
                 "Buffers", log,

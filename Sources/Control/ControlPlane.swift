@@ -1,8 +1,8 @@
 import Archive
 package import Broker
 package import Cluster
-package import ConfigSchema
 package import Logging
+package import NodeConfig
 import Synchronization
 
 /// Runs operations on this node, and on the other members. Every call blocks, so none is for a shard or an event loop.

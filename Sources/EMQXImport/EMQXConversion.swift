@@ -1,4 +1,5 @@
 package import ConfigSchema
+package import EMQXSyntax
 import Glibc
 
 /// Converts EMQX's files to Sluice's, in memory. The real loaders accept the result, and it allows no client more than

@@ -1,5 +1,5 @@
 package import Access
-package import ConfigSchema
+package import NodeConfig
 
 /// The two ends of a connection as text, and who the client has proved to be.
 package struct Endpoints: Sendable {

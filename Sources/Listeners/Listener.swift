@@ -1,5 +1,5 @@
-package import ConfigSchema
 package import Logging
+package import NodeConfig
 
 /// A configured listener: its shared state, and the layers between its sockets and MQTT.
 package final class Listener: Sendable {

@@ -1,7 +1,8 @@
 import Access
 import Buffers
-package import ConfigSchema
+import ConfigSchema
 package import Logging
+package import NodeConfig
 package import Synchronization
 
 /// What a listener's connections share: its name, its limits, whom it trusts, how many there are.

@@ -1,8 +1,9 @@
-package import ConfigSchema
+import ConfigSchema
 package import Control
 import Glibc
 import HummingbirdCore
 package import Logging
+package import NodeConfig
 import Synchronization
 
 /// A node's HTTP listeners: the admin socket, the REST API, and the addresses for probes and Prometheus.

@@ -1,9 +1,9 @@
 import Access
-import ConfigSchema
 import FoundationEssentials
 import Glibc
 import JSONTree
 import Logging
+import NodeConfig
 
 /// One line on standard error for each event, as `log.format` says.
 struct LineLogHandler: LogHandler {

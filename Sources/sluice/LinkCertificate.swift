@@ -1,7 +1,7 @@
 import Cluster
-import ConfigSchema
 import Dispatch
 import Logging
+import NodeConfig
 import Synchronization
 
 /// The operator's own certificate for links between nodes: read again each minute, and by SIGHUP, since it is renewed now and then.

@@ -1,6 +1,6 @@
-import ConfigSchema
 import Glibc
 import Logging
+import NodeConfig
 
 /// The limit of open files: each connection needs one.
 enum OpenFiles {

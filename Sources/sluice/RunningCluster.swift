@@ -1,9 +1,9 @@
 import Broker
 import Cluster
-import ConfigSchema
 import Dispatch
 import Glibc
 import Logging
+import NodeConfig
 import Replication
 
 /// A node's part in a cluster, from the configuration: identity, links, membership, discovery.

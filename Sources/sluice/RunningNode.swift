@@ -1,13 +1,13 @@
-import Replication
 import Access
 import Broker
 import Cluster
-import ConfigSchema
 import Control
 import FoundationEssentials
 import Glibc
 import Logging
 import Management
+import NodeConfig
+import Replication
 import ServiceLifecycle
 import Synchronization
 import UnixSignals

@@ -1,10 +1,10 @@
-import ConfigSchema
 import Broker
 import Foundation
 import Glibc
 import Listeners
 import Logging
 import MQTTCodec
+import NodeConfig
 import Synchronization
 import Testing
 

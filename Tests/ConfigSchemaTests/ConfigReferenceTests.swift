@@ -1,5 +1,5 @@
-import ConfigSchema
 import Foundation
+import NodeConfig
 import Testing
 
 @Suite struct `The page of the configuration` {

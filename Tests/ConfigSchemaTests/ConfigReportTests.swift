@@ -1,4 +1,5 @@
 import ConfigSchema
+import NodeConfig
 import Testing
 
 @Suite struct `The configuration as people may see it` {

@@ -1,4 +1,5 @@
 import ConfigSchema
+import NodeConfig
 import Testing
 
 struct NetworkAddressTests {

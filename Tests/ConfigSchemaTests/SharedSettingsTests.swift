@@ -1,4 +1,5 @@
 import ConfigSchema
+import NodeConfig
 import Testing
 
 /// What is set for all nodes lies over the file and under the variables.

@@ -1,6 +1,6 @@
-import ConfigSchema
-import Listeners
 import Buffers
+import Listeners
+import NodeConfig
 import Testing
 
 @Suite struct TokenBucketTests {

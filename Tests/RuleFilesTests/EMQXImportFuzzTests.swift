@@ -1,5 +1,6 @@
 import ConfigSchema
 import EMQXImport
+import EMQXSyntax
 import Glibc
 import Testing
 

@@ -1,4 +1,4 @@
-package import ConfigSchema
+import ConfigSchema
 import Logging
 
 /// Finds what would stop an authenticator or a source at the start, without opening a connection.

@@ -1,4 +1,4 @@
-package import ConfigSchema
+import ConfigSchema
 package import Logging
 import Synchronization
 

@@ -1,6 +1,6 @@
-package import ConfigSchema
 import Listeners
 import MQTTCodec
+package import NodeConfig
 import Synchronization
 
 /// Where clients may go instead of this node. [MQTT5 §4.11]

@@ -1,6 +1,6 @@
-package import ConfigSchema
 import Listeners
 import MQTTCodec
+package import NodeConfig
 
 extension BrokerNode {
     /// While it is set, who connects is sent there. From any thread.

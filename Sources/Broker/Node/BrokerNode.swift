@@ -1,10 +1,10 @@
 package import Access
 import Buffers
-import ConfigSchema
 import Glibc
 import Listeners
 package import Logging
 import MQTTCodec
+import NodeConfig
 package import Replication
 import RowQueue
 import RuleEngine

@@ -1,14 +1,14 @@
-package import ConfigSchema
 import MQTTCodec
+package import NodeConfig
 
-// These types stand with their keys in ConfigSchema. The aliases spare each of the broker's files the import.
-package typealias MQTTZone = ConfigSchema.MQTTZone
-package typealias QueueLimits = ConfigSchema.QueueLimits
-package typealias SharedStrategy = ConfigSchema.SharedStrategy
-package typealias TopicOptions = ConfigSchema.TopicOptions
-package typealias RewriteOptions = ConfigSchema.RewriteOptions
-package typealias AutoSubscription = ConfigSchema.AutoSubscription
-package typealias AlarmOptions = ConfigSchema.AlarmOptions
+// These types stand with their keys in NodeConfig. The aliases spare each of the broker's files the import.
+package typealias MQTTZone = NodeConfig.MQTTZone
+package typealias QueueLimits = NodeConfig.QueueLimits
+package typealias SharedStrategy = NodeConfig.SharedStrategy
+package typealias TopicOptions = NodeConfig.TopicOptions
+package typealias RewriteOptions = NodeConfig.RewriteOptions
+package typealias AutoSubscription = NodeConfig.AutoSubscription
+package typealias AlarmOptions = NodeConfig.AlarmOptions
 
 extension MQTTZone {
     /// The Session Expiry Interval of a CONNECT, in seconds.

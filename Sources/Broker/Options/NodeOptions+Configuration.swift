@@ -1,4 +1,4 @@
-package import ConfigSchema
+package import NodeConfig
 import Storage
 
 extension NodeOptions {

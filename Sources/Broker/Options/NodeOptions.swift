@@ -1,4 +1,4 @@
-package import ConfigSchema
+package import NodeConfig
 package import Storage
 
 /// What a node is made of, in the form that the broker works with; made from the configuration file.

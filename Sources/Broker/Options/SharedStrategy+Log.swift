@@ -1,5 +1,5 @@
 import Buffers
-import ConfigSchema
+import NodeConfig
 import Sessions
 
 extension SharedStrategy {

@@ -1,8 +1,8 @@
-package import ConfigSchema
-package import Logging
-package import RuleFiles
 package import Dispatcher
+package import Logging
+package import NodeConfig
 package import RowQueue
+package import RuleFiles
 package import Sinks
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.

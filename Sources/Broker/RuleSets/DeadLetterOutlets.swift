@@ -1,5 +1,5 @@
-import ConfigSchema
 import Dispatcher
+import NodeConfig
 import RowQueue
 import RuleEngine
 

@@ -27,7 +27,7 @@ package struct FieldSet: Sendable {
     package let name: String
     package let fields: [any ConfigField]
     /// By field name, for the reference; a missing one is the same as here.
-    var emqxNames: [String: EMQXName] = [:]
+    package internal(set) var emqxNames: [String: EMQXName] = [:]
     /// Checks over several fields, run when each alone is right.
     private let check: @Sendable (ConfigValues, inout ReadContext) -> Void
     /// Then nobody reads the other values, and none has to be there.
@@ -143,13 +143,25 @@ package struct FieldSet: Sendable {
         let names = fields.filter { $0.noEffect == nil }.flatMap { [$0.name] + $0.aliases }
         let near = didYouMean(entry.name, names) ?? didYouMean(entry.name, fields.map(\.name)) ?? nearBelow(entry.name)
         if entry.key.source.isVariable {
-            context.report(EnvironmentOverrides.unknownVariable(entry, near))
+            context.report(Self.unknownVariable(entry, near))
             return
         }
         context.report(
             entry.key.problem(
                 .unknownKey, "unknown key \"\(entry.name)\" in \(context.path.isEmpty ? name : context.pathText)",
                 hint: near.map { "did you mean \"\($0)\"?" }))
+    }
+
+    /// The problem of a variable that names no key; `near` is the key it may mean.
+    private static func unknownVariable(_ entry: YAMLEntry, _ near: String?) -> ConfigProblem {
+        let variable = entry.key.source.name
+        let hint =
+            near.map { near in
+                "did you mean \(variable.replacing(entry.name.uppercased(), with: near.uppercased().replacing(".", with: "__"), maxReplacements: 1))?"
+            } ?? "two underscores part the keys: SLUICE_NODE__NAME is node.name"
+        return ConfigProblem(
+            .unknownKey, "the variable \(variable) names no configuration key", hint: hint, in: entry.key.source,
+            at: entry.key.start, showsSource: false)
     }
 }
 
@@ -162,7 +174,7 @@ package struct ConfigValues: Sendable {
     /// All that may stand in the mapping.
     let fields: [any ConfigField]
     var storage: [String: any Sendable] = [:]
-    var nodes: [String: YAMLNode] = [:]
+    package internal(set) var nodes: [String: YAMLNode] = [:]
 
     init(node: YAMLNode, path: [String], fields: [any ConfigField]) {
         self.fields = fields
@@ -191,7 +203,7 @@ package struct ConfigValues: Sendable {
     }
 
     /// Sets `new` instead of `old`, as if the value had been written in the place of the old one.
-    mutating func replace<Value>(_ old: some ConfigField, with new: Field<Value>, value: Value) {
+    package mutating func replace<Value>(_ old: some ConfigField, with new: Field<Value>, value: Value) {
         var node = nodes.removeValue(forKey: old.name)
         node?.content = .scalar("\(value)")
         node?.style = .plain

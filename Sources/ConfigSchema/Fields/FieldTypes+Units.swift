@@ -9,7 +9,7 @@ extension FieldType where Value == Duration {
     }
 
     /// A duration, or a bare number of seconds, for keys where EMQX takes only that.
-    static func durationOrSeconds(_ range: ClosedRange<Duration>) -> FieldType {
+    package static func durationOrSeconds(_ range: ClosedRange<Duration>) -> FieldType {
         FieldType.scalar("a duration such as 15s or 10m, or a number of seconds", show: Units.show) { text, _ in
             Units.duration(Int(text) == nil ? text : text + "s")
         }.limited(to: range)

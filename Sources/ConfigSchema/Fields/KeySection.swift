@@ -9,11 +9,11 @@
 /// The initializer runs in two modes. Without values, each declaration returns its default and is collected into the
 /// ``FieldSet`` that parsing, `conf show` and the reference use. With validated values, it returns the configured value.
 /// An initializer must therefore declare the same keys whatever their values are. Keys are shown in declaration order.
-final class KeySection {
+package final class KeySection {
     /// A configured path, and the place at which to report that it cannot be read.
-    struct FileReference {
-        let path: String
-        let node: YAMLNode
+    package struct FileReference {
+        package let path: String
+        package let node: YAMLNode
     }
 
     private enum Entry {
@@ -22,7 +22,7 @@ final class KeySection {
     }
 
     /// Nil while the declarations are collected.
-    let values: ConfigValues?
+    package let values: ConfigValues?
     private var entries: [Entry] = []
     private var emqxNames: [String: EMQXName] = [:]
     private var validation: @Sendable (ConfigValues, inout ReadContext) -> Void = { _, _ in }
@@ -30,26 +30,26 @@ final class KeySection {
     private var children: [KeySection] = []
     private var ownFiles: [FileReference] = []
 
-    init(_ values: ConfigValues? = nil) { self.values = values }
+    package init(_ values: ConfigValues? = nil) { self.values = values }
 
     /// The fields that an initializer declares.
-    static func fields<Settings>(_ name: String, of declare: (KeySection) -> Settings) -> FieldSet {
+    package static func fields<Settings>(_ name: String, of declare: (KeySection) -> Settings) -> FieldSet {
         let keys = KeySection()
         _ = declare(keys)
         return keys.fieldSet(name)
     }
 
     /// The files named here and in the mappings below.
-    var files: [FileReference] { ownFiles + children.flatMap(\.files) }
+    package var files: [FileReference] { ownFiles + children.flatMap(\.files) }
 
     /// Whether the file or a variable sets the key.
-    func isSet(_ name: String) -> Bool { values?.nodes[name] != nil }
+    package func isSet(_ name: String) -> Bool { values?.nodes[name] != nil }
 
     // MARK: Values
 
     /// A key with a default.
     /// - Parameter live: whether a running node applies a change by `conf set`. Only ``MQTTZone`` is passed on to it.
-    func declare<Value>(
+    package func declare<Value>(
         _ name: String, _ type: FieldType<Value>, default value: Value, live: Bool = false, emqx: EMQXName = .same,
         doc: String
     ) -> Value {
@@ -57,12 +57,13 @@ final class KeySection {
     }
 
     /// A key that may be absent.
-    func declare<Value>(_ name: String, _ type: FieldType<Value>, emqx: EMQXName = .same, doc: String) -> Value? {
+    package func declare<Value>(_ name: String, _ type: FieldType<Value>, emqx: EMQXName = .same, doc: String) -> Value?
+    {
         declare(Field<Value?>(name, type, doc: doc), emqx: emqx)
     }
 
     /// A required text.
-    func declare(
+    package func declare(
         _ name: String, _ type: FieldType<String>, _: Field<String>.Required, emqx: EMQXName = .same, doc: String
     ) -> String {
         declare(Field(name, type, .required, doc: doc), placeholder: "", emqx: emqx)
@@ -70,7 +71,7 @@ final class KeySection {
 
     /// A key that a ``check(_:)`` refers to.
     /// - Parameter placeholder: stands for a required key's value while the declarations are collected.
-    func declare<Value>(_ field: Field<Value>, placeholder: Value? = nil, emqx: EMQXName = .same) -> Value {
+    package func declare<Value>(_ field: Field<Value>, placeholder: Value? = nil, emqx: EMQXName = .same) -> Value {
         if let values { return values[field] }
         add(field, emqx)
         guard let value = field.fallback ?? placeholder else {
@@ -80,7 +81,7 @@ final class KeySection {
     }
 
     /// A key that names a file, which must be readable when the configuration is loaded.
-    func file<Value>(_ field: Field<Value>, placeholder: Value? = nil, emqx: EMQXName = .same) -> Value {
+    package func file<Value>(_ field: Field<Value>, placeholder: Value? = nil, emqx: EMQXName = .same) -> Value {
         if let path = values?.storage[field.name] as? String, let node = values?.node(field) {
             ownFiles.append(FileReference(path: path, node: node))
         }
@@ -88,28 +89,29 @@ final class KeySection {
     }
 
     /// Keys that no property holds: unsupported, ignored and converted ones.
-    func accept(_ fields: any ConfigField...) {
+    package func accept(_ fields: any ConfigField...) {
         for field in fields { add(field, .same) }
     }
 
     // MARK: Nested mappings
 
     /// A mapping whose keys have their defaults when it is absent.
-    func group(_ name: String, doc: String) -> KeySection {
+    package func group(_ name: String, doc: String) -> KeySection {
         let group = child(values?.storage[name] as? ConfigValues)
         entries.append(.group(name: name, doc: doc, group))
         return group
     }
 
     /// A mapping that may be absent.
-    func optionalGroup<Settings>(_ name: String, doc: String, of declare: (KeySection) -> Settings) -> Settings? {
+    package func optionalGroup<Settings>(_ name: String, doc: String, of declare: (KeySection) -> Settings) -> Settings?
+    {
         if let values { return (values.storage[name] as? ConfigValues).map { declare(child($0)) } }
         add(Field<ConfigValues?>(name, .object(Self.fields(name, of: declare)), doc: doc), .same)
         return nil
     }
 
     /// A list of mappings, empty by default.
-    func list<Settings>(_ name: String, doc: String, of declare: (KeySection) -> Settings) -> [Settings] {
+    package func list<Settings>(_ name: String, doc: String, of declare: (KeySection) -> Settings) -> [Settings] {
         if let values { return (values.storage[name] as? [ConfigValues] ?? []).map { declare(child($0)) } }
         add(Field<[ConfigValues]>(name, .list(.object(Self.fields(name, of: declare))), default: [], doc: doc), .same)
         return []
@@ -117,7 +119,7 @@ final class KeySection {
 
     /// Mappings under names that the user chooses, none by default.
     /// - Parameter isDisabled: such an entry is left out, and needs no required keys.
-    func map<Settings>(
+    package func map<Settings>(
         _ name: String, emqx: EMQXName = .same, doc: String,
         skipping isDisabled: @escaping @Sendable (ConfigValues) -> Bool = { _ in false },
         of declare: (String, KeySection) -> Settings
@@ -134,10 +136,12 @@ final class KeySection {
     // MARK: Several keys
 
     /// Sets the mapping's one check over several keys. It runs when each key alone is valid.
-    func check(_ body: @escaping @Sendable (ConfigValues, inout ReadContext) -> Void) { validation = body }
+    package func check(_ body: @escaping @Sendable (ConfigValues, inout ReadContext) -> Void) { validation = body }
 
     /// Sets the mapping's one conversion of older keys into current ones. It runs before the check.
-    func convert(_ body: @escaping @Sendable (inout ConfigValues, inout ReadContext) -> Void) { conversion = body }
+    package func convert(_ body: @escaping @Sendable (inout ConfigValues, inout ReadContext) -> Void) {
+        conversion = body
+    }
 
     private func add(_ field: any ConfigField, _ emqx: EMQXName) {
         entries.append(.field(field))
@@ -164,7 +168,7 @@ final class KeySection {
 }
 
 /// EMQX's name of a key, for the reference.
-enum EMQXName: Sendable {
+package enum EMQXName: Sendable {
     case same
     /// EMQX has no such key.
     case absent

@@ -1,16 +1,16 @@
 extension Duration {
     /// Whole milliseconds.
-    var inMilliseconds: Int64 { components.seconds * 1000 + components.attoseconds / 1_000_000_000_000_000 }
+    package var inMilliseconds: Int64 { components.seconds * 1000 + components.attoseconds / 1_000_000_000_000_000 }
 }
 
 extension Limit where Value == Duration {
-    func milliseconds(or infinite: Int64) -> Int64 { finite?.inMilliseconds ?? infinite }
+    package func milliseconds(or infinite: Int64) -> Int64 { finite?.inMilliseconds ?? infinite }
 }
 
 extension Limit where Value == ByteSize {
-    func bytes(or infinite: Int) -> Int { finite?.bytes ?? infinite }
+    package func bytes(or infinite: Int) -> Int { finite?.bytes ?? infinite }
 }
 
 extension Limit where Value == Int {
-    func count(or infinite: Int) -> Int { finite ?? infinite }
+    package func count(or infinite: Int) -> Int { finite ?? infinite }
 }

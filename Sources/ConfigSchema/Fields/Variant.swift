@@ -1,21 +1,21 @@
 /// One kind of entry in a list whose entries have different keys, such as the authenticators.
-struct Variant<Settings>: Sendable {
+package struct Variant<Settings>: Sendable {
     /// The values that select it, as the reference shows them.
-    let title: String
-    let fields: FieldSet
+    package let title: String
+    package let fields: FieldSet
     private let declare: @Sendable (KeySection) -> Settings?
 
     /// - Parameter declare: returns nil for a disabled entry.
-    init(_ title: String, _ declare: @escaping @Sendable (KeySection) -> Settings?) {
+    package init(_ title: String, _ declare: @escaping @Sendable (KeySection) -> Settings?) {
         self.title = title
         self.declare = declare
         fields = KeySection.fields(title, of: declare)
     }
 
-    func read(_ entry: VariantValues) -> Settings? { declare(KeySection(entry.values)) }
+    package func read(_ entry: VariantValues) -> Settings? { declare(KeySection(entry.values)) }
 
     /// The type of an entry, whose keys are those of the variant that `select` returns.
-    static func type(
+    package static func type(
         _ expectation: String, among variants: [Variant], _ select: @escaping @Sendable (YAMLNode) -> Variant
     ) -> FieldType<VariantValues> {
         FieldType(expectation) { node, context in
@@ -37,6 +37,6 @@ struct Variant<Settings>: Sendable {
 }
 
 /// An entry that a ``Variant``'s fields have validated.
-struct VariantValues: Sendable {
-    let values: ConfigValues
+package struct VariantValues: Sendable {
+    package let values: ConfigValues
 }

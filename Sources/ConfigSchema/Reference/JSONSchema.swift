@@ -10,9 +10,6 @@ package struct JSONSchema {
     /// The mappings, each once.
     private var definitions: [String: JSONValue] = [:]
 
-    /// The schema of `sluice.yaml`, as indented JSON.
-    package static var configuration: String { text(title: "Sluice configuration", BrokerConfiguration.fields) }
-
     /// The schema of a file with these root keys, as indented JSON.
     package static func text(title: String, _ roots: FieldSet) -> String {
         var generator = JSONSchema()

@@ -10,7 +10,7 @@ package struct ConfigReport: Sendable {
 
     private let root: Item
 
-    init(_ values: ConfigValues) { root = Item(values) }
+    package init(_ values: ConfigValues) { root = Item(values) }
 
     /// The keys of the first level whose values are others than here. Secrets are not compared.
     package func changes(to other: ConfigReport) -> [String] {
@@ -70,7 +70,7 @@ extension ConfigReport.Item {
 }
 
 extension YAMLNode {
-    static let hiddenText = "******"
+    package static let hiddenText = "******"
 
     fileprivate var hidden: YAMLNode { replaced(by: Self.hiddenText) }
 
@@ -96,7 +96,7 @@ extension YAMLNode {
 
     /// The node without what may be a secret in it: texts that come from a variable or file are shown as the reference that
     /// brought them, passwords in URLs and values with a telling name not at all.
-    var withoutSecrets: YAMLNode {
+    package var withoutSecrets: YAMLNode {
         var node = self
         switch content {
         case .scalar(let text):

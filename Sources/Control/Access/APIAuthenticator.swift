@@ -1,6 +1,7 @@
 package import Access
 import ConfigSchema
 import Glibc
+import NodeConfig
 import Synchronization
 
 /// Turns the credentials of an HTTP request into a ``Caller``. Any thread.

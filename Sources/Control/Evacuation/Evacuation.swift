@@ -1,4 +1,3 @@
-import ConfigSchema
 package import Broker
 package import Cluster
 import Dispatch
@@ -6,6 +5,7 @@ import FoundationEssentials
 import JSONTree
 import Listeners
 package import Logging
+import NodeConfig
 import Synchronization
 
 /// Moves this node's clients to other nodes at a rate, and sends new ones there, until it is told to take clients again.

@@ -1,5 +1,6 @@
 import ConfigSchema
 import Glibc
+import NodeConfig
 
 /// What the system reports about this process and its host. Memory is in bytes; a value that cannot be read is nil.
 package struct HostStatus: ControlMessage {

@@ -2,6 +2,7 @@ import Broker
 import Buffers
 import ConfigSchema
 package import JSONTree
+import NodeConfig
 
 package enum NodeOperations {
     package struct StatusRequest: ControlMessage {

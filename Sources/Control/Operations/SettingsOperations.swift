@@ -1,5 +1,6 @@
 import ConfigSchema
 package import JSONTree
+import NodeConfig
 
 /// The node's configuration, and the settings for all nodes. Secrets are masked. [EMQX ctl: conf]
 package enum SettingsOperations {

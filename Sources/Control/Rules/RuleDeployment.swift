@@ -2,6 +2,7 @@ package import Broker
 package import Cluster
 package import ConfigSchema
 package import Logging
+package import NodeConfig
 import RuleFiles
 
 /// Decides which rules a node runs: those in its files, and those that were applied or made through the API.

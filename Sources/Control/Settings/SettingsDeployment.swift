@@ -1,9 +1,10 @@
 import Access
 package import Broker
 package import Cluster
-package import ConfigSchema
+import ConfigSchema
 import Glibc
 package import Logging
+package import NodeConfig
 import Synchronization
 
 /// The active configuration, and the settings that apply to all nodes. These are in the Raft log, and on each node in a

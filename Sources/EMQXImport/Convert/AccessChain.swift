@@ -1,4 +1,5 @@
-import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// The converted entries of `authentication` or `authorization.sources`. The first entry with an opinion decides, so an
 /// entry after a missing one could allow what the missing one denied. Such entries are written disabled.

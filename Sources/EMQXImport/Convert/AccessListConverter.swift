@@ -1,4 +1,5 @@
 import Access
+import EMQXSyntax
 
 /// Converts the rules of an `acl.conf`. Of the rules that Sluice cannot express, one that allows is left out, and one
 /// that denies is widened until it can. [EMQX acl.conf]

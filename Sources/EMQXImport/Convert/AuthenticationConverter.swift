@@ -1,5 +1,5 @@
 import Access
-import ConfigSchema
+import EMQXSyntax
 
 /// Converts `authentication`.
 struct AuthenticationConverter {

@@ -1,5 +1,7 @@
 import Access
 import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// Converts `authorization` and its access list.
 final class AuthorizationConverter {

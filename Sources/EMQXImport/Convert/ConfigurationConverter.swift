@@ -1,4 +1,4 @@
-import ConfigSchema
+import EMQXSyntax
 
 /// Builds `sluice.yaml` from all that ``RuleSetConverter`` has left in the source.
 struct ConfigurationConverter {

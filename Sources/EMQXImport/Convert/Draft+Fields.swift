@@ -1,4 +1,6 @@
 import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// What becomes of keys that Sluice lacks or cannot read. A key that neither list names blocks its object, so an unknown
 /// restriction is never dropped. A name also covers the keys below it, and `*` covers all.

@@ -1,4 +1,5 @@
 import ConfigSchema
+import EMQXSyntax
 
 /// Moves secrets and certificates out of the YAML, into files of the output folder.
 extension Draft {

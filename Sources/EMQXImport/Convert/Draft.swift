@@ -1,4 +1,5 @@
-import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// One object while it is converted. Its notes and files count only once it is accepted.
 final class Draft {

@@ -1,3 +1,5 @@
+import EMQXSyntax
+
 /// The keys that webhooks, HTTP authenticators and HTTP authorization sources share.
 enum HTTPOptions {
     /// EMQX adds these to every request, and its dashboard writes them out. Sluice sets `accept` and `content-type`

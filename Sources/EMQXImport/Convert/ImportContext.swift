@@ -1,4 +1,6 @@
 import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// What the converters share. Each takes its keys out of ``source``; the keys that remain are reported as left out.
 final class ImportContext {

@@ -1,4 +1,6 @@
 import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 
 /// Converts `listeners`. One that would accept more clients than in EMQX is written with `enable: false`.
 struct ListenerConverter {

@@ -1,3 +1,4 @@
+import EMQXSyntax
 import RuleFiles
 
 /// Converts `rule_engine.rules`.

@@ -1,3 +1,5 @@
+import EMQXSyntax
+
 /// A converted connector, action or rule.
 struct RuleObject {
     enum Kind: String { case connectors, actions, rules }

@@ -1,4 +1,5 @@
 import ConfigSchema
+import EMQXSyntax
 import RuleFiles
 
 /// Builds the rule files: one for each rule, with the actions and connectors that only it uses, and one for the rest.

@@ -1,5 +1,7 @@
 import Buffers
 import ConfigSchema
+import EMQXSyntax
+import NodeConfig
 import RuleEngine
 import Topics
 

@@ -1,4 +1,5 @@
 import ConfigSchema
+import EMQXSyntax
 import Sinks
 
 /// Converts `connectors`, `actions`, `sources` and the `bridges` of EMQX 5.0 to 5.3.

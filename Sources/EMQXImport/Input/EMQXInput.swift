@@ -1,4 +1,5 @@
 import ConfigSchema
+import EMQXSyntax
 
 /// All input files as one configuration, in EMQX's order of precedence, and the access lists among them.
 struct EMQXInput {
@@ -32,7 +33,9 @@ struct EMQXInput {
         }
         Self.reportOverrides(of: merged, by: rest.configuration, path: [], report)
         merged.merge(rest.configuration)
-        configuration = try Substitutions(root: merged, variables: environment.variables, report: report).resolved()
+        configuration = try Substitutions(root: merged, variables: environment.variables) {
+            report.add($0, .changed, $1, at: $2)
+        }.resolved()
     }
 
     /// Higher ranks override lower ones. EMQX 5.0 calls its `cluster.hocon` `cluster-override.conf`, and lets it win.

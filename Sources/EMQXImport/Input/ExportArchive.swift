@@ -1,5 +1,6 @@
 import CZlib
 import ConfigSchema
+import EMQXSyntax
 
 /// The `.tar.gz` of `emqx ctl data export`: `cluster.hocon`, `META.hocon` and Mnesia tables in one folder.
 /// It is read as a stream, and nothing is unpacked to disk.

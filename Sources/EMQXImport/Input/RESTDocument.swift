@@ -1,3 +1,5 @@
+import EMQXSyntax
+
 /// Puts the objects of EMQX's REST API, from responses or request bodies, where the configuration has them.
 struct RESTDocument {
     let report: ReportBuilder

@@ -1,3 +1,5 @@
+import EMQXSyntax
+
 /// What became of each object of the input.
 package struct ImportReport {
     package enum Status: String, CaseIterable {

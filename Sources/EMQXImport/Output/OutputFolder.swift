@@ -1,5 +1,6 @@
 import Buffers
 import ConfigSchema
+import EMQXSyntax
 import Glibc
 import RuleFiles
 

@@ -1,5 +1,6 @@
 import Buffers
 import ConfigSchema
+import EMQXSyntax
 
 /// Writes YAML as a person would: short collections on one line, quotes only where they are needed.
 enum YAMLWriter {

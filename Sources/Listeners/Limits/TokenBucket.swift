@@ -1,4 +1,4 @@
-package import ConfigSchema
+package import NodeConfig
 import Synchronization
 
 /// So many in a time: tokens that come at an even rate, up to as many as the rate says for its time.

@@ -1,4 +1,5 @@
 import ConfigSchema
+import NodeConfig
 import TLS
 
 /// A listener's certificates, authorities and revocation lists, as they were read at one time.

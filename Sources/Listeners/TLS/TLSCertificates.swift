@@ -1,4 +1,4 @@
-import ConfigSchema
+import NodeConfig
 import Synchronization
 import TLS
 

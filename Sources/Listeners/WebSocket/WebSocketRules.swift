@@ -2,6 +2,7 @@ import CSSL
 import ConfigSchema
 import Cryptography
 import NIOHTTP1
+import NodeConfig
 
 /// Decides which HTTP requests a listener upgrades to WebSocket, and writes the responses. [RFC 6455 §4.2]
 struct WebSocketRules: Sendable {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ConfigSchema
+import NodeConfig
 
 /// What the configuration file may say, and what it says.
 struct Config: ParsableCommand {

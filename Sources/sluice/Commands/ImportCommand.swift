@@ -1,6 +1,6 @@
 import ArgumentParser
-import ConfigSchema
 import EMQXImport
+import EMQXSyntax
 import JSONTree
 
 /// `sluice import …`: works without a node.

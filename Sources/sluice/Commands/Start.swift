@@ -1,8 +1,8 @@
 import ArgumentParser
-import ConfigSchema
 import FoundationEssentials
 import Glibc
 import Logging
+import NodeConfig
 import Synchronization
 
 /// `sluice start`: runs a node in the foreground until SIGTERM or SIGINT.

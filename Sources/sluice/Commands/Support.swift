@@ -2,6 +2,7 @@ import ArgumentParser
 import ConfigSchema
 import FoundationEssentials
 import Glibc
+import NodeConfig
 
 /// Ends the program with code 1 and one sentence that says what to do.
 struct Failure: Error, CustomStringConvertible {

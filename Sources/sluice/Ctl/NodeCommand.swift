@@ -5,6 +5,7 @@ import FoundationEssentials
 import Glibc
 import JSONTree
 import Management
+import NodeConfig
 
 /// A command that asks a node.
 protocol NodeCommand: ParsableCommand {

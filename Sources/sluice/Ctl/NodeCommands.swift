@@ -1,8 +1,8 @@
 import Access
 import ArgumentParser
-import ConfigSchema
 import Control
 import JSONTree
+import NodeConfig
 
 struct StatusCommand: NodeCommand {
     static let configuration = command("status", "Show whether the node runs, or with --ready takes clients.")

@@ -1,9 +1,9 @@
 import Cluster
-import ConfigSchema
 import Control
 import Glibc
 import JSONTree
 import Logging
+import NodeConfig
 import Replication
 
 /// `sluice ctl cluster recover`: works on the files of a node that does not run.

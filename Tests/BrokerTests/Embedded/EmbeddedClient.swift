@@ -1,9 +1,9 @@
 import Broker
 import Buffers
-import ConfigSchema
 import Listeners
 import Logging
 import MQTTCodec
+import NodeConfig
 
 /// A transport whose peer is the test.
 final class MemoryTransport: Transport {

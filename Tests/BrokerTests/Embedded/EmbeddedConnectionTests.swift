@@ -1,7 +1,7 @@
 import Broker
-import ConfigSchema
 import Listeners
 import MQTTCodec
+import NodeConfig
 import Testing
 
 @Suite struct EmbeddedConnectionTests {

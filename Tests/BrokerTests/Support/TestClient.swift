@@ -1,10 +1,10 @@
-import ConfigSchema
 import Broker
 import Buffers
 import Glibc
 import Listeners
 import Logging
 import MQTTCodec
+import NodeConfig
 import Storage
 import Synchronization
 

@@ -1,8 +1,8 @@
-import ConfigSchema
 import Broker
 import Cluster
 import Listeners
 import Logging
+import NodeConfig
 import Storage
 
 /// Some nodes in this process, each with a port of its own, linked by a ``LocalNetwork``. They have no

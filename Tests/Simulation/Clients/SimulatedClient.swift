@@ -1,8 +1,8 @@
 import Broker
 import Buffers
-import ConfigSchema
 import Listeners
 import MQTTCodec
+import NodeConfig
 
 private final class MemoryTransport: Transport {
     let written = OutputBuffer()

@@ -1,0 +1,44 @@
+/// The client's end of TLS.
+package struct ClientTLSSettings: Sendable {
+    package var caCertificateFile: String?
+    package var certificateFile: String?
+    package var keyFile: String?
+    package var verifies: Bool
+
+    package init(_ keys: KeySection) {
+        keys.accept(
+            Field("enable", .bool, default: true, noEffect: "the URL's scheme decides", doc: "Read for EMQX's files."))
+        caCertificateFile = keys.declare(
+            "cacertfile", .nonEmptyString, doc: "PEM: who may sign the server's certificate.")
+        certificateFile = keys.declare("certfile", .nonEmptyString, doc: "PEM: the certificate to show.")
+        keyFile = keys.declare("keyfile", .nonEmptyString, doc: "PEM: its private key.")
+        verifies =
+            keys.declare(
+                "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Whether the server is verified.")
+            == .peer
+        keys.accept(
+            Field(
+                "versions",
+                FieldType.list(.choice("tlsv1.3", "tlsv1.2", "tlsv1.1", "tlsv1")).limited(
+                    "a list that includes tlsv1.2"
+                ) {
+                    $0.contains("tlsv1.2")
+                }, default: ["tlsv1.3", "tlsv1.2"], noEffect: "TLS 1.2 and 1.3 are used", doc: "Read for EMQX's files.")
+        )
+        keys.accept(
+            UnsupportedField("ciphers", accepts: ""),
+            UnsupportedField("depth", accepts: "10"), UnsupportedField("password", accepts: ""),
+            UnsupportedField("server_name_indication", accepts: "auto", "", "disable"),
+            UnsupportedField("partial_chain", accepts: "false"), UnsupportedField("verify_peer_ext_key_usage"),
+            UnsupportedField("cacerts", accepts: "false"))
+        for name in ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"] {
+            keys.accept(IgnoredField(name, because: "it is about Erlang's TLS"))
+        }
+    }
+}
+
+/// Whether the peer's certificate is verified.
+package enum PeerVerification: String, Sendable, CaseIterable {
+    case none = "verify_none"
+    case peer = "verify_peer"
+}

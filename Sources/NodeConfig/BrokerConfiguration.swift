@@ -1,0 +1,118 @@
+package import Access
+package import ConfigSchema
+
+/// A node's configuration as plain values. Each key is declared in the initializer of the type that holds it: see
+/// ``KeySection``. [EMQX configuration]
+package struct BrokerConfiguration: Sendable {
+    package var node: NodeSettings
+    package var cluster: ClusterSettings
+    package var listeners: [ListenerOptions]
+    package var mqtt: MQTTZone
+    package var sysTopics: SysTopicSettings
+    package var alarm: AlarmOptions
+    package var durability: DurabilityMode
+    package var rules: RuleFileSettings
+    package var log: LogSettings
+    /// How long queued work may go on after SIGTERM.
+    package var drainTimeout: Duration
+    /// Nil: no health endpoint.
+    package var healthListen: BindAddress?
+    /// Nil: no metrics endpoint of its own.
+    package var prometheusListen: BindAddress?
+    /// Whether the metrics need a credential on the API's port.
+    package var prometheusNeedsKey: Bool
+    package var api: APISettings
+    package var access: AccessSettings
+    /// The part that is set for all nodes of the cluster.
+    package var shared = SharedSettings()
+    /// Every key with its value and origin, without secrets.
+    package let report: ConfigReport
+    /// A closure, so that printing a configuration does not print the secrets among its raw values.
+    private let values: @Sendable () -> ConfigValues
+
+    /// Whether the node waits for others: a configuration without a cluster has no port for them.
+    package var isClustered: Bool { cluster.isConfigured || node.role == .replicant || rules.source == .cluster }
+
+    /// Every key at its default, and no listener.
+    package static let defaults = BrokerConfiguration(KeySection())
+
+    /// Every key.
+    static let fields = KeySection.fields("the configuration") { BrokerConfiguration($0) }
+
+    init(_ keys: KeySection) {
+        let values = keys.values ?? .defaults
+        self.values = { values }
+        report = ConfigReport(values)
+        node = NodeSettings(keys.group("node", doc: "This node."))
+        cluster = ClusterSettings(
+            keys.group(
+                "cluster",
+                doc: "The nodes that work together. A node whose configuration has one of these keys lets others in."),
+            isConfigured: keys.isSet("cluster"))
+        listeners = ListenerOptions.all(keys.group("listeners", doc: "Where clients connect."))
+        mqtt = MQTTZone(root: keys)
+        let system = keys.group("sys_topics", doc: "What `$SYS` tells.")
+        sysTopics = SysTopicSettings(system)
+        mqtt.topics.events = SystemEventOptions(
+            system.group("sys_event_messages", doc: "Which events are told on `$SYS/brokers/<node>/clients/…`."))
+        alarm = AlarmOptions(keys.group("alarm", doc: "What happens with alarms."))
+        durability = keys.declare(
+            "durability", FieldType<DurabilityMode>.choice, default: .process, emqx: .other("durable_sessions.enable"),
+            doc:
+                "What must have happened before a message is acknowledged: `process` (written to the kernel: survives the death "
+                + "of the process), `fsync` (synced to the disk: survives power loss), `none` (memory only: a restart loses all "
+                + "sessions, their queues, retained and delayed messages). Several cores always sync the session log.")
+        rules = RuleFileSettings(root: keys)
+        log = LogSettings(keys.group("log", doc: "What the node writes down."))
+
+        let shutdown = keys.group("shutdown", doc: "How the node ends.")
+        drainTimeout = shutdown.declare(
+            "drain_timeout", .duration, default: .seconds(10), emqx: .absent,
+            doc:
+                "How long clients and sessions may take to other nodes after SIGTERM, and sinks then to empty their queues."
+        )
+
+        let health = keys.group("health", doc: "Answers for load balancers and supervisors.")
+        healthListen = health.declare(
+            "listen", .bindAddress,
+            doc:
+                "Where HTTP requests for `/healthz` (the process answers) and `/readyz` (503 when clients should go elsewhere) are "
+                + "taken, without authentication; nowhere by default.")
+
+        let prometheus = keys.group("prometheus", doc: "Counters for Prometheus.")
+        prometheusListen = prometheus.declare(
+            "listen", .bindAddress,
+            doc:
+                "Where `/metrics` is served over HTTP, without authentication; nowhere by default. It may be where `health.listen` is."
+        )
+        prometheusNeedsKey = prometheus.declare(
+            "enable_basic_auth", .bool, default: false,
+            doc: "Whether `/api/v5/prometheus/…` needs an API key on the API's port. `prometheus.listen` never does.")
+        prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus read from `prometheus.listen`"))
+
+        api = APISettings(root: keys)
+        access = AccessSettings(root: keys)
+        for name in Self.unsupportedRoots { keys.accept(UnsupportedField(name)) }
+    }
+
+    /// EMQX's other roots, which are reported as "not supported yet" rather than "unknown".
+    private static let unsupportedRoots = [
+        "rpc", "opentelemetry", "exhook", "durable_sessions", "slow_subs", "force_shutdown", "force_gc",
+        "conn_congestion", "overload_protection", "sysmon", "broker", "zones", "connectors", "actions",
+    ]
+
+    // MARK: Changes at run time
+
+    /// The dotted keys that are declared `live`.
+    package static let liveKeys = Set(fields.livePaths)
+
+    /// This configuration with the ``liveKeys`` of another.
+    package func adoptingLiveKeys(of other: BrokerConfiguration) -> BrokerConfiguration {
+        var adopted = BrokerConfiguration(KeySection(values().adoptingLiveKeys(of: other.values())))
+        adopted.shared = other.shared
+        return adopted
+    }
+}
+
+/// What must have happened before a message is acknowledged.
+package enum DurabilityMode: String, Sendable, CaseIterable { case none, process, fsync }

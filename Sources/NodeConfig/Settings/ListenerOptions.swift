@@ -1,0 +1,291 @@
+package import ConfigSchema
+
+/// One listener, in the units that the accept and socket code uses. [EMQX configuration: listeners]
+package struct ListenerOptions: Sendable {
+    package enum Kind: String, Sendable, CaseIterable {
+        case tcp, ssl, ws, wss
+
+        fileprivate var usesTLS: Bool { self == .ssl || self == .wss }
+        fileprivate var usesWebSocket: Bool { self == .ws || self == .wss }
+    }
+
+    package enum ProxyMode: String, Sendable { case off, on, auto }
+
+    /// Whether the authenticators are asked. [EMQX enable_authn]
+    package enum Authentication: String, Sendable, CaseIterable {
+        case on = "true"
+        case off = "false"
+        /// Clients without credentials are refused before any authenticator is asked.
+        case quickDeny = "quick_deny_anonymous"
+    }
+
+    /// The Server Reference that another node gives to clients when it redirects them here.
+    package enum Reference: Sendable, Equatable {
+        /// The listener's address.
+        case automatic
+        case fixed(String)
+        /// None: clients connect through a proxy.
+        case hidden
+    }
+
+    /// Seconds until the first probe, seconds between probes, and their number.
+    package typealias KeepAlive = (idle: Int, interval: Int, probes: Int)
+
+    private enum Transport: String, Sendable, CaseIterable { case epoll, nio }
+
+    package var kind: Kind
+    package var name: String
+    package var bind: BindAddress
+    package var maxConnections: Int
+    package var maxConnectionsPerAddress: Int
+
+    package var backlog: Int
+    package var noDelay: Bool
+    /// Unsent bytes above which messages stay in the client's session.
+    package var highWaterMark: Int
+    package var receiveBuffer: Int?
+    package var sendBuffer: Int?
+    package var keepAlive: KeepAlive?
+    /// Milliseconds; `.max` for none.
+    package var sendTimeout: Int64
+
+    package var proxyMode: ProxyMode
+    /// Milliseconds.
+    package var proxyTimeout: Int64
+    package var trustedAddresses: [AddressRange]
+    package var authentication: Authentication
+    /// Nil: the root's `allow_anonymous` decides.
+    let allowsAnonymous: Bool?
+    package var connectionRate: TokenRate?
+    /// Of each client.
+    package var clientRates: ReceiveRates
+    /// Of all clients together.
+    package var totalRates: ReceiveRates
+    package var reference: Reference
+    package var tls: TLSOptions?
+
+    package var webSocketPath: String
+    package var failsWithoutSubprotocol: Bool
+    package var subprotocols: [String]
+    package var maxFrameSize: Int
+    package var allowsMissingOrigin: Bool
+    /// Empty allows every origin.
+    package var origins: [String]
+    /// Milliseconds; `.max` for none.
+    package var webSocketIdleTimeout: Int64
+    /// Lower case, like ``portHeader``.
+    package var addressHeader: String
+    package var portHeader: String
+
+    /// Where problems with the address are reported.
+    let bindNode: YAMLNode?
+
+    /// `tcp:default`, as in EMQX's commands.
+    package var id: String { "\(kind.rawValue):\(name)" }
+    package var host: String { bind.host }
+    package var port: Int { bind.port }
+    /// Of a unix socket, instead of host and port.
+    package var path: String? { bind.path }
+
+    /// A listener with every other key at its default, and without certificates.
+    package init(kind: Kind, name: String, host: String, port: Int) {
+        self.init(kind, name, KeySection())
+        bind = BindAddress(host: host, port: port)
+        tls = nil
+    }
+
+    private static let enable = Field("enable", .bool, default: true, aliases: ["enabled"], doc: "Whether it listens.")
+
+    /// The enabled listeners.
+    static func all(_ keys: KeySection) -> [ListenerOptions] {
+        let kinds: [(Kind, String)] = [
+            (.tcp, "MQTT over TCP."), (.ssl, "MQTT over TLS."), (.ws, "MQTT over WebSocket."),
+            (.wss, "MQTT over WebSocket over TLS."),
+        ]
+        let listeners = kinds.flatMap { kind, doc in
+            keys.map(kind.rawValue, doc: doc, skipping: { !$0[enable] }, of: { ListenerOptions(kind, $0, $1) })
+        }
+        keys.accept(UnsupportedField("quic"))
+        return listeners
+    }
+
+    private init(_ kind: Kind, _ name: String, _ keys: KeySection) {
+        self.kind = kind
+        self.name = name
+        let address = Field(
+            "bind", .bindAddress, .required,
+            doc: "A port (all addresses) or address:port, 0 lets the system choose; or `unix:` and a path: mode 0660.")
+        bind = keys.declare(address, placeholder: BindAddress(host: "", port: 0))
+        bindNode = keys.values?.node(address)
+        keys.accept(Self.enable)
+        maxConnections = keys.declare(
+            "max_connections", .intOrInfinity(1...Int.max), default: .infinity, doc: "More are refused."
+        ).count(or: .max)
+        maxConnectionsPerAddress = keys.declare(
+            "max_connections_per_address", .intOrInfinity(1...Int.max), default: .infinity, emqx: .absent,
+            doc:
+                "From one IPv4 address or one IPv6 network of 64 bits; more are closed at once. Behind a trusted proxy the address "
+                + "that it names counts."
+        ).count(or: .max)
+        keys.accept(
+            Field(
+                "acceptors", .int(1...65535), default: 16, noEffect: "the number of shards decides",
+                doc: "Read for EMQX's files."))
+
+        let tcp = keys.group("tcp_options", doc: "The sockets.")
+        backlog = tcp.declare("backlog", .int(1...65535), default: 1024, doc: "Connections waiting to be accepted.")
+        noDelay = tcp.declare("nodelay", .bool, default: true, doc: "TCP_NODELAY.")
+        highWaterMark =
+            tcp.declare(
+                "high_watermark", .byteSize(.kilobytes(4)...(.gigabytes(1))), default: .megabytes(1),
+                doc: "Unsent bytes of a connection above which it counts as slow."
+            ).bytes
+        receiveBuffer = tcp.declare("recbuf", .byteSize, doc: "SO_RCVBUF.")?.bytes
+        sendBuffer = tcp.declare("sndbuf", .byteSize, doc: "SO_SNDBUF.")?.bytes
+        keepAlive = tcp.declare(
+            "keepalive", Self.keepAliveType, default: (300, 30, 4),
+            doc: "The system's own probes: they find clients without an MQTT keep alive that are gone without a word.")
+        sendTimeout = tcp.declare(
+            "send_timeout", .durationOrInfinity, default: .at(.seconds(15)),
+            doc: "A client that takes nothing for so long, while bytes wait for it, is closed."
+        ).milliseconds(or: .max)
+        tcp.accept(
+            UnsupportedField("send_timeout_close", accepts: "true"), UnsupportedField("nolinger", accepts: "false"),
+            UnsupportedField("reuseaddr", accepts: "true"),
+            Field(
+                "active_n", .int, default: 100, noEffect: "reading is bounded by bytes",
+                doc: "Read for EMQX's files."),
+            Field(
+                "buffer", .byteSize, default: .kilobytes(4), noEffect: "buffers belong to the shard",
+                doc: "Read for EMQX's files."))
+
+        keys.accept(UnsupportedField("mountpoint", accepts: ""), UnsupportedField("zone", accepts: "default"))
+        proxyMode = keys.declare(
+            "proxy_protocol", Self.proxyModeType, default: .off,
+            doc:
+                "Whether connections begin with a PROXY header, version 1 or 2: `on` (or `true`) all of them, `auto` as "
+                + "they like, `off` (or `false`) none.")
+        proxyTimeout =
+            keys.declare(
+                "proxy_protocol_timeout", .duration(.milliseconds(100) ... .seconds(600)), default: .seconds(3),
+                doc: "For the header to arrive."
+            ).inMilliseconds
+        let loopback = ["127.0.0.0/8", "::1/128"].compactMap { AddressRange($0) }
+        trustedAddresses = keys.declare(
+            "proxy_trusted_addresses", .list(.addressRange), default: loopback, emqx: .absent,
+            doc: "Whose PROXY headers and X-Forwarded-For count; unix sockets always do.")
+        keys.accept(UnsupportedField("access_rules", accepts: #"["allow all"]"#))
+        authentication = keys.declare(
+            "enable_authn", FieldType<Authentication>.choice, default: .on,
+            doc:
+                "Whether the authenticators are asked; quick_deny_anonymous refuses clients without credentials at once."
+        )
+        allowsAnonymous = keys.declare(
+            "allow_anonymous", .bool, emqx: .absent, doc: "As the root's key, for this listener.")
+        connectionRate = TokenRate(
+            keys.declare(
+                "max_conn_rate", .rate, default: .infinity, doc: "Connections accepted; more wait in the backlog."))
+        clientRates = ReceiveRates(
+            messages: keys.declare(
+                "messages_rate", .rate, default: .infinity,
+                doc: "Messages taken from each client; it isn't read from while it is ahead."),
+            bytes: keys.declare(
+                "bytes_rate", .byteRate, default: .infinity,
+                doc: "Bytes taken from each client; it isn't read from while it is ahead."))
+        totalRates = ReceiveRates(
+            messages: keys.declare(
+                "total_messages_rate", .rate, default: .infinity, emqx: .absent,
+                doc: "Messages taken from all clients of the listener together; none is read from while they are ahead."
+            ),
+            bytes: keys.declare(
+                "total_bytes_rate", .byteRate, default: .infinity, emqx: .absent,
+                doc: "Bytes taken from all clients of the listener together; none is read from while they are ahead."))
+        let serverReference: String? = keys.declare(
+            "server_reference", .nonEmptyString,
+            doc:
+                "`host:port` at which clients find this listener, told to those whom another node sends here (MQTT 5's Server "
+                + "Reference); `none` tells nothing, for nodes behind a load balancer. By default where it listens, with the host of "
+                + "`node.name` where that is every address; nothing with `proxy_protocol: on`.")
+        reference =
+            switch serverReference {
+            case "none": .hidden
+            case let text?: .fixed(text)
+            // Clients that come without the proxy would be refused.
+            case nil: proxyMode == .on ? .hidden : .automatic
+            }
+        if kind == .tcp {
+            _ = keys.declare(
+                "transport", FieldType<Transport>.choice, default: .epoll, emqx: .absent, doc: "Has no effect.")
+        }
+        tls = kind.usesTLS ? TLSOptions(keys.group("ssl_options", doc: "Certificates.")) : nil
+
+        // A detached section gives the other kinds the defaults, and none of these keys.
+        let webSocket = kind.usesWebSocket ? keys.group("websocket", doc: "The upgrade.") : KeySection()
+        webSocketPath = webSocket.declare(
+            "mqtt_path", FieldType.string.limited("a path that begins with /") { $0.hasPrefix("/") }, default: "/mqtt",
+            doc: "Of the upgrade request.")
+        failsWithoutSubprotocol = webSocket.declare(
+            "fail_if_no_subprotocol", .bool, default: true,
+            doc: "Whether `Sec-WebSocket-Protocol` is a must. [MQTT-6.0.0-3]")
+        subprotocols = webSocket.declare(
+            "supported_subprotocols",
+            FieldType<[String]>.scalar("names parted by commas", show: { "\"\($0.joined(separator: ", "))\"" }) {
+                text, _ in
+                text.split(separator: ",").map { String($0.drop { $0 == " " }.prefix { $0 != " " }) }
+            }, default: ["mqtt", "mqtt-v3", "mqtt-v3.1.1", "mqtt-v5"], doc: "The first that the client names is taken.")
+        maxFrameSize = webSocket.declare(
+            "max_frame_size", .byteSizeOrInfinity(), default: .infinity, doc: "Besides mqtt.max_packet_size."
+        ).bytes(or: .max)
+        (origins, allowsMissingOrigin) = Self.declareOrigins(webSocket)
+        webSocketIdleTimeout = webSocket.declare(
+            "idle_timeout", .durationOrInfinity, default: .at(.seconds(7200)),
+            doc: "A client that sends no frame for so long is closed."
+        ).milliseconds(or: .max)
+        webSocket.accept(
+            UnsupportedField("mqtt_piggyback", accepts: "multiple"), UnsupportedField("compress", accepts: "false"))
+        addressHeader = webSocket.declare(
+            "proxy_address_header", .nonEmptyString, default: "x-forwarded-for",
+            doc: "The header in which a proxy of `proxy_trusted_addresses` names the client."
+        ).lowercased()
+        portHeader = webSocket.declare(
+            "proxy_port_header", .nonEmptyString, default: "x-forwarded-port", doc: "And the client's port."
+        ).lowercased()
+        webSocket.accept(UnsupportedField("validate_utf8", accepts: "true"), UnsupportedField("deflate_opts"))
+    }
+
+    private static func declareOrigins(_ keys: KeySection) -> (origins: [String], allowsMissing: Bool) {
+        let checkOrigin = Field("check_origin_enable", .bool, default: false, doc: "Whether `Origin` is checked.")
+        let isChecked = keys.declare(checkOrigin)
+        let allowsMissing = keys.declare(
+            "allow_origin_absence", .bool, default: true, doc: "Whether a request without `Origin` passes the check.")
+        let origins = Field("check_origins", .list(.string), default: [], doc: "Allowed origins.")
+        let allowed = keys.declare(origins)
+        keys.check { values, context in
+            if values[checkOrigin], values[origins].isEmpty {
+                context.report(
+                    values.problem(.missingKey, "check_origin_enable needs \"check_origins\"", at: checkOrigin))
+            }
+        }
+        return isChecked ? (allowed, allowsMissing) : ([], true)
+    }
+
+    private static let proxyModeType = FieldType<ProxyMode>.scalar("auto, on or off", show: { $0.rawValue }) {
+        text, _ in
+        switch text {
+        case "true": .on
+        case "false": .off
+        default: ProxyMode(rawValue: text)
+        }
+    }
+
+    private static let keepAliveType = FieldType<KeepAlive?>.scalar(
+        "none or \"idle,interval,probes\" in seconds",
+        show: { $0.map { "\($0.idle),\($0.interval),\($0.probes)" } ?? "none" }
+    ) { text, _ in
+        if text == "none" { return .some(nil) }
+        let parts = text.split(separator: ",").compactMap { Int($0.filter { $0 != " " }) }
+        guard parts.count == 3, parts.allSatisfy({ (1...32767).contains($0) }) else { return nil }
+        let keepAlive: KeepAlive = (parts[0], parts[1], parts[2])
+        return keepAlive
+    }
+}

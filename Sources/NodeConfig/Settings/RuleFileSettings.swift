@@ -1,0 +1,68 @@
+import ConfigSchema
+
+package struct RuleFileSettings: Sendable {
+    package enum TestsOnLoad: String, Sendable, CaseIterable { case require, warn, off }
+    /// Where rules come from: this node's files, or the cluster alone.
+    package enum Source: String, Sendable, CaseIterable { case files, cluster }
+
+    /// Files and directories, relative to the folder of the configuration file.
+    package var paths: [String]
+    /// True when nobody named them: a missing directory is no mistake then.
+    package var pathsAreDefault: Bool
+    package var source: Source
+    package var testsOnLoad: TestsOnLoad
+    /// Whether a node that starts with wrong files, on the cluster's rules, is not ready until they are right.
+    package var requiresValid: Bool
+    package var ignoresSysMessages: Bool
+    package var deadLetters: DeadLetterSettings
+
+    init(root: KeySection) {
+        let keys = root.group("rules", doc: "Where the rule files are.")
+        paths = keys.declare(
+            "paths", .list(.nonEmptyString), default: ["rules"], emqx: .absent, doc: "Files and directories.")
+        pathsAreDefault = !keys.isSet("paths")
+        source = keys.declare(
+            "source", FieldType<Source>.choice, default: .files,
+            doc:
+                "`files`: this node's files go to the whole cluster when they change. `cluster`: this node reads none; rules change by "
+                + "`sluice rules apply`, and by other nodes' files.")
+        testsOnLoad = keys.declare(
+            "tests_on_load", FieldType<TestsOnLoad>.choice, default: .require, emqx: .absent,
+            doc: "Whether inline tests must pass before rules go live.")
+        requiresValid = keys.declare(
+            "require_valid", .bool, default: false,
+            doc: "Whether a node that starts with wrong rule files, and runs the cluster's rules, is not ready "
+                + "(`/readyz`) until they are right. One that has no rules of a cluster does not start, either way.")
+        deadLetters = DeadLetterSettings(
+            keys.group("dead_letters", doc: "Limits for the rows that webhooks could not deliver."))
+
+        let engine = root.group("rule_engine", doc: "How rules run.")
+        ignoresSysMessages = engine.declare(
+            "ignore_sys_message", .bool, default: true, doc: "Whether `$SYS` messages pass by the rules.")
+        engine.accept(
+            UnsupportedField("jq_function_default_timeout", accepts: "10s"), UnsupportedField("rules"))
+    }
+}
+
+package struct DeadLetterSettings: Sendable {
+    package var maxAge: Duration
+    package var maxBytes: Int
+
+    /// - Parameters: nil stands for the key's default.
+    package init(maxAge: Duration? = nil, maxBytes: Int? = nil) {
+        self.init(KeySection())
+        if let maxAge { self.maxAge = maxAge }
+        if let maxBytes { self.maxBytes = maxBytes }
+    }
+
+    init(_ keys: KeySection) {
+        maxAge = keys.declare(
+            "max_age", .duration(.seconds(1) ... .seconds(3650 * 86_400)), default: .seconds(7 * 86_400),
+            doc: "Older dead letters are deleted and counted.")
+        maxBytes =
+            keys.declare(
+                "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1),
+                doc: "On this node's disk. Beyond it the oldest are deleted and counted."
+            ).bytes
+    }
+}
