@@ -15,10 +15,25 @@ package struct BenchOptions: Sendable {
     package var limit: Int?
     /// How long the end of a run waits for an outstanding acknowledgement or delivery.
     package var drainTimeout = Nanoseconds(0)
+    /// Whether the sessions that outlive the run's connections are removed after it.
+    package var removesSessions = false
+    /// The identifiers of the `connections`, in place of the template's.
+    var clientIDs: [String] = []
 
     package init(endpoint: Endpoint, client: ClientOptions) {
         self.endpoint = endpoint
         self.client = client
+    }
+
+    /// A run that ends these clients' sessions by connecting with a clean start.
+    func removingSessions(of clientIDs: [String]) -> BenchOptions {
+        var options = BenchOptions(endpoint: endpoint, client: client)
+        options.client.connect.cleanStart = true
+        options.client.connect.properties.sessionExpiryInterval = nil
+        options.connections = clientIDs.count
+        options.clientIDs = clientIDs
+        options.duration = 0
+        return options
     }
 }
 

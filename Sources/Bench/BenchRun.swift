@@ -50,8 +50,13 @@ package final class BenchRun: @unchecked Sendable {
             if isInterrupted() { loop.execute { run.drain() } }
             progress(try loop.submit { run.snapshot() }.wait())
         }
-        let report = try loop.submit { run.result ?? run.snapshot() }.wait()
+        var report = try loop.submit { run.result ?? run.snapshot() }.wait()
+        let clientIDs = try loop.submit { run.connections.filter(\.wasAccepted).map(\.clientID) }.wait()
         try group.syncShutdownGracefully()
+        if options.removesSessions, !clientIDs.isEmpty {
+            let removal = try Self.run(options.removingSessions(of: clientIDs), isInterrupted: { false }) { _ in }
+            report.errors += removal.errors.map { "the run's sessions were not all removed: \($0)" }
+        }
         return report
     }
 
@@ -141,7 +146,8 @@ package final class BenchRun: @unchecked Sendable {
         var connect = options.client.connect
         guard let wanted = options.subscribers, index < wanted.count else {
             let index = index - subscribers.count
-            connect.clientID = options.client.identifier(index + 1)
+            connect.clientID =
+                options.clientIDs.isEmpty ? options.client.identifier(index + 1) : options.clientIDs[index]
             return ClientConnection(connect, role: publishers?[index], shared: shared)
         }
         connect.clientID = options.client.identifier(index + 1) + (publishers == nil ? "" : "_sub")

@@ -45,6 +45,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     let version: ProtocolVersion
     let output: OutputBuffer
     private(set) var unansweredPings = 0
+    /// Whether the broker has made a session for it.
+    private(set) var wasAccepted = false
     private let shared: Shared
     private let role: (any ClientRole)?
     private let connect: ConnectPacket
@@ -70,6 +72,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         openTime = shared.clock.now
     }
 
+    var clientID: String { connect.clientID }
     var isEstablished: Bool { state == .established }
     var isWritable: Bool { state == .established && channel?.isWritable == true }
 
@@ -208,6 +211,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         // [MQTT-3.2.2-21]
         if let seconds = connack.properties.serverKeepAlive { keepAlive = Int(seconds) * 1_000_000_000 }
         state = .starting
+        wasAccepted = true
         if try role?.start(self, limits: connack.properties) ?? true { establish(now: now) }
     }
 

@@ -23,7 +23,8 @@ struct BenchArguments: ParsableArguments {
     @Option(name: .shortAndLong) var username: String?
     @Option(name: [.customShort("P"), .long]) var password: String?
     @Option(name: .shortAndLong, help: "Seconds; 0 turns it off.") var keepalive = 30
-    @Flag(help: "Resume or create persistent sessions.") var noClean = false
+    @Flag(help: "Resume or create persistent sessions. They stay after the run only with --client-id.") var noClean =
+        false
     @Option(
         name: [.customLong("se", withSingleDash: true), .long], help: "Seconds (MQTT 5). Default: 7200 with --no-clean."
     )
@@ -35,12 +36,24 @@ struct BenchArguments: ParsableArguments {
     @Option(help: "Seconds to run after all clients have connected. Default: until Ctrl-C.") var duration: Double?
     @Flag(help: "Print the report as JSON.") var json = false
 
+    /// The parser would read mqttx's `-rp 0` as `-r -p 0`.
+    func validate() throws {
+        let flags = CommandLine.arguments.filter { $0.wholeMatch(of: /-[A-Za-z]{2,}(=.*)?/) != nil }.map {
+            $0.prefix { $0 != "=" }
+        }
+        guard let unknown = flags.first(where: { $0 != "-im" && $0 != "-se" }) else { return }
+        throw ValidationError(
+            "sluice bench has no flag \(unknown). Short flags cannot be joined; write each with its own dash.")
+    }
+
     func options(limit: Int = 0) throws -> BenchOptions {
         try Self.check("--count", count, in: 1...Self.maxClients)
         try Self.check("--limit", limit, in: 0...1 << 40)
         var options = BenchOptions(endpoint: try endpoint(), client: try client())
         options.connectInterval = try Self.nanoseconds("--interval", interval, unit: 1e6, max: 3_600_000)
         options.duration = try duration.map { try Self.nanoseconds("--duration", $0, unit: 1e9, max: 31_536_000) }
+        // Nobody could resume a session with a generated identifier.
+        options.removesSessions = clientId == nil && (noClean || sessionExpiryInterval ?? 0 > 0)
         options.limit = limit == 0 ? nil : limit
         return options
     }
