@@ -57,6 +57,7 @@ let package = Package(
             name: "CCrypto", path: "Sources/System/CCrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(
             name: "CSSL", path: "Sources/System/CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CPostgreSQL", path: "Sources/System/CPostgreSQL", providers: [.apt(["libpq-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
         .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
         // Unicode normalization of SCRAM passwords.
@@ -131,6 +132,7 @@ let package = Package(
             ],
             swiftSettings: settings),
         .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
+        .target(name: "PostgreSQL", dependencies: ["ConfigSchema", "Buffers", "CPostgreSQL"], swiftSettings: settings),
         .target(name: "EMQXSyntax", dependencies: ["ConfigSchema"], swiftSettings: unoptimised),
         .target(
             name: "RuleEngine",
@@ -156,11 +158,11 @@ let package = Package(
             name: "Access",
             dependencies: [
                 "ConfigSchema", "Cryptography", "Topics", "Buffers", "HTTPClient", "JSONTree", "CCrypt", "CPCRE2", log,
-                "CUnistring",
+                "CUnistring", "PostgreSQL", "RuleEngine", "EMQXSyntax",
                 .product(name: "SwiftASN1", package: "swift-asn1"),
             ],
             swiftSettings: settings),
-        .target(name: "NodeConfig", dependencies: ["Access", "ConfigSchema"], swiftSettings: settings),
+        .target(name: "NodeConfig", dependencies: ["Access", "EMQXSyntax", "ConfigSchema"], swiftSettings: settings),
         .target(
             name: "RuleFiles",
             dependencies: [
@@ -171,7 +173,8 @@ let package = Package(
         .target(
             name: "EMQXImport",
             dependencies: [
-                "EMQXSyntax", "NodeConfig", "ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "Topics",
+                "EMQXSyntax", "NodeConfig", "ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "JSONTree",
+                "Topics",
                 "Buffers", "CZlib",
             ],
             swiftSettings: unoptimised),
@@ -208,7 +211,7 @@ let package = Package(
             dependencies: [
                 "Archive", "Control", "Broker", "NodeConfig", "Access", "RuleFiles", "HTTPClient", "ConfigSchema",
                 "JSONTree", log,
-                "DashboardAssets", "TLSChannel", "TLS", "Cryptography", "Sinks", "Buffers",
+                "DashboardAssets", "Listeners", "TLSChannel", "TLS", "Cryptography", "Sinks", "Buffers",
                 .product(name: "HummingbirdCore", package: "hummingbird"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "HTTPTypes", package: "swift-http-types"),

@@ -59,6 +59,8 @@ package struct ControlError: Error, Sendable, Codable, CustomStringConvertible {
             case .invalid: self.init(.rejected, failure.description)
             case .notFound: self.init(.notFound, failure.description)
             case .alreadyExists: self.init(.alreadyExists, failure.description)
+            case .readOnly: self.init(.readOnly, failure.description)
+            case .forbidden: self.init(.forbidden, failure.description)
             case .unavailable: self.init(.unavailable, failure.description)
             }
         default: self.init(.failed, "\(error)")

@@ -101,7 +101,8 @@ package enum ControlOperations {
         RuleObjectOperations.all, SinkOperations.all, DeadLetterOperations.all, AccessOperations.all,
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
         MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
-        SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all,
+        SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
+        RetainerSettings.all, ProbeOperations.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

@@ -21,6 +21,7 @@ package final class ControlPlane: Sendable {
     let archive: LocalArchive
     /// Nil on a standalone node.
     let archiveCopier: ArchiveCopier?
+    let baselines = MetricBaselines()
     let jobs = JobTable()
     let bufferLoads = BufferLoadReporter()
     let listenerGate = ListenerGate()

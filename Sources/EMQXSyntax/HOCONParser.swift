@@ -16,6 +16,16 @@ package struct HOCONParser {
         return try parser.documents(depth: 0)
     }
 
+    /// The value of an `EMQX_…` variable. It can name no file and no other key.
+    package static func value(_ source: SourceFile) throws -> Setting {
+        var parser = HOCONParser(
+            cursor: TextCursor(source), budget: InputBudget(), environment: Environment(), includeDepth: 0)
+        parser.skipSpace()
+        let value = try parser.value(depth: 0, isItem: false)
+        guard parser.cursor.isAtEnd else { throw parser.cursor.expected("the end of the value") }
+        return try Substitutions(root: value, variables: [:]).resolved()
+    }
+
     private mutating func documents(depth: Int) throws -> [Setting] {
         try budget.take(bytes: cursor.source.bytes.count, at: cursor.place)
         skipSpace()

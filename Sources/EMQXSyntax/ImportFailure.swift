@@ -11,6 +11,12 @@ package struct ImportFailure: Error {
             showsSource: false)
     }
 
+    package init(_ problem: ConfigProblem) {
+        var problem = problem
+        problem.showsSource = false
+        self.problem = problem
+    }
+
     /// A problem with a whole file.
     package init(_ code: ProblemCode, _ message: String, hint: String?, file: String) {
         self.init(code, message, hint: hint, at: Place(source: SourceFile(name: file, bytes: []), offset: 0))

@@ -112,6 +112,15 @@ package struct Setting {
         }
     }
 
+    /// The same value, with all its parts at one place.
+    package func placed(at place: Place) -> Setting {
+        var placed = self
+        placed.place = place
+        placed.items = items.map { $0.placed(at: place) }
+        placed.members = members.mapValues { $0.placed(at: place) }
+        return placed
+    }
+
     /// Whether this text, or a text below, meets the condition.
     package func containsText(where matches: (String) -> Bool) -> Bool {
         matches(text) || items.contains { $0.containsText(where: matches) }
@@ -121,15 +130,22 @@ package struct Setting {
     private static let origin = SourceFile(name: "import", bytes: [])
 
     /// The value as the declared fields read it.
-    package var node: YAMLNode {
+    package var node: YAMLNode { node(from: Self.origin) }
+
+    /// - Parameter source: what problems with the value name.
+    package func node(from source: SourceFile) -> YAMLNode {
         let content: YAMLNode.Content =
             switch kind {
-            case .map: .mapping(entries.map { YAMLEntry(key: Setting.text($0.key).node, value: $0.value.node) })
-            case .list: .sequence(items.map(\.node))
+            case .map:
+                .mapping(
+                    entries.map {
+                        YAMLEntry(key: Setting.text($0.key).node(from: source), value: $0.value.node(from: source))
+                    })
+            case .list: .sequence(items.map { $0.node(from: source) })
             default: .scalar(text)
             }
         let start = SourcePosition(line: 1, column: 1)
         let style: YAMLNode.Style = kind == .word || kind == .null ? .plain : .doubleQuoted
-        return YAMLNode(content, style: style, source: Self.origin, start: start, end: start)
+        return YAMLNode(content, style: style, source: source, start: start, end: start)
     }
 }

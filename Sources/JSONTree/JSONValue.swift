@@ -48,6 +48,12 @@ package indirect enum JSONValue: Sendable, Equatable {
     package var members: [String: JSONValue]? { if case .object(let members) = self { members } else { nil } }
     package var boolean: Bool? { if case .boolean(let value) = self { value } else { nil } }
 
+    /// Another value in place of this one; two objects are merged member by member.
+    package func overlaid(by other: JSONValue) -> JSONValue {
+        guard let members, let others = other.members else { return other }
+        return .object(members.merging(others) { $0.overlaid(by: $1) })
+    }
+
     /// Whether a flag is set, as EMQX reads it: `true`, a number from 1 on, or either as a string.
     package var isSet: Bool {
         switch self {

@@ -1,4 +1,4 @@
-import Access
+package import Access
 import Buffers
 import ConfigSchema
 package import Logging
@@ -23,6 +23,7 @@ package final class ListenerContext: Sendable {
     package let kind: ListenerOptions.Kind
     package let reference: ListenerOptions.Reference
     package let authentication: ListenerOptions.Authentication
+    package let mountpoint: Mountpoint?
     package let usesTLS: Bool
     package let maxConnections: Int
     package let maxConnectionsPerAddress: Int
@@ -58,6 +59,7 @@ package final class ListenerContext: Sendable {
         kind = options.kind
         reference = options.reference
         authentication = options.authentication
+        mountpoint = options.mountpoint
         usesTLS = options.tls != nil
         maxConnections = options.maxConnections
         maxConnectionsPerAddress = options.maxConnectionsPerAddress

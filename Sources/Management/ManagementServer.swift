@@ -10,6 +10,9 @@ import Synchronization
 ///
 /// Each has its own workers, so that load on the API delays neither `sluice ctl` nor a load balancer's probe.
 package final class ManagementServer: Sendable {
+    /// Each has one request at a time, so a burst within this bound is queued. Most open files are for MQTT clients.
+    private static let maxAPIConnections = min(2048, max(256, (HostStatus.current.maxFiles ?? 0) / 4))
+
     private let plane: ControlPlane
     private let configuration: BrokerConfiguration
     private let logger: Logger
@@ -86,7 +89,9 @@ package final class ManagementServer: Sendable {
     private func apiListener(isLocal: Bool) -> HTTPListener {
         let router = APIRouter(plane, isLocal: isLocal, prometheusNeedsKey: configuration.prometheusNeedsKey)
         let responder = HTTPResponder(
-            workers: WorkerPool(isLocal ? "admin" : "api", threads: 8, queued: 64), keepsAlive: true,
+            workers: WorkerPool(isLocal ? "admin" : "api", threads: isLocal ? 8 : 32, queued: Self.maxAPIConnections),
+            maxConnections: Self.maxAPIConnections, keepsAlive: true,
+            trustedProxies: isLocal ? [] : configuration.api.trustedProxies,
             admit: router.admit)
         return HTTPListener(responder, idleTimeout: .seconds(75), logger: logger)
     }
@@ -107,7 +112,7 @@ package final class ManagementServer: Sendable {
 
     private func probeListener(_ kinds: Set<ProbePages.Kind>) -> HTTPListener {
         let responder = HTTPResponder(
-            workers: WorkerPool("metrics", threads: 2, queued: 64), keepsAlive: false,
+            workers: WorkerPool("metrics", threads: 2, queued: 64), maxConnections: 256, keepsAlive: false,
             admit: ProbePages(plane: plane, kinds: kinds).admit)
         return HTTPListener(responder, idleTimeout: .seconds(10), logger: logger)
     }

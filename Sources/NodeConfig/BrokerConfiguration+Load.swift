@@ -121,6 +121,16 @@ extension BrokerConfiguration {
             context.report(file.node.problem(.unreadableFile, "the file \(file.path) cannot be read"))
         }
         configuration.checkAnonymous(&context)
+        if configuration.access.authorization.deniesAllByDefault, !configuration.access.grantsRules,
+            let node = root["authorization"]
+        {
+            context.report(
+                node.problem(
+                    .missingKey,
+                    "authorization has no sources and no_match is deny, so only superusers may publish or subscribe",
+                    severity: .warning, hint: "add a source, or set authorization.no_match to allow", showsSource: false
+                ))
+        }
         problems = (problems + context.problems.refusingLiteralSecrets()).sortedByPlace().withoutSecretLines()
         return Loaded(configuration: problems.hasErrors ? nil : configuration, problems: problems)
     }
@@ -169,7 +179,8 @@ extension BrokerConfiguration {
     /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
     private func checkAnonymous(_ context: inout ReadContext) {
         for listener in listeners {
-            let authenticates = !access.authenticators.isEmpty && listener.authentication != .off
+            let authenticates =
+                !(access.authenticators + listener.authenticators).isEmpty && listener.authentication != .off
             let allows = listener.allowsAnonymous ?? access.allowsAnonymous
             guard !authenticates, !allows, !listener.bind.isLoopback, let node = listener.bindNode else { continue }
             context.report(

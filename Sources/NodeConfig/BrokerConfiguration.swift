@@ -92,6 +92,7 @@ package struct BrokerConfiguration: Sendable {
 
         api = APISettings(root: keys)
         access = AccessSettings(root: keys)
+        for listener in listeners { access.listenerAuthenticators[listener.id] = listener.authenticators }
         for name in Self.unsupportedRoots { keys.accept(UnsupportedField(name)) }
     }
 

@@ -43,7 +43,7 @@ package enum ConfigReference {
     /// The sets of keys among which a value in the entry decides.
     private static let variants: [(path: String, title: String, set: FieldSet)] =
         AuthenticatorSettings.variants.map { ("authentication", $0.title, $0.fields) }
-        + AuthorizationSettings.Source.variants.map { ("authorization.sources", $0.title, $0.fields) }
+        + SourceSettings.variants.map { ("authorization.sources", $0.title, $0.fields) }
 
     private static func rows(_ set: FieldSet, below path: String) -> [Row] {
         set.fields.flatMap { rows($0, set.emqxNames[$0.name], below: path) }

@@ -48,8 +48,12 @@ struct RunningNode {
         let options = NodeOptions(configuration, version: sluiceVersion, environment: environment)
         let access: AccessControl
         do throws(AccessFailure) {
+            let administrator = try configuration.api.firstAdministrator.map { name, password throws(AccessFailure) in
+                try Account.firstAdministrator(name, password: password.revealed)
+            }
             access = try AccessControl(
-                configuration.access, dataDirectory: configuration.node.dataDirectory, logger: logger)
+                configuration.access, administrator: administrator, dataDirectory: configuration.node.dataDirectory,
+                logger: logger)
         } catch { throw Failure("access control is not right, nothing was started: \(error)") }
         let node = BrokerNode(options, access: access, logger: logger)
         self.node = node

@@ -1,5 +1,6 @@
 import Broker
 import Logging
+import NodeConfig
 import RowQueue
 import Synchronization
 import Testing

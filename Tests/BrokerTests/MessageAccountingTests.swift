@@ -1,6 +1,7 @@
 import Broker
 import Buffers
 import MQTTCodec
+import NodeConfig
 import Storage
 import Testing
 

@@ -1,5 +1,6 @@
 import Broker
 import MQTTCodec
+import NodeConfig
 import Storage
 import Testing
 

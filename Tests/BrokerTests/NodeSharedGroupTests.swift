@@ -1,6 +1,7 @@
 import Broker
 import Cluster
 import MQTTCodec
+import NodeConfig
 import Testing
 
 /// Shared subscriptions whose members are on several nodes.

@@ -2,6 +2,7 @@ import Broker
 import Buffers
 import Logging
 import MQTTCodec
+import NodeConfig
 import Synchronization
 import Testing
 

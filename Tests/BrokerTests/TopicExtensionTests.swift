@@ -1,6 +1,7 @@
 import Broker
 import Buffers
 import MQTTCodec
+import NodeConfig
 import Testing
 
 @Suite struct TopicExtensionTests {

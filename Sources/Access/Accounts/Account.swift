@@ -45,6 +45,15 @@ package struct Account: Codable, Sendable, Equatable {
         return account
     }
 
+    /// The administrator of `dashboard.default_password`. As in EMQX, that password may be short.
+    package static func firstAdministrator(_ name: String, password: String) throws(AccessFailure) -> Account {
+        var account = Account(
+            kind: .user, name: name, role: .administrator, description: "administrator", createdAt: unixSeconds(),
+            secretHash: "")
+        account.setPassword(try hash(unchecked: password))
+        return account
+    }
+
     /// - Parameter credentials: nil generates them.
     /// - Returns: also the secret, which cannot be recovered later.
     package static func apiKey(
@@ -65,6 +74,10 @@ package struct Account: Codable, Sendable, Equatable {
         guard password.count >= 8, password.utf8.count <= 1024 else {
             throw AccessFailure("a password has at least 8 characters and at most 1024 bytes")
         }
+        return try hash(unchecked: password)
+    }
+
+    private static func hash(unchecked password: String) throws(AccessFailure) -> PasswordHash {
         guard let hash = PasswordAlgorithm.pbkdf2(.sha256, rounds: passwordRounds, length: nil).hash(password.bytes)
         else {
             throw AccessFailure("the password cannot be hashed")

@@ -1,4 +1,3 @@
-import ConfigSchema
 import Logging
 
 /// An HTTP service that is asked about clients: the request's template, the connections, whether it could be reached last.
@@ -20,15 +19,15 @@ final class HTTPAccessService: Sendable {
     ///   - failure: the sentence of the line about a service that gives no answer.
     init(
         _ settings: HTTPAccessSettings, name: String, allowed: Set<Template.Placeholder>, failure: Logger.Message,
-        lines: LogThrottle
+        _ resources: AccessResources
     ) throws(AccessFailure) {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
             throw AccessFailure("\(name) by http: \(error)")
         }
         client = try HTTPRequestQueue(
             url: settings.url, posts: settings.method == .post, limit: settings.poolSize,
-            timeout: settings.timeout.wholeMilliseconds, tls: settings.tls)
-        health = SourceHealth(failure, lines: lines)
+            timeout: settings.timeout.inMilliseconds, tls: try resources.withFiles(settings.tls))
+        health = SourceHealth(failure, lines: resources.lines)
     }
 
     var problem: String? { health.current }
@@ -55,8 +54,4 @@ final class HTTPAccessService: Sendable {
             }
         }
     }
-}
-
-extension Duration {
-    var wholeMilliseconds: Int64 { components.seconds * 1000 + components.attoseconds / 1_000_000_000_000_000 }
 }

@@ -1,4 +1,3 @@
-import ConfigSchema
 import JSONTree
 
 /// Builds the request to an HTTP service from what it is to know. Values are encoded for where they stand: in the URL, in
@@ -76,5 +75,12 @@ struct HTTPRequestTemplate: Sendable {
         return decoded.utf8.split(separator: UInt8(ascii: "/")).contains {
             $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8)
         }
+    }
+}
+
+extension ChainKind {
+    /// Whether an HTTP entry of this chain takes the placeholder, such as `clientid`.
+    package func takes(placeholder name: String) -> Bool {
+        (try? Template("${\(name)}", allowed: self == .authentication ? Template.credentials : Template.request)) != nil
     }
 }

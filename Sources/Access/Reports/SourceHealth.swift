@@ -27,10 +27,3 @@ final class SourceHealth: Sendable {
     /// What was wrong the last time; nil when nothing was.
     var current: String? { problem.withLock { $0 } }
 }
-
-/// Something that access control depends on and cannot reach.
-package struct AccessProblem: Sendable, Equatable {
-    /// `authentication:1:jwt`: the entry's place in its chain, from 1, and its kind.
-    package let source: String
-    package let reason: String
-}

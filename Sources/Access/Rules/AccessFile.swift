@@ -1,4 +1,5 @@
 package import ConfigSchema
+import EMQXSyntax
 package import JSONTree
 
 /// An access list as a file: `rules:` with one rule an entry.
@@ -7,7 +8,13 @@ package enum AccessFile {
     ///   is a mistake, not an open door. [CVE-2018-12550]
     package static func read(_ path: String) throws(AccessFailure) -> AccessRules {
         guard let bytes = try SecretFile.read(path) else { throw AccessFailure("the access list \(path) is not there") }
-        let source = SourceFile(name: path, bytes: bytes)
+        return try rules(in: SourceFile(name: path, bytes: bytes))
+    }
+
+    /// - Parameter source: YAML, or EMQX's `acl.conf`.
+    static func rules(in source: SourceFile) throws(AccessFailure) -> AccessRules {
+        guard !ErlangTerm.isAccessList(source) else { return try ErlangAccessList.rules(in: source) }
+        let path = source.name
         let parsed = YAMLParser.parse(source)
         if let problem = parsed.problems.first(where: { $0.severity == .error }) {
             throw AccessFailure("the access list: \(problem.headline)\(source.formatHint.map { "; \($0)" } ?? "")")

@@ -3,8 +3,9 @@ package import JSONTree
 
 extension AccessRule {
     private static let keys: Set<String> = [
-        "permission", "who", "action", "topic", "topics", "qos", "retain", "username", "username_re", "clientid",
-        "clientid_re", "ipaddr", "ipaddrs", "and", "or",
+        "permission", "who", "action", "topic", "topics", "qos", "retain", "match_dollar", "username", "username_re",
+        "clientid",
+        "clientid_re", "client_attr", "ipaddr", "ipaddrs", "and", "or",
     ]
 
     /// A rule as YAML and JSON write it:
@@ -27,7 +28,10 @@ extension AccessRule {
         action = try Self.action(members["action"])
         qos = try Self.qos(members["qos"])
         retain = try Self.retain(members["retain"])
-        topics = try Self.topics(members["topics"], members["topic"])
+        guard let matchesDollar = (members["match_dollar"] ?? false).boolean else {
+            throw AccessRuleError("\"match_dollar\" takes true or false")
+        }
+        topics = try Self.topics(members["topics"], members["topic"], matchesDollar: matchesDollar)
         var conditions = try Self.conditions(members.filter { $0.key != "who" })
         if let who = members["who"] { conditions.append(try Self.who(who)) }
         who = conditions.isEmpty ? .all : conditions.count == 1 ? conditions[0] : .and(conditions)
@@ -72,7 +76,9 @@ extension AccessRule {
         }
     }
 
-    private static func topics(_ many: JSONValue?, _ one: JSONValue?) throws(AccessRuleError) -> [TopicPattern] {
+    private static func topics(_ many: JSONValue?, _ one: JSONValue?, matchesDollar: Bool) throws(AccessRuleError)
+        -> [TopicPattern]
+    {
         guard many == nil || one == nil else { throw AccessRuleError("\"topic\" and \"topics\" stand there both") }
         guard let json = many ?? one else { return [] }
         if json == .string("all") { return [] }
@@ -81,7 +87,7 @@ extension AccessRule {
         var patterns: [TopicPattern] = []
         for item in items {
             if let text = item.string {
-                patterns.append(try TopicPattern(text))
+                patterns.append(try TopicPattern(text, matchesDollar: matchesDollar))
             } else if let text = item["eq"]?.string {
                 patterns.append(try TopicPattern("eq \(text)"))
             } else {
@@ -97,7 +103,8 @@ extension AccessRule {
             throw AccessRuleError("\"who\" takes all, or a mapping such as {username: app}")
         }
         let known: Set<String> = [
-            "username", "user", "username_re", "clientid", "client", "clientid_re", "ipaddr", "ipaddrs", "and", "or",
+            "username", "user", "username_re", "clientid", "client", "clientid_re", "client_attr", "ipaddr", "ipaddrs",
+            "and", "or",
         ]
         if let unknown = members.keys.sorted().first(where: { !known.contains($0) }) {
             throw AccessRuleError("unknown key \"\(unknown)\" in \"who\"")
@@ -114,6 +121,15 @@ extension AccessRule {
             case "clientid", "client": parts.append(try named(key, value, { .clientID($0) }, { .clientIDMatches($0) }))
             case "username_re": parts.append(.usernameMatches(try AccessPattern(try text(key, value))))
             case "clientid_re": parts.append(.clientIDMatches(try AccessPattern(try text(key, value))))
+            case "client_attr":
+                guard let attributes = value.members, !attributes.isEmpty else {
+                    throw AccessRuleError("\"client_attr\" takes a mapping such as {group: sensors}")
+                }
+                for (name, value) in attributes.sorted(by: { $0.key < $1.key }) {
+                    parts.append(
+                        try named(
+                            name, value, { .attribute(name: name, value: $0) }, { .attributeMatches(name: name, $0) }))
+                }
             case "ipaddr", "ipaddrs":
                 var ranges: [AddressRange] = []
                 for item in value.items ?? [value] { ranges.append(try AddressRange(rule: try text(key, item))) }

@@ -11,6 +11,8 @@ package struct AccessRule: Sendable {
         case usernameMatches(AccessPattern)
         case clientID(String)
         case clientIDMatches(AccessPattern)
+        case attribute(name: String, value: String)
+        case attributeMatches(name: String, AccessPattern)
         case addresses([AddressRange])
         case and([Who])
         case or([Who])
@@ -23,6 +25,9 @@ package struct AccessRule: Sendable {
             case .usernameMatches(let pattern): client.username.map { client.matches(pattern, $0) ?? unclear } ?? false
             case .clientID(let name): client.clientID.utf8.elementsEqual(name.utf8)
             case .clientIDMatches(let pattern): client.matches(pattern, client.clientID) ?? unclear
+            case .attribute(let name, let value): client.attributes[name]?.utf8.elementsEqual(value.utf8) ?? false
+            case .attributeMatches(let name, let pattern):
+                client.attributes[name].map { client.matches(pattern, $0) ?? unclear } ?? false
             case .addresses(let ranges): ranges.contains { $0.contains(host: client.peerHost) }
             case .and(let parts): parts.allSatisfy { $0.matches(client, unclear: unclear) }
             case .or(let parts): parts.contains { $0.matches(client, unclear: unclear) }
@@ -44,9 +49,6 @@ package struct AccessRule: Sendable {
     static let denyingAll = AccessRule(
         permission: .deny, who: .all, action: nil, qos: 7, retain: nil, topics: [])
 
-    /// Whether QoS or retain make a difference to this rule, so that a decision is not the same for all messages.
-    var looksAtFlags: Bool { qos & 7 != 7 || retain != nil }
-
     func applies(_ client: ClientAccess, _ request: AccessRequest) -> Bool {
         guard action == nil || action == request.action, qos >> request.qos & 1 == 1,
             retain == nil || request.action == .subscribe || retain == request.isRetained,
@@ -62,14 +64,10 @@ package struct AccessRule: Sendable {
 /// Rules in their order: the first that applies decides.
 package struct AccessRules: Sendable {
     package let rules: [AccessRule]
-    package let looksAtFlags: Bool
     /// The JSON that they were read from, when they came with a client; else empty.
     package internal(set) var claim = ""
 
-    package init(_ rules: [AccessRule]) {
-        self.rules = rules
-        looksAtFlags = rules.contains { $0.looksAtFlags }
-    }
+    package init(_ rules: [AccessRule]) { self.rules = rules }
 
     /// Whether it is allowed; nil when no rule applies.
     package func decide(_ client: ClientAccess, _ request: AccessRequest) -> Bool? {

@@ -46,6 +46,8 @@ package final class BuiltInRules: AccessTable {
         var rules: AccessRules
     }
 
+    static let fileName = "acl.json"
+
     private let path: String?
     private let entries: Mutex<[Subject: Entry]>
 
@@ -90,7 +92,8 @@ package final class BuiltInRules: AccessTable {
         return nil
     }
 
-    var looksAtFlags: Bool { entries.withLock { $0.values.contains { $0.rules.looksAtFlags } } }
+    /// The content of the file.
+    package var exported: JSONValue { Self.file(entries.withLock { $0 }) }
 
     /// With the rules as ``SubmittedRule`` reads them.
     package var list: [(subject: Subject, rules: [JSONValue])] {
@@ -160,9 +163,11 @@ package final class BuiltInRules: AccessTable {
     }
 
     private func write(_ entries: [Subject: Entry]) throws(AccessFailure) {
-        guard let path else { return }
-        let list = entries.sorted { $0.key.name < $1.key.name }.map { Self.item($0, $1) }
-        try SecretFile.replace(path, with: JSONValue.object(["acl": .array(list)]).encoded(pretty: true))
+        if let path { try SecretFile.replace(path, with: Self.file(entries).encoded(pretty: true)) }
+    }
+
+    private static func file(_ entries: [Subject: Entry]) -> JSONValue {
+        ["acl": .array(entries.sorted { $0.key.name < $1.key.name }.map { item($0, $1) })]
     }
 
     // MARK: AccessTable

@@ -2,20 +2,43 @@ import Buffers
 
 /// Text with `${clientid}` and the like in it. [EMQX placeholders]
 struct Template: Sendable, Equatable {
-    enum Placeholder: String, Sendable, CaseIterable {
-        case clientID = "clientid"
-        case username
-        case password
-        case peerHost = "peerhost"
-        case peerPort = "peerport"
-        case commonName = "cert_common_name"
-        case subject = "cert_subject"
-        case action
-        case topic
-        case qos
-        case retain
-        case protocolName = "proto_name"
-        case listener
+    enum Placeholder: Sendable, Hashable {
+        case clientID, username, password, peerHost, peerPort, commonName, subject, protocolName, listener, mountpoint
+        case action, topic, qos, retain
+        /// The action as a number: 1 for a subscription, 2 for a message.
+        case access
+        case attribute(String)
+
+        /// Stands for every attribute in a set of allowed placeholders.
+        static let anyAttribute = attribute("NAME")
+
+        private static let attributePrefix = "client_attrs."
+        private static let names: [Placeholder: String] = [
+            .clientID: "clientid", .username: "username", .password: "password", .peerHost: "peerhost",
+            .peerPort: "peerport", .commonName: "cert_common_name", .subject: "cert_subject",
+            .protocolName: "proto_name",
+            .listener: "listener", .mountpoint: "mountpoint", .action: "action", .topic: "topic", .qos: "qos",
+            .retain: "retain", .access: "access",
+        ]
+
+        init?(name: String) {
+            let attribute = String(name.trimmingPrefix(Self.attributePrefix))
+            if attribute != name, ClientAttributes.isName(attribute) {
+                self = .attribute(attribute)
+            } else if let known = Self.names.first(where: { $0.value == name }) {
+                self = known.key
+            } else {
+                return nil
+            }
+        }
+
+        var name: String {
+            if case .attribute(let name) = self { Self.attributePrefix + name } else { Self.names[self] ?? "" }
+        }
+
+        func isAllowed(by set: Set<Placeholder>) -> Bool {
+            if case .attribute = self { set.contains(.anyAttribute) } else { set.contains(self) }
+        }
     }
 
     enum Piece: Sendable, Equatable {
@@ -26,31 +49,42 @@ struct Template: Sendable, Equatable {
     let pieces: [Piece]
 
     /// What a topic or a claim may ask for.
-    static let identity: Set<Placeholder> = [.clientID, .username, .peerHost, .commonName, .subject]
+    static let identity: Set<Placeholder> = [.clientID, .username, .peerHost, .commonName, .subject, .anyAttribute]
     /// What a request to an authenticator may ask for.
     static let credentials: Set<Placeholder> = identity.union([.password, .peerPort, .protocolName, .listener])
+    /// What a query for a client's rules may ask for.
+    static let client: Set<Placeholder> = identity.union([.listener, .mountpoint])
     /// What a request to an authorizer may ask for.
-    static let request: Set<Placeholder> = identity.union([.action, .topic, .qos, .retain, .listener, .protocolName])
+    static let request: Set<Placeholder> = client.union([
+        .action, .access, .topic, .qos, .retain, .protocolName, .password,
+    ])
 
-    /// - Throws: for a placeholder that is none of `allowed`: as text it would match what nobody meant.
+    /// As in EMQX, `${.username}` is `${username}`, and `${$}` is a dollar sign.
+    /// - Throws: for a placeholder that is not allowed: as text it would match what nobody meant.
     init(_ text: String, allowed: Set<Placeholder> = identity) throws(AccessRuleError) {
         var pieces: [Piece] = []
+        var literal: [UInt8] = []
         var rest = Substring(text)
         while let start = rest.firstRange(of: "${") {
-            let before = rest[..<start.lowerBound]
+            literal += rest[..<start.lowerBound].utf8
             guard let end = rest[start.upperBound...].firstIndex(of: "}") else {
                 throw AccessRuleError("\"\(text)\" has a \"${\" without \"}\"")
             }
-            let name = String(rest[start.upperBound..<end])
-            guard let placeholder = Placeholder(rawValue: name), allowed.contains(placeholder) else {
-                let known = allowed.map(\.rawValue).sorted().map { "${\($0)}" }.joined(separator: ", ")
+            let name = String(rest[start.upperBound..<end].trimmingPrefix("."))
+            rest = rest[rest.index(after: end)...]
+            guard name != "$" else {
+                literal += name.utf8
+                continue
+            }
+            guard let placeholder = Placeholder(name: name), placeholder.isAllowed(by: allowed) else {
+                let known = allowed.map(\.name).sorted().map { "${\($0)}" }.joined(separator: ", ")
                 throw AccessRuleError("${\(name)} is no placeholder here; there are \(known)")
             }
-            if !before.isEmpty { pieces.append(.text(Array(before.utf8))) }
+            if !literal.isEmpty { pieces.append(.text(exchange(&literal, with: []))) }
             pieces.append(.value(placeholder))
-            rest = rest[rest.index(after: end)...]
         }
-        if !rest.isEmpty || pieces.isEmpty { pieces.append(.text(Array(rest.utf8))) }
+        literal += rest.utf8
+        if !literal.isEmpty || pieces.isEmpty { pieces.append(.text(literal)) }
         self.pieces = pieces
     }
 

@@ -19,9 +19,12 @@ package struct TopicPattern: Sendable, Equatable {
     private let whole: Template
     /// `eq a/#`: this very text and nothing that it would match. [EMQX acl: eq]
     let exact: [UInt8]?
+    /// Whether a first level `+` or `#` also matches one that begins with `$`, as in EMQX's access rules.
+    private let matchesDollar: Bool
 
     /// - Throws: what is wrong with it, in words.
-    package init(_ text: String) throws(AccessRuleError) {
+    package init(_ text: String, matchesDollar: Bool = false) throws(AccessRuleError) {
+        self.matchesDollar = matchesDollar
         if text.hasPrefix("eq ") {
             exact = String(text.dropFirst(3)).bytes
             levels = []
@@ -58,9 +61,11 @@ package struct TopicPattern: Sendable, Equatable {
             switch level {
             case .multi:
                 // `a/#` speaks of `a` as well. [MQTT-4.7.1-2]
-                return index > 0 || !(word.map(Self.isSystem) ?? false)
+                return index > 0 || matchesDollar || !(word.map(Self.isSystem) ?? false)
             case .single:
-                guard let word, !Self.isMulti(word), index > 0 || !Self.isSystem(word) else { return false }
+                guard let word, !Self.isMulti(word), index > 0 || matchesDollar || !Self.isSystem(word) else {
+                    return false
+                }
             case .literal(let text):
                 guard let word, text.elementsEqual(word) else { return false }
             case .template(let template):
@@ -77,10 +82,19 @@ package struct TopicPattern: Sendable, Equatable {
     /// reach the client.
     package func overlaps(_ filter: Bytes, for client: ClientAccess) -> Bool {
         if let exact { return exact.elementsEqual(filter) }
-        return whole.withRendered(client) { Self.overlap($0, filter) } ?? false
+        return whole.withRendered(client) { overlap($0, filter) } ?? false
     }
 
-    private static func overlap(_ one: Bytes, _ other: Bytes) -> Bool {
+    /// Whether denying one filter refuses a subscription to another, which EMQX would not match with it.
+    package static func refusesMore(denying denied: String, than filter: String) -> Bool {
+        let client = ClientAccess(clientID: "x", username: "x")
+        guard let pattern = try? TopicPattern(denied, matchesDollar: true),
+            let bytes = try? Template(filter).render(client)
+        else { return false }
+        return bytes.withUnsafeBytes { pattern.overlaps($0, for: client) && !pattern.covers($0, for: client) }
+    }
+
+    private func overlap(_ one: Bytes, _ other: Bytes) -> Bool {
         var left = Words(one)
         var right = Words(other)
         var isFirst = true
@@ -88,12 +102,16 @@ package struct TopicPattern: Sendable, Equatable {
             switch (left.next(), right.next()) {
             case (nil, nil): return true
             // `a/#` matches `a` too. [MQTT-4.7.1-2]
-            case (let word?, nil), (nil, let word?): return isMulti(word)
+            case (let word?, nil), (nil, let word?): return Self.isMulti(word)
             case (let a?, let b?):
                 // [MQTT-4.7.2-1]
-                if isFirst, isWildcard(a) && isSystem(b) || isWildcard(b) && isSystem(a) { return false }
-                if isMulti(a) || isMulti(b) { return true }
-                guard isSingle(a) || isSingle(b) || a.elementsEqual(b) else { return false }
+                if isFirst,
+                    !matchesDollar && Self.isWildcard(a) && Self.isSystem(b) || Self.isWildcard(b) && Self.isSystem(a)
+                {
+                    return false
+                }
+                if Self.isMulti(a) || Self.isMulti(b) { return true }
+                guard Self.isSingle(a) || Self.isSingle(b) || a.elementsEqual(b) else { return false }
             }
             isFirst = false
         }

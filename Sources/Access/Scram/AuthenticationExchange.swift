@@ -48,7 +48,7 @@ package final class AuthenticationExchange: Sendable {
                 ClientAccess(
                     clientID: request.clientID, username: username, peerHost: request.peerHost,
                     listenerID: request.listenerID, certificate: request.certificate, isSuperuser: isSuperuser,
-                    owner: username), data: final)
+                    owner: username, attributes: request.attributes), data: final)
         }
     }
 }

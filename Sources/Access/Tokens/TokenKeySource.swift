@@ -1,5 +1,4 @@
 import Buffers
-import ConfigSchema
 import Dispatch
 import Synchronization
 
@@ -112,7 +111,7 @@ final class TokenKeySource: Sendable {
     // MARK: Refresh
 
     private func refresh(every interval: Duration) {
-        let deadline = DispatchTime.now() + .milliseconds(Int(interval.wholeMilliseconds))
+        let deadline = DispatchTime.now() + .milliseconds(Int(interval.inMilliseconds))
         DispatchQueue.global(qos: .utility).asyncAfter(deadline: deadline) { [weak self] in
             guard let self, !state.withLock({ $0.isStopped }) else { return }
             refresh()

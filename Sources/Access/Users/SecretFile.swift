@@ -27,7 +27,7 @@ package enum SecretFile {
 
 /// Why access control can't start or a change can't be made: one sentence without secrets.
 package struct AccessFailure: Error, CustomStringConvertible, Equatable {
-    package enum Kind: Sendable { case invalid, notFound, alreadyExists, unavailable }
+    package enum Kind: Sendable { case invalid, notFound, alreadyExists, readOnly, forbidden, unavailable }
 
     package let description: String
     package let kind: Kind

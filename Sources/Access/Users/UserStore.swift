@@ -10,6 +10,8 @@ package final class UserStore: AccessTable {
         var decoyKey: [UInt8]
     }
 
+    static let fileName = "users.json"
+
     private let path: String?
     private let state: Mutex<State>
     /// Far more than a file that is written whole should hold.
@@ -63,6 +65,8 @@ package final class UserStore: AccessTable {
         case add(String, UserRecord)
         /// A user that is there already is left as it is.
         case addMissing(String, UserRecord)
+        /// A user that is there already is replaced.
+        case put(String, UserRecord)
         /// Nil leaves a value as it is.
         case update(String, password: PasswordHash?, isSuperuser: Bool?)
         case remove(String)
@@ -90,11 +94,11 @@ package final class UserStore: AccessTable {
         var changed: [[UInt8]] = []
         for change in changes {
             switch change {
-            case .add(let id, let user), .addMissing(let id, let user):
+            case .add(let id, let user), .addMissing(let id, let user), .put(let id, let user):
                 guard !id.isEmpty, id.utf8.count <= 65_535 else { throw AccessFailure("a user needs a name") }
                 if users[id.bytes] != nil {
                     if case .addMissing = change { continue }
-                    throw AccessFailure("there is a user \"\(id)\" already", .alreadyExists)
+                    if case .add = change { throw AccessFailure("there is a user \"\(id)\" already", .alreadyExists) }
                 }
                 guard users.count < maximumUsers else { throw AccessFailure("there are \(maximumUsers) users already") }
                 users[id.bytes] = user

@@ -30,35 +30,43 @@ package struct ClientAdministration: Sendable {
         }.isEmpty
     }
 
-    /// Subscribes a connected client. No authorization source is asked.
-    /// - Returns: nil if it is not connected here; otherwise why each subscription was refused, or nil for one that was not.
+    /// Subscribes a client, which may be offline. No authorization source is asked.
+    /// - Returns: nil if it has no session here; otherwise why each subscription was refused, or nil for one that was not.
     package func subscribe(_ clientID: String, to wanted: [SubscriptionStatus]) throws(ShardTimeout) -> [String?]? {
         try withSessions(of: [clientID], stores: true) { shard, session in
-            (session.connection as? Connection).map { connection in
-                wanted.map { Self.subscribe(connection, to: $0, session: session, on: shard) }
-            }
-        }.first ?? nil
+            let refusals = wanted.map { Self.subscribe(session, to: $0, on: shard) }
+            shard.sessions.subscriptionsChanged(of: session)
+            return refusals
+        }.first
     }
 
+    /// - Parameter filters: with the client's mountpoint, as they are listed, or without it.
     /// - Returns: false if the client has no session here.
     package func unsubscribe(_ clientID: String, from filters: [String]) throws(ShardTimeout) -> Bool {
         try !withSessions(of: [clientID], stores: true) { shard, session in
             for filter in filters {
-                if let connection = session.connection as? Connection {
-                    _ = shard.handlers.subscriptions.unsubscribe(filter, for: connection, properties: Properties())
-                } else if let subscription = session.subscriptions[ByteString(filter)] {
-                    shard.sessions.end(subscription, of: session)
+                let isListed = session.subscriptions[ByteString(filter)] != nil
+                guard let filter = isListed ? filter : shard.handlers.subscriptions.mounted(filter, for: session) else {
+                    continue
                 }
+                _ = shard.handlers.subscriptions.unsubscribe(filter, of: session, properties: Properties())
             }
         }.isEmpty
     }
 
+    /// Drops the authorization decisions that a client's connection has cached.
+    /// - Returns: false if the client has no session here.
+    package func clearAuthorizationCache(of clientID: String) throws(ShardTimeout) -> Bool {
+        try !withSessions(of: [clientID]) { shard, session in
+            if let connection = session.connection as? Connection { shard.authorizer.clearCache(of: connection) }
+        }.isEmpty
+    }
+
     /// - Returns: why the subscription was refused; nil if it was not.
-    private static func subscribe(
-        _ connection: Connection, to wanted: SubscriptionStatus, session: Session, on shard: Shard
-    ) -> String? {
+    private static func subscribe(_ session: Session, to wanted: SubscriptionStatus, on shard: Shard) -> String? {
         guard ExclusiveFilter.inner(wanted.filter) == nil else { return "only the client can subscribe exclusively" }
-        guard withBytes(wanted.filter, UTF8Text.isValid), wanted.filter.utf8.count <= TopicSyntax.maximumLength
+        guard withBytes(wanted.filter, UTF8Text.isValid),
+            let filter = shard.handlers.subscriptions.mounted(wanted.filter, for: session)
         else { return ReasonCode.topicFilterInvalid.eventName }
         if let refusal = shard.handlers.subscriptions.refusal(of: wanted.filter, in: session) {
             return refusal.eventName
@@ -66,8 +74,9 @@ package struct ClientAdministration: Sendable {
         let options = DeliveryOptions(
             qos: min(UInt8(clamping: wanted.qos), shard.context.settings.maxQoS), noLocal: wanted.noLocal,
             retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
-        let subscription = Subscription(session: session, filter: wanted.filter, options: options)
-        return shard.handlers.subscriptions.add(subscription, for: connection)
+        let subscription = Subscription(
+            session: session, filter: filter, options: options, claim: Subscription.topicFilter(of: wanted.filter))
+        return shard.handlers.subscriptions.add(subscription)
             ? nil : "the subscription cannot be stored"
     }
 

@@ -7,9 +7,9 @@ package struct ClientStatus: Sendable {
     package let clientID: String
     package let peerHost: String
     package let peerName: String
-    /// Nil while the client is offline, like ``connectedAt``.
+    /// Of the last connection while the client is offline, like the version and the keep alive.
     package let listener: String?
-    /// 0 while the client is offline.
+    /// 0 if it is not known.
     package let protocolVersion: Int
     package let cleanStart: Bool
     /// Seconds, like the next.
@@ -24,6 +24,11 @@ package struct ClientStatus: Sendable {
     /// Milliseconds since 1970, like the next.
     package let createdAt: Int64
     package let connectedAt: Int64?
+    /// Nil while the client is connected.
+    package let disconnectedAt: Int64?
+    package let isConnected: Bool
+    package let attributes: [String: String]
+    package let mountpoint: String
     package let shard: Int
     private let rawUsername: String?
     private let subscriptionTable: [ByteString: Subscription]
@@ -34,10 +39,10 @@ package struct ClientStatus: Sendable {
         rawUsername = session.username
         peerHost = session.publisher.peerHost
         peerName = session.publisher.peerName
-        listener = connection?.listener.id
-        protocolVersion = connection.map { Int($0.version.rawValue) } ?? 0
+        listener = connection?.listener.id ?? session.access.flatMap { $0.listenerID.isEmpty ? nil : $0.listenerID }
+        protocolVersion = session.lastConnect.map { Int($0.version.rawValue) } ?? 0
         cleanStart = session.isCleanStart
-        keepAlive = connection?.terms.connect.map { Int($0.keepAlive) } ?? 0
+        keepAlive = session.lastConnect.map { Int($0.keepAlive) } ?? 0
         sessionExpiryInterval = session.expiryInterval
         subscriptionTable = session.subscriptions
         inflight = session.inflight.count + (session.registration?.resendCount ?? 0)
@@ -47,13 +52,16 @@ package struct ClientStatus: Sendable {
         received = connection?.reader.traffic ?? ConnectionTraffic()
         sent = connection?.writer.traffic ?? ConnectionTraffic()
         createdAt = session.createdAt
-        connectedAt = connection?.connectedAt
+        connectedAt = connection?.connectedAt ?? (session.connectedAt > 1 ? session.connectedAt : nil)
+        disconnectedAt = connection == nil && session.leftAt > 0 ? session.leftAt : nil
+        isConnected = connection != nil
+        attributes = session.access?.attributes.values ?? [:]
+        mountpoint = session.mountpoint
         self.shard = shard.index
     }
 
     /// Masked if it is a token.
     package var username: String? { JSONWebToken.hidden(inName: rawUsername) }
-    package var isConnected: Bool { connectedAt != nil }
     package var subscriptionCount: Int { subscriptionTable.count }
 
     /// By filter, in the order of their bytes.

@@ -49,6 +49,10 @@ final class Admission {
         let properties = packet.properties
         connection.writer.limits.receiveMaximum = min(Int(properties.receiveMaximum ?? .max), settings.maxInflight)
         connection.writer.limits.topicAliasMaximum = min(Int(properties.topicAliasMaximum ?? 0), settings.maxTopicAlias)
+        if let client = connection.authorization.client, !client.mountpoint.isEmpty {
+            connection.writer.mountedClient = client
+            connection.terms.isMounted = true
+        }
         connection.advance(to: .awaitingSession)
         opener.open(for: connection, packet: packet)
         connection.pauseWhileAwaitingSession()
@@ -155,14 +159,16 @@ final class Admission {
         session.expiryInterval = context.settings.expiryInterval(of: packet)
         session.expiresAt = .max
         session.connectedAt = context.wall
+        session.leftAt = 0
+        session.lastConnect = .init(version: packet.version, keepAlive: packet.keepAlive)
         // [MQTT-3.1.3-9]
         session.willAt = nil
         session.publisher = Publisher(
             clientID: session.clientID, username: packet.username, peerHost: endpoints.peerHost,
             peerName: endpoints.peerName, access: client)
-        // [MQTT-3.1.2-7]
-        session.will = packet.will.map { wills.makeWill($0, session: session) }
         session.access = client
+        // [MQTT-3.1.2-7]
+        session.will = packet.will.flatMap { wills.makeWill($0, session: session) }
         session.awaitingRelease.beginConnection(now: context.now)
         if session.owner == nil { session.owner = client?.owner }
     }

@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import Listeners
+import Logging
 import MQTTCodec
 
 /// Finds out who a client is, and admits or refuses it. Every result is reported here. Confined to its shard.
@@ -39,11 +40,13 @@ final class Authenticator {
         if listener.authentication == .quickDeny, !hasCredentials {
             return finish(packet, .init(reason: .notAuthorized, isAnonymous: true), client: nil, for: connection)
         }
-        guard let access, access.authenticates, listener.authentication != .off else {
+        let request = request(for: packet, from: connection)
+        guard listener.authentication != .off, let chain = access?.authenticationChain(on: listener.id) else {
             let client = access.map { _ in
                 ClientAccess(
                     clientID: packet.clientID, username: packet.username, peerHost: endpoints.peerHost,
-                    listenerID: listener.id, certificate: endpoints.certificate, isAnonymous: true)
+                    listenerID: listener.id, certificate: endpoints.certificate, isAnonymous: true,
+                    attributes: request.attributes)
             }
             return finish(packet, .init(reason: .success, isAnonymous: true), client: client, for: connection)
         }
@@ -53,7 +56,7 @@ final class Authenticator {
             // The connection may have closed or timed out meanwhile.
             if connection.state == .authenticating { self.conclude(packet, outcome, for: connection) }
         }
-        access.authenticate(request(for: packet, from: connection)) { answered($0) }
+        chain.authenticate(request) { answered($0) }
     }
 
     /// Continues a CONNECT with the authenticators' answer.
@@ -70,7 +73,7 @@ final class Authenticator {
                     return connection.refuse(.clientIdentifierNotValid, packet)
                 }
                 packet.clientID = username
-                client = client.called(username)
+                client = client.with(clientID: username)
             }
             // A certificate, a token or SCRAM has only now told who the client is.
             if isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
@@ -84,11 +87,15 @@ final class Authenticator {
 
     func request(for packet: ConnectPacket, from connection: Connection) -> AuthenticationRequest {
         let endpoints = connection.endpoints
-        return AuthenticationRequest(
+        var request = AuthenticationRequest(
             clientID: packet.clientID, username: packet.username, password: packet.password,
             peerHost: endpoints.peerHost, peerPort: endpoints.peerPort, listenerID: connection.listener.id,
             protocolName: packet.version.protocolName, certificate: endpoints.certificate,
             isUsernameCertified: context.settings.certificateAsUsername != .disabled && endpoints.certificate != nil)
+        for initializer in context.settings.attributeInitializers {
+            initializer.apply(to: &request) { name in packet.properties.userProperties.last { $0.name == name }?.value }
+        }
+        return request
     }
 
     func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
@@ -126,6 +133,11 @@ final class Authenticator {
     private func finish(
         _ packet: ConnectPacket, _ result: AuthenticationResult, client: ClientAccess?, for connection: Connection
     ) {
+        var result = result
+        let mounted = client.flatMap { self.mounted($0, on: connection) }
+        if client != nil, mounted == nil { result = .init(reason: .notAuthorized, isAnonymous: result.isAnonymous) }
+        let client = mounted
+        if let client { authorizer.setClient(client, of: connection) }
         events.authenticationChecked(connection, packet: packet, result: result)
         guard result.reason == .success else {
             context.counters.authenticationFailed.add(1)
@@ -139,11 +151,23 @@ final class Authenticator {
         }
         context.counters.authenticated.add(1)
         if result.isAnonymous { context.counters.authenticatedAnonymous.add(1) }
-        if let client { authorizer.setClient(client, of: connection) }
         if let expiry = client?.expiry {
             connection.authentication.credentialsExpireAt = context.now + max(0, expiry.seconds * 1000 - context.wall)
         }
         admission.admit(connection, packet)
+    }
+
+    /// The client with its listener's mountpoint.
+    /// - Returns: nil if it has to be refused, which is logged.
+    private func mounted(_ client: ClientAccess, on connection: Connection) -> ClientAccess? {
+        var problem: Logger.Message = "A client has too many attributes, or too long ones."
+        if client.attributes.isWithinBounds {
+            guard let mountpoint = connection.listener.mountpoint else { return client }
+            if let prefix = mountpoint.prefix(for: client) { return client.with(mountpoint: prefix) }
+            problem = "A client's name or attribute does not fit into the listener's mountpoint."
+        }
+        context.lines.warning(problem, metadata: ["client.id": "\(client.clientID.escaped)"])
+        return nil
     }
 
     /// Whether admitting a client that has gone would publish its will or take over its session on some node. Other such

@@ -20,19 +20,19 @@ private final class Decisions {
         var topic: [UInt8]
     }
 
-    let cache: AuthorizationCache?
-    /// Of the access rules by which the cache was filled.
-    var generation: UInt64
+    private(set) var cache: AuthorizationCache?
+    /// Of the access rules by which the cache was filled; 0 voids it.
+    var generation: UInt64 = 0
     /// The external authorizers' answers about the current packet, and those that are outstanding.
     var answers: [Key: AccessDecision] = [:]
     var awaited: Set<Key> = []
 
-    init(_ access: AccessControl) {
-        let settings = access.settings.authorization
+    /// Starts an empty cache.
+    func reset(to generation: UInt64, _ settings: AuthorizationSettings) {
+        self.generation = generation
         cache =
             settings.caches
             ? AuthorizationCache(limit: settings.cacheSize, timeToLive: settings.cacheTime.milliseconds) : nil
-        generation = access.generation
     }
 }
 
@@ -72,7 +72,18 @@ final class Authorizer {
     }
 
     @inline(__always)
-    func beginTick() { if let access { generation = rules.wantsAuthorization ? 0 : access.generation } }
+    func beginTick() {
+        guard let access else { return }
+        generation = rules.wantsAuthorization ? 0 : access.generation
+        if rules.authorizes != access.authorizes { rules.authorizes.toggle() }
+    }
+
+    /// Has the sources asked again for each of the client's topics.
+    func clearCache(of connection: Connection) {
+        connection.authorization.decisions?.generation = 0
+        connection.authorization.deallocate()
+        connection.authorization.allowedPublishes = AllowedPublishes()
+    }
 
     /// Sets or replaces a client's identity, and drops the decisions for the previous one.
     func setClient(_ client: ClientAccess, of connection: Connection) {
@@ -173,7 +184,7 @@ final class Authorizer {
         return denied
     }
 
-    private var disconnectsOnDenial: Bool { access?.settings.authorization.denyAction == .disconnect }
+    private var disconnectsOnDenial: Bool { access?.authorizationChain.settings.denyAction == .disconnect }
 
     private func find(_ request: AccessRequest, hash: UInt64, for connection: Connection) -> Finding {
         guard let access, access.authorizes else { return .decided(.byDefault) }
@@ -181,13 +192,10 @@ final class Authorizer {
             return .decided(AccessDecision(isAllowed: false, source: .byDefault))
         }
         if client.isSuperuser { return .decided(AccessDecision(isAllowed: true, source: .superuser)) }
-        let decisions = connection.authorization.decisions ?? Decisions(access)
+        let decisions = connection.authorization.decisions ?? Decisions()
         connection.authorization.decisions = decisions
         let generation = access.generation
-        if decisions.generation != generation {
-            decisions.generation = generation
-            decisions.cache?.removeAll()
-        }
+        if decisions.generation != generation { decisions.reset(to: generation, access.authorizationChain.settings) }
         let flags = request.flags
         // The cache has this answer too, but it must not count as a hit.
         if !decisions.answers.isEmpty, let answer = decisions.answers[.init(flags: flags, topic: Array(request.topic))]
@@ -200,16 +208,19 @@ final class Authorizer {
         let chain = access.authorizationChain
         switch chain.decide(client, request) {
         case .decided(let decision):
-            cache(decision, for: request, hash: hash, in: decisions)
+            cache(decision, of: chain, for: request, hash: hash, in: decisions)
             return .decided(decision)
         case .asks(let source): return .asks(source, chain)
         }
     }
 
-    private func cache(_ decision: AccessDecision, for request: AccessRequest, hash: UInt64, in decisions: Decisions) {
-        guard let access, let cache = decisions.cache else { return }
+    private func cache(
+        _ decision: AccessDecision, of chain: AuthorizationChain, for request: AccessRequest, hash: UInt64,
+        in decisions: Decisions
+    ) {
+        guard let cache = decisions.cache else { return }
         context.counters.authorizationCacheMisses.add(1)
-        for filter in access.settings.authorization.cacheExcludes
+        for filter in chain.settings.cacheExcludes
         where withBytes(filter, { TopicSyntax.matches(filter: $0, topic: request.topic) }) { return }
         cache.store(request.topic, hash: hash, flags: request.flags, isAllowed: decision.isAllowed, now: context.now)
     }
@@ -228,7 +239,7 @@ final class Authorizer {
             decisions.awaited.remove(key)
             decisions.answers[key] = decision
             if !decision.isFailure {
-                question.withRequest { cache(decision, for: $0, hash: topicHash($0.topic), in: decisions) }
+                question.withRequest { cache(decision, of: chain, for: $0, hash: topicHash($0.topic), in: decisions) }
             }
             guard decisions.awaited.isEmpty else { return }
             connection.clearPause(.authorization)

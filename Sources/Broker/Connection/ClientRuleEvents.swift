@@ -25,8 +25,10 @@ final class ClientRuleEvents {
         rules.run(.clientConnected, clientID: session.clientID) {
             client(connection.summary, session.clientID, session.username) + protocolColumns(connection.summary)
                 + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: session.expiryInterval) + [
-                    ("mountpoint", .undefined), ("receive_maximum", .integer(connection.writer.limits.receiveMaximum)),
-                    ("is_bridge", .boolean(connection.terms.isBridge)), connectedAt(connection.summary), noAttributes,
+                    ("mountpoint", mountpoint(of: session)),
+                    ("receive_maximum", .integer(connection.writer.limits.receiveMaximum)),
+                    ("is_bridge", .boolean(connection.terms.isBridge)), connectedAt(connection.summary),
+                    attributes(session.access),
                 ]
         }
     }
@@ -37,7 +39,7 @@ final class ClientRuleEvents {
                 ("reason", word(Self.eventReason(reason))),
                 ("disconn_props", stored(properties)),
                 ("disconnected_at", .integer(Int(rules.context.nowNanoseconds / 1_000_000))), connectedAt(connection),
-                noAttributes,
+                attributes(session.access),
             ]
         }
     }
@@ -72,7 +74,7 @@ final class ClientRuleEvents {
         rules.run(.clientCheckAuthnComplete, clientID: packet.clientID) {
             client(connection.summary, packet.clientID, packet.username) + [
                 ("reason_code", text(result.reason.eventName)), ("is_anonymous", .boolean(result.isAnonymous)),
-                ("is_superuser", .boolean(result.isSuperuser)), noAttributes,
+                ("is_superuser", .boolean(result.isSuperuser)), attributes(connection.authorization.client),
             ]
         }
     }
@@ -85,26 +87,22 @@ final class ClientRuleEvents {
             client(connection.summary, session.clientID, session.username) + [
                 ("peerhost", text(connection.endpoints.peerHost)), ("topic", .string(Array(topic))),
                 ("action", word(action.rawValue)), ("authz_source", word(result.source.rawValue)),
-                ("result", word("\(result.text)")), noAttributes,
+                ("result", word("\(result.text)")), attributes(session.access),
             ]
         }
     }
 
     // MARK: Sessions
 
-    func sessionSubscribed(
-        _ connection: Connection, session: Session, subscription: Subscription, properties: Properties
-    ) {
+    func sessionSubscribed(_ session: Session, subscription: Subscription, properties: Properties) {
         rules.run(.sessionSubscribed, clientID: session.clientID) {
-            subscribed(connection, session, subscription) + [("sub_props", stored(properties))]
+            subscribed(session, subscription) + [("sub_props", stored(properties))]
         }
     }
 
-    func sessionUnsubscribed(
-        _ connection: Connection, session: Session, subscription: Subscription, properties: Properties
-    ) {
+    func sessionUnsubscribed(_ session: Session, subscription: Subscription, properties: Properties) {
         rules.run(.sessionUnsubscribed, clientID: session.clientID) {
-            subscribed(connection, session, subscription) + [("unsub_props", stored(properties))]
+            subscribed(session, subscription) + [("unsub_props", stored(properties))]
         }
     }
 
@@ -131,10 +129,12 @@ final class ClientRuleEvents {
         ]
     }
 
-    private func subscribed(_ connection: Connection, _ session: Session, _ subscription: Subscription) -> Columns {
-        client(connection.summary, session.clientID, session.username) + [
-            ("peerhost", text(connection.endpoints.peerHost)), ("topic", text(subscription.filter)),
-            ("qos", .integer(Int(subscription.options.qos))), noAttributes,
+    private func subscribed(_ session: Session, _ subscription: Subscription) -> Columns {
+        [
+            ("clientid", text(session.clientID)), ("username", session.username.map { text($0) } ?? .undefined),
+            ("peername", text(session.publisher.peerName)), ("peerhost", text(session.publisher.peerHost)),
+            ("topic", text(subscription.filter)),
+            ("qos", .integer(Int(subscription.options.qos))), attributes(session.access),
         ]
     }
 
@@ -142,7 +142,14 @@ final class ClientRuleEvents {
         ("connected_at", .integer(Int(connection.connectedAt)))
     }
 
-    private var noAttributes: (name: String, value: StoredValue) { ("client_attrs", .object([])) }
+    private func attributes(_ client: ClientAccess?) -> (name: String, value: StoredValue) {
+        let values = client?.attributes.values.sorted { $0.key < $1.key } ?? []
+        return ("client_attrs", .object(values.map { .init(key: Array($0.utf8), value: text($1)) }))
+    }
+
+    private func mountpoint(of session: Session) -> StoredValue {
+        session.mountpoint.isEmpty ? .undefined : text(session.mountpoint)
+    }
 
     private func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }
     private func word(_ text: String) -> StoredValue { .atom(Array(text.utf8)) }

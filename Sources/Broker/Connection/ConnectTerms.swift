@@ -6,6 +6,8 @@ struct ConnectTerms {
     var connect: ConnectPacket?
     /// See ``ConnectPacket/isBridge``.
     var isBridge = false
+    /// Whether the client has a mountpoint.
+    var isMounted = false
     var hasAssignedClientID = false
     /// Milliseconds since 1970.
     var connectedAt: Int64 = 0

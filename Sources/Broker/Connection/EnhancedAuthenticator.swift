@@ -40,7 +40,7 @@ final class EnhancedAuthenticator {
     func begin(_ packet: ConnectPacket, method: String, for connection: Connection) {
         if authenticator.isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
         guard connection.listener.authentication != .off,
-            let exchange = access?.exchange(method: method, authenticator.request(for: packet, from: connection))
+            let exchange = exchange(method, packet, connection)
         else {
             // [MQTT-4.12.0-1]
             return connection.refuse(.badAuthenticationMethod, packet)
@@ -83,7 +83,7 @@ final class EnhancedAuthenticator {
                 .protocolError, clause: "MQTT-4.12.1-1", "A re-authentication came while one was under way.")
         }
         guard let packet = connection.terms.connect,
-            let exchange = access?.exchange(method: state.method, authenticator.request(for: packet, from: connection))
+            let exchange = exchange(state.method, packet, connection)
         else {
             throw ProtocolViolation(
                 .notAuthorized, clause: "MQTT-4.12.0-1", "The Authentication Method is there no more.")
@@ -91,6 +91,13 @@ final class EnhancedAuthenticator {
         state.exchange = exchange
         connection.authentication.deadline = context.now + AuthenticationState.timeout
         connection.scheduleDeadline()
+    }
+
+    private func exchange(_ method: String, _ packet: ConnectPacket, _ connection: Connection)
+        -> AuthenticationExchange?
+    {
+        access?.authenticationChain(on: connection.listener.id)?
+            .exchange(method: method, authenticator.request(for: packet, from: connection))
     }
 
     private func verify(_ data: [UInt8], _ state: EnhancedAuthentication, _ connection: Connection) {
@@ -153,7 +160,7 @@ final class EnhancedAuthenticator {
                 ])
             return connection.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
         }
-        authorizer.setClient(client, of: connection)
+        authorizer.setClient(client.with(mountpoint: connection.authorization.client?.mountpoint), of: connection)
         context.counters.authenticated.add(1)
         events.authenticationChecked(
             connection, packet: packet, result: .init(reason: .success, isSuperuser: client.isSuperuser))

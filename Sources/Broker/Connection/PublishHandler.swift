@@ -103,7 +103,7 @@ final class PublishHandler {
     private func publish(
         _ packet: PublishView, topic: Bytes, _ session: Session, _ connection: Connection
     ) throws(ProtocolViolation) {
-        if topics.applies(to: topic) {
+        if topics.applies(to: topic) || connection.terms.isMounted {
             try publishSpecial(packet, topic: topic, connection)
         } else {
             try publish(packet, topic: topic, authorizing: topic, dueAt: nil, session, connection)
@@ -120,15 +120,20 @@ final class PublishHandler {
         let authorizing = topics.authorizedTopic(topic)
         guard topics.isOpenToClients(authorizing) else { return refuseTopic(packet, topic: topic, session, connection) }
         let publisher = session.publisher
-        try topics.resolve(topic, publisher: publisher) { resolution throws(ProtocolViolation) in
-            guard case .topic(let resolved, let dueAt) = resolution else {
-                return refuseTopic(packet, topic: topic, session, connection)
+        try topics.withMounted(topic, at: session.mountpoint) { mounted throws(ProtocolViolation) in
+            guard let mounted else { return refuseTopic(packet, topic: topic, session, connection) }
+            try topics.resolve(mounted, publisher: publisher) { resolution throws(ProtocolViolation) in
+                guard case .topic(let resolved, let dueAt) = resolution else {
+                    return refuseTopic(packet, topic: mounted, session, connection)
+                }
+                if packet.isRetained, publisher.access != nil,
+                    resolved.baseAddress != topics.authorizedTopic(mounted).baseAddress
+                {
+                    session.publisher = Publisher(publisher, claim: authorizing)
+                }
+                defer { session.publisher = publisher }
+                try publish(packet, topic: resolved, authorizing: authorizing, dueAt: dueAt, session, connection)
             }
-            if packet.isRetained, publisher.access != nil, resolved.baseAddress != authorizing.baseAddress {
-                session.publisher = Publisher(publisher, claim: authorizing)
-            }
-            defer { session.publisher = publisher }
-            try publish(packet, topic: resolved, authorizing: authorizing, dueAt: dueAt, session, connection)
         }
     }
 

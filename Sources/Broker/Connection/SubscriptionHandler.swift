@@ -3,9 +3,10 @@ import Buffers
 import Listeners
 import Logging
 import MQTTCodec
+import NodeConfig
 import Topics
 
-/// Adds and removes the subscriptions of connected clients: by SUBSCRIBE and UNSUBSCRIBE, by `auto_subscribe`, and for an
+/// Adds and removes the subscriptions of clients: by SUBSCRIBE and UNSUBSCRIBE, by `auto_subscribe`, and for an
 /// operator. Confined to its shard.
 final class SubscriptionHandler {
     private let context: ShardContext
@@ -65,7 +66,7 @@ final class SubscriptionHandler {
         var added: [(Subscription, isNew: Bool)] = []
         var reasons = packet.subscriptions.enumerated().map { index, entry -> ReasonCode in
             if let refusal = refusal(of: entry.filter, in: session) ?? denied[index] { return refusal }
-            guard let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher),
+            guard let filter = topics.resolve(filter: entry.filter, publisher: session.publisher),
                 SharedFilter.hasValidGroup(filter),
                 withBytes(Subscription.topicFilter(of: filter), TopicSyntax.isFilter)
             else { return .topicFilterInvalid }
@@ -80,7 +81,7 @@ final class SubscriptionHandler {
             let subscription = Subscription(
                 session: session, filter: filter, options: options, claim: Subscription.topicFilter(of: entry.filter))
             guard router.exclusive.allows(subscription), save(subscription) else { return .quotaExceeded }
-            added.append((subscription, install(subscription, connection, properties: packet.properties)))
+            added.append((subscription, install(subscription, properties: packet.properties)))
             return ReasonCode.granted(options.qos)
         }
         if !isV5 { reasons = reasons.map { $0.isError ? .unspecifiedError : $0 } }
@@ -114,11 +115,16 @@ final class SubscriptionHandler {
         }
     }
 
+    /// - Returns: the filter with the client's mountpoint; nil if that is not a valid filter.
+    func mounted(_ filter: String, for session: Session) -> String? {
+        topics.mount(filter: filter, publisher: session.publisher)
+    }
+
     /// Adds a subscription that the client did not ask for, and sends its retained messages.
     /// - Returns: false if it cannot be stored.
-    func add(_ subscription: Subscription, for connection: Connection) -> Bool {
+    func add(_ subscription: Subscription) -> Bool {
         guard save(subscription) else { return false }
-        delivery.sendRetained(for: subscription, isNew: install(subscription, connection, properties: Properties()))
+        delivery.sendRetained(for: subscription, isNew: install(subscription, properties: Properties()))
         return true
     }
 
@@ -128,14 +134,14 @@ final class SubscriptionHandler {
 
     /// Routes a subscription, in place of one with the same filter. [MQTT-3.8.4-3] [MQTT3-3.8.4-3] [MQTT-3.8.4-4]
     /// - Returns: whether there was none.
-    private func install(_ subscription: Subscription, _ connection: Connection, properties: Properties) -> Bool {
+    private func install(_ subscription: Subscription, properties: Properties) -> Bool {
         let session = subscription.session
         let previous = session.add(subscription)
         // Added first, so that no message falls between the two.
         router.add(subscription)
         if let previous { router.remove(previous) }
         context.counters.subscribes.add(1)
-        ruleEvents.sessionSubscribed(connection, session: session, subscription: subscription, properties: properties)
+        ruleEvents.sessionSubscribed(session, subscription: subscription, properties: properties)
         systemEvents.subscribed(subscription, session: session)
         return previous == nil
     }
@@ -150,8 +156,8 @@ final class SubscriptionHandler {
     func handleUnsubscribe(_ packet: UnsubscribePacket, from connection: Connection) {
         guard let session = connection.session else { return }
         let reasons: [ReasonCode] = packet.filters.map { filter in
-            let filter = topics.rewrite(filter: filter, publisher: session.publisher) ?? filter
-            return unsubscribe(filter, for: connection, properties: packet.properties)
+            let filter = topics.resolve(filter: filter, publisher: session.publisher) ?? filter
+            return unsubscribe(filter, of: session, properties: packet.properties)
                 ? .success : .noSubscriptionExisted
         }
         if session.isPersistent { persistence?.hold(connection.writer) }
@@ -160,13 +166,11 @@ final class SubscriptionHandler {
     }
 
     /// - Returns: false if there was no such subscription.
-    func unsubscribe(_ filter: String, for connection: Connection, properties: Properties) -> Bool {
-        guard let session = connection.session, let subscription = session.subscriptions[ByteString(filter)] else {
-            return false
-        }
+    func unsubscribe(_ filter: String, of session: Session, properties: Properties) -> Bool {
+        guard let subscription = session.subscriptions[ByteString(filter)] else { return false }
         sessions.end(subscription, of: session)
         context.counters.unsubscribes.add(1)
-        ruleEvents.sessionUnsubscribed(connection, session: session, subscription: subscription, properties: properties)
+        ruleEvents.sessionUnsubscribed(session, subscription: subscription, properties: properties)
         systemEvents.unsubscribed(subscription, session: session)
         return true
     }
@@ -181,7 +185,7 @@ final class SubscriptionHandler {
         return packet.subscriptions.enumerated().compactMap { index, entry in
             guard ExclusiveFilter.inner(entry.filter) != nil, denied[index] == nil,
                 refusal(of: entry.filter, in: session) == nil,
-                let filter = topics.rewrite(filter: entry.filter, publisher: session.publisher)
+                let filter = topics.resolve(filter: entry.filter, publisher: session.publisher)
             else { return nil }
             return ExclusiveFilter.inner(filter).map { ByteString($0) }
         }
@@ -225,7 +229,7 @@ final class SubscriptionHandler {
             .compactMap { $0.1.flatMap { ExclusiveFilter.inner($0) } }.map { ByteString($0) }
         claim(exclusive, connection, session) { [self] in
             for (entry, filter) in wanted {
-                guard let problem = add(entry, filter: filter, connection, session) else { continue }
+                guard let problem = add(entry, filter: filter, session) else { continue }
                 context.lines.warning(
                     problem, metadata: ["mqtt.filter": "\(entry.topic)", "client.id": "\(session.clientID.escaped)"])
             }
@@ -234,7 +238,7 @@ final class SubscriptionHandler {
 
     /// - Returns: the log line if it was skipped for a reason that the operator should know.
     private func add(
-        _ entry: AutoSubscription, filter: String?, _ connection: Connection, _ session: Session
+        _ entry: AutoSubscription, filter: String?, _ session: Session
     ) -> Logger.Message? {
         guard let filter else {
             return "An automatic subscription was left out: its filter is none with this client's names."
@@ -250,7 +254,7 @@ final class SubscriptionHandler {
             qos: min(entry.qos, context.settings.maxQoS), noLocal: entry.noLocal,
             retainAsPublished: entry.retainAsPublished, retainHandling: entry.retainHandling)
         let subscription = Subscription(session: session, filter: filter, options: options, isAutomatic: true)
-        guard router.exclusive.allows(subscription), !add(subscription, for: connection) else { return nil }
+        guard router.exclusive.allows(subscription), !add(subscription) else { return nil }
         return "An automatic subscription was left out: it cannot be stored."
     }
 
@@ -266,6 +270,6 @@ final class SubscriptionHandler {
         let isValid = withBytes(Subscription.topicFilter(of: filter)) {
             TopicSyntax.isFilter($0) && TopicSyntax.levels($0) <= context.settings.maxTopicLevels
         }
-        return isValid ? filter : nil
+        return isValid ? mounted(filter, for: session) : nil
     }
 }

@@ -2,6 +2,7 @@ import Access
 import Buffers
 import Glibc
 import Logging
+import NodeConfig
 import RuleEngine
 import Synchronization
 

@@ -69,7 +69,7 @@ final class RetainedLookup {
             guard case .decided(let decision) = access.authorizationChain.decide(client, request) else { return true }
             return decision.isAllowed
         }
-        return publisher.claim.map { $0.withUnsafeBytes(isAllowed) } ?? isAllowed(view.topic)
+        return publisher.claim.map { $0.withUnsafeBytes(isAllowed) } ?? isAllowed(client.unmounted(view.topic))
     }
 
     private static func isCurrent(_ subscription: Subscription) -> Bool {

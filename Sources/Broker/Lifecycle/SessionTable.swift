@@ -90,6 +90,7 @@ final class SessionTable {
     /// [MQTT3-3.1.2-8]
     func clientLeft(_ session: Session) {
         session.disconnect()
+        session.leftAt = context.wall
         session.setOnline(false)
         router.advertise(session)
         if let will = session.will {
@@ -102,6 +103,11 @@ final class SessionTable {
         guard session.expiryInterval > 0 else { return terminate(session, reason: .sessionEnded) }
         if session.isPersistent { persistence?.clientLeft(session) }
         beginExpiry(of: session)
+    }
+
+    /// An operator has subscribed a session whose client may be offline.
+    func subscriptionsChanged(of session: Session) {
+        if session.connection == nil { offlineMembers.add(session) }
     }
 
     /// Starts the expiry interval of an offline session.

@@ -24,12 +24,18 @@ final class WillPublisher {
     }
 
     /// [MQTT-3.1.2-14] [MQTT-3.1.2-15] [MQTT-3.1.3-10] [MQTT3-3.1.2-16] [MQTT3-3.1.2-17]
-    func makeWill(_ will: WillMessage, session: Session) -> Will {
+    /// - Returns: nil if the topic is too long with the client's mountpoint.
+    func makeWill(_ will: WillMessage, session: Session) -> Will? {
         let properties = OutputBuffer()
         will.properties.appendForwarded(to: properties)
         let traits = MessageTraits(
             receivedAt: context.wall, publisherID: session.id, qos: will.qos.rawValue, isRetained: will.retain)
-        let message = withBytes(will.topic) { topic in
+        let mounted = withBytes(will.topic) { topics.withMounted($0, at: session.mountpoint) { $0.map(Array.init) } }
+        guard let mounted else {
+            context.counters.topicsRefused.add(1)
+            return nil
+        }
+        let message = mounted.withUnsafeBytes { topic in
             will.payload.withUnsafeBytes { payload in
                 Message.make(
                     copying: MessageView(
@@ -64,7 +70,8 @@ final class WillPublisher {
             done()
         }
         let view = will.message.view
-        let topic = topics.authorizedTopic(view.topic)
+        let mounted = topics.authorizedTopic(view.topic)
+        let topic = session.access?.unmounted(mounted) ?? mounted
         guard topics.isOpenToClients(topic) else { return finish(isAllowed: false) }
         guard let access, access.authorizes, let client = session.access, !client.isSuperuser else {
             return finish(isAllowed: true)

@@ -4,63 +4,6 @@ import MQTTCodec
 import RuleEngine
 import Synchronization
 
-/// Who published: shared by all messages of one connection, for the columns of message events.
-///
-/// Immutable; the values point into memory that lives as long as this object.
-final class Publisher: @unchecked Sendable {
-    let clientID: String
-    let username: String?
-    let peerHost: String
-    let peerName: String
-    /// The rule that publishes; nil for a client.
-    let ruleID: String?
-    /// What the client may is looked up by; nil without access control.
-    let access: ClientAccess?
-    /// The topic that the client had the right for where `rewrite` has made another one of it; of retained messages alone.
-    let claim: [UInt8]?
-    let clientIDValue: Value
-    let usernameValue: Value
-    let peerHostValue: Value
-    let peerNameValue: Value
-    private let texts: UnsafeMutableRawBufferPointer
-
-    init(
-        clientID: String, username: String?, peerHost: String, peerName: String, access: ClientAccess? = nil,
-        claim: [UInt8]? = nil, ruleID: String? = nil
-    ) {
-        self.access = access
-        self.claim = claim
-        self.ruleID = ruleID
-        self.clientID = clientID
-        self.username = username
-        self.peerHost = peerHost
-        self.peerName = peerName
-        let parts = [clientID, username ?? "", peerHost, peerName]
-        texts = .allocate(byteCount: parts.reduce(1) { $0 + $1.utf8.count }, alignment: 1)
-        var values: [Value] = []
-        var offset = 0
-        for part in parts {
-            let slice = UnsafeMutableRawBufferPointer(rebasing: texts[offset..<offset + part.utf8.count])
-            slice.copyBytes(from: part.utf8)
-            values.append(.string(Bytes(slice)))
-            offset += part.utf8.count
-        }
-        clientIDValue = values[0]
-        usernameValue = username == nil ? .undefined : values[1]
-        peerHostValue = peerHost.isEmpty ? .undefined : values[2]
-        peerNameValue = peerHost.isEmpty ? .undefined : values[3]
-    }
-
-    /// The same client, for a retained message that has another topic than it had the right for.
-    convenience init(_ publisher: Publisher, claim: Bytes) {
-        self.init(
-            clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
-            peerName: publisher.peerName, access: publisher.access, claim: Array(claim), ruleID: publisher.ruleID)
-    }
-
-    deinit { texts.deallocate() }
-}
-
 /// What a message is besides its bytes. Plain values, so that they can cross shards as bytes.
 struct MessageTraits: BitwiseCopyable {
     /// Milliseconds of the shard's wall clock at which the message was received.
@@ -240,14 +183,4 @@ final class Message: ManagedBuffer<Message.Header, UInt8> {
     }
     /// What the message takes in memory, for the bounds of queues.
     var byteCount: Int { header.topicCount + header.propertiesCount + header.payloadCount + 96 }
-}
-
-extension Publisher {
-    /// The publisher of a stored or forwarded message; nil if no client published it.
-    convenience init?(encodedID clientID: Bytes, username: Bytes?) {
-        guard !clientID.isEmpty else { return nil }
-        self.init(
-            clientID: String(decoding: clientID, as: UTF8.self),
-            username: username.map { String(decoding: $0, as: UTF8.self) }, peerHost: "", peerName: "")
-    }
 }

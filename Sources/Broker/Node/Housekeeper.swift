@@ -86,7 +86,9 @@ final class Housekeeper: @unchecked Sendable {
 
     /// One alarm for each service or file that access control cannot reach.
     private func updateAccessAlarms() {
-        guard let problems = node.access?.problems, !problems.isEmpty || !accessAlarms.isEmpty else { return }
+        let problems = (node.access?.statuses ?? []).compactMap { entry in
+            entry.problem.map { (source: entry.name, reason: $0) }
+        }
         let sources = Set(problems.map(\.source))
         for source in accessAlarms.subtracting(sources) { node.alarms.deactivate(source) }
         for problem in problems {

@@ -1,3 +1,4 @@
+import Access
 import Buffers
 import Listeners
 import MQTTCodec
@@ -31,6 +32,8 @@ final class PacketWriter {
 
     var version = ProtocolVersion.v5
     var limits = Limits()
+    /// Set if the client has a mountpoint, which is removed from the topics that it gets.
+    var mountedClient: ClientAccess?
     /// Retained until the connection has closed.
     var delegate: (any PacketWriterDelegate)?
     private(set) var traffic = ConnectionTraffic()
@@ -159,6 +162,8 @@ final class PacketWriter {
         _ message: MessageView, qos: UInt8, isRetained: Bool, isDuplicate: Bool, packetIdentifier: UInt16,
         identifiers: SubscriptionIdentifiers
     ) -> Bool {
+        var message = message
+        if let mountedClient { message.topic = mountedClient.unmounted(message.topic) }
         if limits.topicAliasMaximum != 0, OutboundAliases.isWorthwhile(message.topic),
             sendAliased(
                 message, qos: qos, isRetained: isRetained, isDuplicate: isDuplicate, packetIdentifier: packetIdentifier,

@@ -2,6 +2,7 @@ import Access
 import Buffers
 import Cluster
 import Logging
+import NodeConfig
 import Replication
 import RowQueue
 import Sessions

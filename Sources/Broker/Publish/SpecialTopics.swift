@@ -2,7 +2,7 @@ import Access
 import Buffers
 import Topics
 
-/// Topics that need more than routing: `$delayed/…`, `$SYS/…`, and those that `rewrite` rules change. Confined to its shard.
+/// Topics that need more than routing: `$delayed/…`, `$SYS/…`, and those that `rewrite` rules or a mountpoint change. Confined to its shard.
 final class SpecialTopics {
     enum Resolution {
         /// - dueAt: for a delayed message, in milliseconds since 1970.
@@ -59,18 +59,45 @@ final class SpecialTopics {
         access?.authorizes == true || AuthorizationChain.isOpenWithoutRules(topic)
     }
 
-    /// Applies the `rewrite` rules to a subscription's filter, and keeps its prefix.
+    /// Applies the `rewrite` rules and then the mountpoint to a subscription's filter, and keeps its prefix.
     /// - Returns: nil if the result is not a valid filter.
-    func rewrite(filter: String, publisher: Publisher) -> String? {
-        guard rewriter != nil else { return filter }
+    func resolve(filter: String, publisher: Publisher) -> String? {
+        guard rewriter != nil else { return mount(filter: filter, publisher: publisher) }
         let plain = Subscription.topicFilter(of: filter)
         switch withBytes(plain, { rewrite(.subscribe, $0, publisher: publisher) }) {
-        case .unchanged: return filter
+        case .unchanged: return mount(filter: filter, publisher: publisher)
         case .refused: return nil
         case .topic(let bytes):
             let result = String(decoding: Array(filter.utf8.dropLast(plain.utf8.count)) + bytes, as: UTF8.self)
-            return result.utf8.count <= 65_535 ? result : nil
+            return mount(filter: result, publisher: publisher)
         }
+    }
+
+    /// Puts the client's mountpoint after `$share/group/` and before the rest.
+    /// - Returns: nil if the result is not a valid filter.
+    func mount(filter: String, publisher: Publisher) -> String? {
+        var result = filter
+        if let mountpoint = publisher.access?.mountpoint, !mountpoint.isEmpty {
+            let plain = Subscription.topicFilter(of: filter)
+            guard withBytes(mountpoint + plain, TopicSyntax.isFilter) else { return nil }
+            result = String(decoding: filter.utf8.dropLast(plain.utf8.count), as: UTF8.self) + mountpoint + plain
+        }
+        return result.utf8.count <= TopicSyntax.maximumLength ? result : nil
+    }
+
+    /// Calls `body` with the mountpoint put after `$delayed/seconds/` and before the rest of a topic.
+    /// The bytes are valid only during `body`, and nil if they would be too long.
+    func withMounted<Result, E>(_ topic: Bytes, at mountpoint: String, _ body: (Bytes?) throws(E) -> Result) throws(E)
+        -> Result
+    {
+        guard !mountpoint.isEmpty else { return try body(topic) }
+        let inner = authorizedTopic(topic)
+        let buffer = context.buffers.take()
+        defer { context.buffers.giveBack(buffer) }
+        buffer.append(Bytes(rebasing: topic.dropLast(inner.count)))
+        withBytes(mountpoint) { buffer.append($0) }
+        buffer.append(inner)
+        return try body(buffer.count <= TopicSyntax.maximumLength ? buffer.bytes : nil)
     }
 
     /// Removes the `$delayed` prefix and rewrites the topic once: as it came, or else without the prefix. The bytes are
@@ -127,9 +154,10 @@ final class SpecialTopics {
                 return
             }
             let claim = authorizedTopic(view.topic)
+            let unmounted = view.publisher?.access?.unmounted(claim) ?? claim
             let publisher = view.publisher.map { publisher in
                 view.traits.isRetained && publisher.access != nil && topic.baseAddress != claim.baseAddress
-                    ? Publisher(publisher, claim: claim) : publisher
+                    ? Publisher(publisher, claim: unmounted) : publisher
             }
             var changed = view
             changed.topic = topic

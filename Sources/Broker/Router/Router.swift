@@ -1,6 +1,7 @@
-import Sessions
 import Buffers
 import Cluster
+import NodeConfig
+import Sessions
 import Synchronization
 import Topics
 

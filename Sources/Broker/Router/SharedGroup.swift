@@ -1,5 +1,6 @@
 import Buffers
 import Cluster
+import NodeConfig
 import Synchronization
 import Topics
 

@@ -59,7 +59,7 @@ final class MessageEvent: EventColumns {
         case .peername: return client?.peerNameValue ?? .undefined
         case .flags: return try flags(context.arena)
         case .pubProps: return try publishProperties(context)
-        case .clientAttrs: return kind == .messagePublish ? .emptyObject : .undefined
+        case .clientAttrs: return kind == .messagePublish ? client?.attributesValue ?? .emptyObject : .undefined
         default: return try otherValue(of: column, context.arena)
         }
     }

@@ -1,4 +1,5 @@
 import DequeModule
+import NodeConfig
 
 /// A retained message on its way to a new subscription.
 struct RetainedDelivery {

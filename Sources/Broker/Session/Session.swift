@@ -61,6 +61,8 @@ final class Session: @unchecked Sendable {
     var leftAt: Int64 = 0
     /// Milliseconds since 1970 at which its client last connected; 0 if none has been told of the session.
     var connectedAt: Int64 = 0
+    /// Of the current or the last connection; nil if an earlier version has stored the session.
+    var lastConnect: ConnectSummary?
     /// ``Endpoints/number`` of the newest of its connections to this node.
     var newestConnection: UInt64 = 0
     /// Nil while the session log does not know of the session.
@@ -130,6 +132,9 @@ final class Session: @unchecked Sendable {
     }
 
     func disconnect() { (connection, writer, unretainedWriter) = (nil, nil, nil) }
+
+    /// The prefix of its client's topics; empty for none.
+    var mountpoint: String { access?.mountpoint ?? "" }
 
     /// Whether a client of that user may have the session. Any client may have an anonymous one.
     func belongs(to user: String?) -> Bool {
@@ -204,6 +209,13 @@ final class Session: @unchecked Sendable {
         isPersistent = true
         stored.store(true, ordering: .relaxed)
     }
+}
+
+/// What is shown of an offline client's last CONNECT.
+struct ConnectSummary {
+    var version: ProtocolVersion
+    /// Seconds.
+    var keepAlive: UInt16
 }
 
 /// A will as it waits in the session. [MQTT-3.1.2-8]

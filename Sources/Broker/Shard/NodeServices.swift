@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import Logging
+import NodeConfig
 import RuleEngine
 
 /// What all shards of a node share. Every member is thread-safe.

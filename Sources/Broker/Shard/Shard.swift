@@ -1,6 +1,7 @@
 import Access
 import Buffers
 import Listeners
+import NodeConfig
 import RuleEngine
 
 /// One event loop's share of the broker: it builds the components and runs their tick. [ADR-0028]
@@ -40,7 +41,7 @@ final class Shard: @unchecked Sendable {
 
     private let forwarding: (any NodeForwarding)?
     private let output: OutputQueue
-    private let authorizer: Authorizer
+    let authorizer: Authorizer
     private let acknowledgementTimers: AcknowledgementTimers
     private var incoming: [OutputBuffer] = []
     private var ticksUntilSweep = sweepInterval

@@ -1,4 +1,5 @@
 import Buffers
+import NodeConfig
 import RuleEngine
 import Topics
 

@@ -45,5 +45,6 @@ package final class Monitor: @unchecked Sendable {  // the two variables are mad
         pthread_cond_timedwait(condition, mutex, &deadline)
     }
 
+    package func wakeOne() { pthread_cond_signal(condition) }
     package func wakeAll() { pthread_cond_broadcast(condition) }
 }

@@ -103,6 +103,8 @@ package enum ClusterFeatures {
     static let sessionLog: UInt32 = 6
     /// Any core may send a queue's replicated rows, under a lease.
     package static let rowLeases: UInt32 = 7
+    /// The state has the authenticators and authorization sources of the API.
+    static let accessChains: UInt32 = 7
 }
 
 /// What a node is started with.

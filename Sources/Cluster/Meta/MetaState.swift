@@ -38,9 +38,16 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
     case accessRules = 2
     case bans = 3
     case accounts = 4
+    case chains = 5
 
     /// The lowest feature level at which the table exists.
-    package var featureLevel: UInt32 { self == .accounts ? ClusterFeatures.managementAPI : 0 }
+    package var featureLevel: UInt32 {
+        switch self {
+        case .users, .accessRules, .bans: 0
+        case .accounts: ClusterFeatures.managementAPI
+        case .chains: ClusterFeatures.accessChains
+        }
+    }
 
     package var description: String {
         switch self {
@@ -48,6 +55,7 @@ package enum MetaTableName: UInt8, Sendable, CaseIterable, CustomStringConvertib
         case .accessRules: "access lists"
         case .bans: "bans"
         case .accounts: "API accounts"
+        case .chains: "authenticators and sources"
         }
     }
 }

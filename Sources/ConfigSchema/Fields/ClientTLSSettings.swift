@@ -1,13 +1,19 @@
 /// The client's end of TLS.
 package struct ClientTLSSettings: Sendable {
+    package let isEnabled: Bool
     package var caCertificateFile: String?
     package var certificateFile: String?
     package var keyFile: String?
     package var verifies: Bool
 
-    package init(_ keys: KeySection) {
-        keys.accept(
-            Field("enable", .bool, default: true, noEffect: "the URL's scheme decides", doc: "Read for EMQX's files."))
+    /// - Parameter isOptional: whether the key `enable` decides, rather than a URL's scheme.
+    package init(_ keys: KeySection, isOptional: Bool = false) {
+        isEnabled = keys.declare(
+            isOptional
+                ? Field("enable", .bool, default: false, doc: "Whether TLS is required.")
+                : Field(
+                    "enable", .bool, default: true, noEffect: "the URL's scheme decides", doc: "Read for EMQX's files.")
+        )
         caCertificateFile = keys.declare(
             "cacertfile", .nonEmptyString, doc: "PEM: who may sign the server's certificate.")
         certificateFile = keys.declare("certfile", .nonEmptyString, doc: "PEM: the certificate to show.")

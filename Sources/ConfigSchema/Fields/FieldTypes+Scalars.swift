@@ -58,7 +58,9 @@ extension FieldType where Value == String {
     }
 
     /// One of some words.
-    package static func choice(_ words: String...) -> FieldType {
+    package static func choice(_ words: String...) -> FieldType { choice(words) }
+
+    package static func choice(_ words: [String]) -> FieldType {
         FieldType("one of \(words.joined(separator: ", "))", show: { $0 }) { node, context in
             guard let text = node.text else {
                 context.reportWrongType(node, "one of \(words.joined(separator: ", "))")

@@ -188,7 +188,9 @@ package enum Units {
 
     private static func rate(_ text: String, count: (String) -> Int?) -> Rate? {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2, let count = count(String(parts[0])), count > 0 else { return nil }
+        guard let count = count(String(parts[0])), count > 0 else { return nil }
+        // [EMQX emqx_limiter_schema:to_rate]
+        guard parts.count == 2 else { return Rate(count: count, per: .seconds(1)) }
         let unit = parts[1].first?.isNumber == true ? String(parts[1]) : "1" + parts[1]
         guard let per = duration(unit), per > .zero else { return nil }
         return Rate(count: count, per: per)

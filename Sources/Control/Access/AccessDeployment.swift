@@ -4,7 +4,7 @@ package import Cluster
 import Glibc
 package import Logging
 
-/// Changes users, access rules, bans and API accounts, and applies the changes to sessions. A standalone node writes its
+/// Changes users, access rules, bans, API accounts and the API's chain entries, and applies the changes to sessions. A standalone node writes its
 /// files; a cluster member commits to the Raft log.
 ///
 /// Thread-safe. Changes block on files or on the cluster.
@@ -72,6 +72,13 @@ package final class AccessDeployment: Sendable {
         }
         guard !shared.isEmpty else { return }
         try change(access.bans, .bans, shared)
+        node.accessChanged()
+    }
+
+    func change(chains change: @escaping ChainTable.Change) throws {
+        try follower.requireFeatureLevel(MetaTableName.chains.featureLevel)
+        try self.change(access.chainTable, .chains, [change])
+        access.activateChains()
         node.accessChanged()
     }
 

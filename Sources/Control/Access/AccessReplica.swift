@@ -24,7 +24,8 @@ final class AccessReplica: @unchecked Sendable {
     private var refusal: String?
     /// The cluster that this node has left, and the digest of its tables at that time.
     private var origin: Origin?
-    private var hasAddedBootstrapUsers = false
+    /// The tables to which this node has added the entries of its configuration, or is adding them.
+    private var completed: Set<MetaTableName> = []
 
     init(node: BrokerNode, access: AccessControl, follower: StateFollower, logger: Logger) {
         self.node = node
@@ -48,7 +49,7 @@ final class AccessReplica: @unchecked Sendable {
         var bytes: [UInt8] { [1] + (0..<8).map { UInt8(truncatingIfNeeded: cluster >> (56 - 8 * $0)) } + digest }
     }
 
-    /// Users of `bootstrap_file` are added to any cluster, and a cluster that this node has left still has its tables.
+    /// What the configuration brings is not lost with a join, and a cluster that this node has left still has its tables.
     /// Any thread.
     func holdings(joining cluster: UInt64?) -> String? {
         if let origin = Origin(follower.store?.state.tables[.accessRules]?.entries[[]]),
@@ -56,11 +57,14 @@ final class AccessReplica: @unchecked Sendable {
         {
             return nil
         }
-        let known = Set(access.bootstrapUsers.map(\.id))
-        let isEmpty =
-            access.users.list.allSatisfy { known.contains($0.id) } && access.rules.list.isEmpty
-            && access.bans.isEmpty(now: Int64(time(nil)))
-        return !isEmpty ? "users, access rules or bans" : access.accounts.isEmpty ? nil : "administrators or API keys"
+        let initial = access.initialData
+        if initial.isExtended(access.users) || initial.isExtended(access.rules)
+            || !access.bans.isEmpty(now: Int64(time(nil)))
+        {
+            return "users, access rules or bans"
+        }
+        if initial.isExtended(access.accounts) { return "administrators or API keys" }
+        return access.chainTable.isEmpty ? nil : "authenticators or authorization sources of the API"
     }
 
     private var digest: [UInt8] {
@@ -80,6 +84,7 @@ final class AccessReplica: @unchecked Sendable {
         case .accessRules: access.rules
         case .bans: access.bans
         case .accounts: access.accounts
+        case .chains: access.chainTable
         }
     }
 
@@ -97,13 +102,18 @@ final class AccessReplica: @unchecked Sendable {
             clusterID = state.clusterID
             tables = [:]
             // The previous cluster had them, and some may have been deleted since.
-            hasAddedBootstrapUsers = origin != nil
+            completed = origin == nil ? [] : [.users]
         }
         guard follower.isMember(in: state) else { return }
         for name in MetaTableName.allCases {
             if let table = state.tables[name], table.entries[[]] != nil { take(name, table) }
         }
-        if tables[.users] != nil { addBootstrapUsers() }
+        complete(access.users, .users) { [access] in
+            access.initialData.users.filter { access.users.find($0.id) == nil }.map { .addMissing($0.id, $0.user) }
+        }
+        complete(access.accounts, .accounts) { [access] in
+            access.initialData.addingAdministrator(to: access.accounts).map { [$0] } ?? []
+        }
         if !missingTables(in: state).isEmpty, follower.isOldest(in: state) { contribute() }
     }
 
@@ -125,6 +135,9 @@ final class AccessReplica: @unchecked Sendable {
         case .accessRules, .bans: node.accessChanged()
         case .users: if !removed.isEmpty { node.expel(users: Set(removed)) }
         case .accounts: break
+        case .chains:
+            access.activateChains()
+            node.accessChanged()
         }
     }
 
@@ -195,20 +208,20 @@ final class AccessReplica: @unchecked Sendable {
             expected: nil)
     }
 
-    private func addBootstrapUsers() {
-        guard !hasAddedBootstrapUsers else { return }
-        hasAddedBootstrapUsers = true
-        let missing = access.bootstrapUsers.filter { access.users.find($0.id) == nil }
-        guard !missing.isEmpty, let store = follower.store else { return }
+    /// Adds the entries of this node's configuration that the cluster's table lacks, once.
+    private func complete<Table: AccessTable>(
+        _ table: Table, _ name: MetaTableName, missing: @escaping @Sendable () -> [Table.Change]
+    ) {
+        guard tables[name] != nil, completed.insert(name).inserted, !missing().isEmpty, let store = follower.store
+        else { return }
         follower.schedule { [self] in
             do throws(AccessFailure) {
-                let changes = missing.map { UserStore.Change.addMissing($0.id, $0.user) }
-                hasAddedBootstrapUsers = try propose(access.users, .users, changes, store) != nil
+                if try propose(table, name, missing(), store) != nil { return }
             } catch {
-                hasAddedBootstrapUsers = false
-                logger.info("The users of bootstrap_file are not added yet.", metadata: ["error": "\(error)"])
+                logger.info("The configuration's \(name) are not added yet.", metadata: ["error": "\(error)"])
             }
-            if !hasAddedBootstrapUsers { follower.retry() }
+            completed.remove(name)
+            follower.retry()
         }
     }
 }

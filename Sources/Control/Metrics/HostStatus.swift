@@ -12,7 +12,7 @@ package struct HostStatus: ControlMessage {
     /// Over 1, 5 and 15 minutes.
     package var loadAverages: [Double] = []
 
-    static var current: HostStatus {
+    package static var current: HostStatus {
         var status = withoutOpenFiles
         status.openFiles = countOpenFiles()
         return status

@@ -126,12 +126,9 @@ final class MetricSampler: Sendable {
         var totals = Self.messageCounters.mapValues { metrics[$0] ?? 0 }
         for rule in rules.ruleStatuses { totals["rule:\(rule.id)"] = rule.totals.matched }
         for sink in sinks where !sink.isDraining { totals["sink:\(sink.id)"] = sink.counters.received }
-        for (name, chain) in [
-            ("authentication", access.authenticationCounts), ("authorization", access.authorizationChain.counts),
-        ] {
-            for (index, counts) in chain.map(\.totals).enumerated() {
-                totals["\(name):\(index)"] = counts.allowed + counts.denied + counts.unmatched
-            }
+        for entry in access.statuses {
+            let counts = entry.counts.totals
+            totals[entry.name] = counts.allowed + counts.denied + counts.unmatched
         }
         return totals
     }

@@ -1,6 +1,5 @@
 package import Access
 import Broker
-import ConfigSchema
 import FoundationEssentials
 import Glibc
 package import JSONTree
@@ -32,16 +31,21 @@ package enum AccessOperations {
         package var content: String
         /// Whether it holds passwords instead of hashes.
         package var plain: Bool?
+        /// Whether existing users get the file's passwords instead of being skipped.
+        package var replace: Bool?
 
-        package init(content: String, plain: Bool? = nil) {
+        package init(content: String, plain: Bool? = nil, replace: Bool? = nil) {
             self.content = content
             self.plain = plain
+            self.replace = replace
         }
     }
 
     package struct Imported: ControlMessage {
         package var added: Int
         package var skipped: Int
+        /// Only with `replace`.
+        package var replaced: Int?
     }
 
     /// `kind` is `clientid`, `username` or `all`.
@@ -147,7 +151,7 @@ package enum AccessOperations {
         )
         return Done(
             note: plane.access.access.asksUsers
-                ? nil : "it has no effect: the configuration's authentication has no built_in_database")
+                ? nil : "it has no effect: no authenticator has the backend built_in_database")
     }
 
     package static let updateUser = ControlOperation<UserRequest, Done>.change("users.update", audit: \.userId) {
@@ -172,6 +176,11 @@ package enum AccessOperations {
         let access = plane.access.access
         let users = try UserFile.parse(
             bytes, content: request.plain == true ? .plain(access.passwordAlgorithm) : .hash(access.importAlgorithm))
+        guard request.replace != true else {
+            let existing = users.count { access.users.find($0.id) != nil }
+            try plane.access.change(users.map { .put($0.id, $0.user) })
+            return Imported(added: users.count - existing, skipped: 0, replaced: existing)
+        }
         let added = try plane.access.change(users.map { .addMissing($0.id, $0.user) })
         return Imported(added: added, skipped: users.count - added)
     }
@@ -224,7 +233,7 @@ package enum AccessOperations {
         let hasEffect = request.mode == .remove || plane.access.access.asksRules
         return Done(
             note: hasEffect
-                ? nil : "it has no effect: the configuration's authorization.sources has no built_in_database")
+                ? nil : "it has no effect: authorization.sources has no built_in_database")
     }
 
     // MARK: Bans

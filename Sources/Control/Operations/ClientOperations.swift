@@ -23,6 +23,11 @@ package struct ClientRecord: ControlMessage {
     package var mqueueDropped: Int
     package var createdAt: Int
     @Nullable package var connectedAt: Int?
+    /// Set only for an offline client, like the next; `connectedAt` is nil then.
+    package var lastConnectedAt: Int?
+    package var disconnectedAt: Int?
+    package var clientAttrs: [String: String]?
+    package var mountpoint: String?
     package var shard: Int
     /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops are the session's.
     package var traffic: [String: Int]
@@ -59,7 +64,11 @@ extension ClientRecord {
             awaitingRelCnt: client.awaitingRelease, deliveredMsgs: statistics.delivered,
             enqueuedMsgs: statistics.enqueued,
             mqueueDropped: statistics.dropped, createdAt: Int(client.createdAt),
-            connectedAt: client.connectedAt.map(Int.init),
+            connectedAt: client.isConnected ? client.connectedAt.map(Int.init) : nil,
+            lastConnectedAt: client.isConnected ? nil : client.connectedAt.map(Int.init),
+            disconnectedAt: client.disconnectedAt.map(Int.init),
+            clientAttrs: client.attributes.isEmpty ? nil : client.attributes,
+            mountpoint: client.mountpoint.isEmpty ? nil : client.mountpoint,
             shard: client.shard, traffic: traffic)
     }
 }
@@ -211,8 +220,7 @@ package enum ClientOperations {
                 filter: entry.topic, qos: qos, noLocal: nl == 1, retainAsPublished: rap == 1, retainHandling: rh)
         }
         guard let refusals = try ClientAdministration(plane.node).subscribe(request.id, to: wanted) else {
-            _ = try status(of: request.id, plane)
-            throw ControlError(.rejected, "the client is offline; only a connected client can be subscribed")
+            throw notFound(request.id, plane)
         }
         let refused = zip(wanted, refusals).compactMap { wanted, refusal in refusal.map { "\(wanted.filter): \($0)" } }
         guard refused.isEmpty else {

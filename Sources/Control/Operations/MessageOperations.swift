@@ -12,6 +12,8 @@ package struct PublishRequest: ControlMessage {
     package var topic: String
     package var payload: String
     package var payloadEncoding: TextEncoding?
+    /// EMQX 4's name of `payloadEncoding`.
+    package var encoding: TextEncoding?
     package var qos: Int?
     package var retain: Bool?
     package var properties: Properties?
@@ -158,8 +160,10 @@ package enum MessageOperations {
         -> MessageInjector.Draft
     {
         guard
-            let payload = request.payloadEncoding == .base64
-                ? Data(base64Encoded: request.payload).map(Array.init) : Array(request.payload.utf8)
+            let payload = request.payloadEncoding ?? request.encoding == .base64
+                // Encoders wrap their lines.
+                ? Data(base64Encoded: Data(request.payload.utf8.filter { $0 > UInt8(ascii: " ") })).map(Array.init)
+                : Array(request.payload.utf8)
         else { throw ControlError(.rejected, "the payload is not base64") }
         guard (0...2).contains(request.qos ?? 0), request.properties?.payloadFormatIndicator ?? 0 <= 1 else {
             throw ControlError(.rejected, "qos is 0, 1 or 2, and payload_format_indicator is 0 or 1")

@@ -1,7 +1,6 @@
 import Access
 import Broker
 import Buffers
-import ConfigSchema
 
 /// An authenticator or an authorization source, with this node's counts.
 package struct DeciderRecord: ControlMessage {
@@ -95,27 +94,17 @@ package enum MetricOperations {
     }
 
     package static let deciders = ControlOperation<Empty, Deciders>.query("access.deciders") { plane, _, _ in
-        let access = plane.access.access
-        func records(_ chain: String, _ ids: [String], _ counts: [DecisionCounts]) -> [DeciderRecord] {
-            zip(ids, counts.map(\.totals)).enumerated().map { index, entry in
-                DeciderRecord(
-                    id: entry.0,
-                    problem: access.problems.first { $0.source.hasPrefix("\(chain):\(index + 1):") }?.reason,
-                    allowed: entry.1.allowed, denied: entry.1.denied, unmatched: entry.1.unmatched,
-                    rates: plane.monitor.rates("\(chain):\(index)"))
+        let statuses = plane.access.access.statuses
+        func records(_ kind: ChainKind) -> [DeciderRecord] {
+            statuses.filter { $0.kind == kind }.map { entry in
+                let counts = entry.counts.totals
+                return DeciderRecord(
+                    id: (entry.listener.map { "listener:\($0):" } ?? "") + entry.id, problem: entry.problem,
+                    allowed: counts.allowed, denied: counts.denied, unmatched: counts.unmatched,
+                    rates: plane.monitor.rates(entry.name))
             }
         }
-        let types = access.settings.authorization.sources.map { source in
-            switch source {
-            case .file, .inline: "file"
-            case .builtIn: "built_in_database"
-            case .http: "http"
-            }
-        }
-        return Deciders(
-            authentication: records(
-                "authentication", access.settings.authenticators.map(\.id), access.authenticationCounts),
-            authorization: records("authorization", types, access.authorizationChain.counts))
+        return Deciders(authentication: records(.authentication), authorization: records(.authorization))
     }
 
     package static let report = ControlOperation<Empty, MetricsReport>.query("metrics.report") { plane, caller, none in

@@ -18,11 +18,11 @@ package struct ObjectKey: ControlMessage {
         self.name = name
     }
 
-    fileprivate func document(_ value: JSONValue = [:]) -> RuleObjectDocument {
+    func document(_ value: JSONValue = [:]) -> RuleObjectDocument {
         RuleObjectDocument(kind, type: kind.typeName(type) ?? type, name: name, value: value)
     }
 
-    fileprivate var id: String { document().id }
+    var id: String { document().id }
 }
 
 /// An object as it is written, with its secrets masked.
@@ -189,7 +189,7 @@ package enum RuleObjectOperations {
         var draft = RuleObjectDocument(
             .webhook, name: "test", value: try RuleSecrets.restored(request.definition, from: stored?.value))
         draft.value["enable"] = nil
-        guard let action = try plane.rules.editor.compile(draft: draft).actions.first else {
+        guard let action = try plane.rules.editor.compile(drafts: [draft]).actions.first else {
             throw ControlError(.rejected, "the webhook has no URL")
         }
         return try SinkRuntime.withSink(action.sinkDefinition(dataDirectory: "/", stores: false), logger: plane.logger)

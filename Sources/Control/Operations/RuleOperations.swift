@@ -99,11 +99,13 @@ package enum RuleOperations {
         package var rate: Double
     }
 
-    static let all: [any AnyControlOperation] = [list, counters, show, reload, apply, diff, export, history, rollBack]
+    static let all: [any AnyControlOperation] = [
+        list, counters, show, resetCounters, reload, apply, diff, export, history, rollBack,
+    ]
 
     package static let list = ControlOperation<Empty, Listing>.query("rules.list") { plane, caller, _ in
         Listing(
-            rules: plane.rules.ruleStatuses.map { RuleRecord($0, plane, caller) },
+            rules: plane.rules.ruleStatuses.map { record($0, plane, caller) },
             missing: Dictionary(uniqueKeysWithValues: plane.rules.missingRules))
     }
 
@@ -111,16 +113,32 @@ package enum RuleOperations {
         plane, caller, selection in
         let ids = Set(selection.ids)
         return plane.rules.ruleStatuses.filter { ids.contains($0.id) }.map {
-            let record = RuleRecord($0, plane, caller)
+            let record = record($0, plane, caller)
             return Counters(id: record.id, metrics: record.metrics, rate: record.rates.current)
         }
+    }
+
+    /// On this node.
+    package static let resetCounters = ControlOperation<Target, Done>.change("rules.reset-metrics", audit: \.id) {
+        plane, caller, target in
+        let id = try show.body(plane, caller, target).id
+        for rule in plane.rules.ruleStatuses where rule.id == id {
+            plane.baselines.reset("rule:\(id)", instance: rule.generation, to: RuleRecord(rule, plane, caller).metrics)
+        }
+        return Done()
+    }
+
+    private static func record(_ rule: RuleStatus, _ plane: ControlPlane, _ caller: Caller) -> RuleRecord {
+        var record = RuleRecord(rule, plane, caller)
+        record.metrics = plane.baselines.sinceReset("rule:\(rule.id)", instance: rule.generation, record.metrics)
+        return record
     }
 
     /// By id, or by the name of a short form.
     package static let show = ControlOperation<Target, RuleRecord>.query("rules.show") { plane, caller, target in
         let (rules, ids) = (plane.rules.ruleStatuses, RuleObjectDocument.ruleIDs(forName: target.id))
         for id in ids {
-            if let rule = rules.first(where: { $0.id == id }) { return RuleRecord(rule, plane, caller) }
+            if let rule = rules.first(where: { $0.id == id }) { return record(rule, plane, caller) }
             if let missing = plane.rules.missingRules.first(where: { $0.id == id }) {
                 throw ControlError(.notFound, "the rule \"\(id)\" cannot run on this node: \(missing.reason)")
             }

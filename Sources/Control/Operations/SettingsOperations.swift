@@ -127,7 +127,7 @@ package enum SettingsOperations {
     }
 
     /// - Parameter file: where the values are written, for the positions of errors.
-    private static func change(_ changes: [String: String?], _ plane: ControlPlane, from file: YAMLNode? = nil)
+    static func change(_ changes: [String: String?], _ plane: ControlPlane, from file: YAMLNode? = nil)
         throws(ControlError) -> Changed
     {
         if let key = changes.keys.sorted().first(where: SharedSettings.isOfOneNode) {

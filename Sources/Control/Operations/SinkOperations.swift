@@ -52,7 +52,7 @@ package enum SinkOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, show, summaries, deliveries, pause, skip, test, BufferLoadReporter.operation,
+        list, resetCounters, show, summaries, deliveries, pause, skip, test, BufferLoadReporter.operation,
     ]
 
     package struct ListRequest: ControlMessage {
@@ -78,7 +78,25 @@ package enum SinkOperations {
 
     package static let show = ControlOperation<Target, SinkRecord>.query("sinks.show") { plane, caller, sink in
         plane.rules.active.settle()
-        return record(try status(sink.id, plane), plane, caller)
+        var record = record(try status(sink.id, plane), plane, caller)
+        record.metrics = plane.baselines.sinceReset(
+            "sink:\(record.id)", instance: instance(of: record.id, plane), record.metrics)
+        return record
+    }
+
+    /// On this node.
+    package static let resetCounters = ControlOperation<Target, Done>.change("sinks.reset-metrics", audit: \.id) {
+        plane, caller, sink in
+        plane.rules.active.settle()
+        let record = record(try status(sink.id, plane), plane, caller)
+        plane.baselines.reset("sink:\(record.id)", instance: instance(of: record.id, plane), to: record.metrics)
+        return Done()
+    }
+
+    /// An action that is deleted and created again has another queue.
+    private static func instance(of id: String, _ plane: ControlPlane) -> Int {
+        let queue = plane.rules.active.runtime.queues.queues.first { !$0.isRemoved && $0.action.id == id }
+        return queue.map { ObjectIdentifier($0).hashValue } ?? 0
     }
 
     /// This node's share of ``SinkSummary``.

@@ -109,16 +109,16 @@ struct APIRuleSet {
         return SubmittedRuleFiles.index(files.map(\.source))
     }
 
-    static func compile(_ draft: RuleObjectDocument, _ options: RuleFileLoader.LoadOptions) throws(ControlError)
+    static func compile(_ drafts: [RuleObjectDocument], _ options: RuleFileLoader.LoadOptions) throws(ControlError)
         -> RuleSetDefinition
     {
-        let loaded = load(draft, options)
+        let loaded = load(drafts, options)
         guard loaded.isValid else { throw invalid(errors(in: loaded)) }
         return loaded.definition
     }
 
-    static func load(_ draft: RuleObjectDocument, _ options: RuleFileLoader.LoadOptions) -> LoadedRules {
-        RuleFileLoader.load([file("<api>", [draft]).source], restricted(options))
+    static func load(_ drafts: [RuleObjectDocument], _ options: RuleFileLoader.LoadOptions) -> LoadedRules {
+        RuleFileLoader.load([file("<api>", drafts).source], restricted(options))
     }
 
     private func errors(_ options: RuleFileLoader.LoadOptions) -> [String] {

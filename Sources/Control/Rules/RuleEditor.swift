@@ -113,8 +113,8 @@ package final class RuleEditor: Sendable {
     }
 
     /// Compiles a draft as if it were the API's only object.
-    func compile(draft: RuleObjectDocument) throws(ControlError) -> RuleSetDefinition {
-        try APIRuleSet.compile(draft, compiler.loadOptions(in: source.state))
+    func compile(drafts: [RuleObjectDocument]) throws(ControlError) -> RuleSetDefinition {
+        try APIRuleSet.compile(drafts, compiler.loadOptions(in: source.state))
     }
 
     /// The same, with its problems.
@@ -122,7 +122,7 @@ package final class RuleEditor: Sendable {
     func load(draft: RuleObjectDocument, actions: Set<String>) -> LoadedRules {
         var options = compiler.loadOptions(in: source.state)
         options.externalActions = actions
-        return APIRuleSet.load(draft, options)
+        return APIRuleSet.load([draft], options)
     }
 
     /// The active rule files; the API's objects are one file, without secrets. Files without `version: 1` come first,

@@ -71,7 +71,7 @@ struct AuthenticationConverter {
     private func check(_ entry: Setting, _ draft: Draft) {
         guard let settings = draft.validate(in: .map(["authentication": .list([entry])]))?.access.authenticators.first
         else { return }
-        do { try AccessCheck.check(settings, readFile: context.environment(adding: draft.files).readFile) } catch {
+        do { try settings.check(readFile: context.environment(adding: draft.files).readFile) } catch {
             draft.blockers.append("\(error)".asSentence)
         }
     }

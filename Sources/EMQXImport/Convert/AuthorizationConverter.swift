@@ -82,7 +82,7 @@ final class AuthorizationConverter {
         HTTPOptions.simplify(&source, draft)
         let entry = draft.convert(source, by: fields, Self.policy)
         let loaded = draft.validate(in: .nested(["authorization", "sources"], .list([entry])))
-        do { try loaded?.access.authorization.sources.forEach(AccessCheck.check) } catch {
+        do { try loaded?.access.authorization.sources.first?.check { _ in nil } } catch {
             draft.blockers.append("\(error)".asSentence)
         }
         let isBuiltIn = type == "built_in_database"

@@ -35,7 +35,11 @@ final class APIRequest {
     var node: String? { pathValues["node"] ?? string("node") }
 
     func decode<Body: Decodable>(_ type: Body.Type) throws(ControlError) -> Body {
-        try ControlJSON.decode(type, from: body)
+        do throws(ControlError) { return try ControlJSON.decode(type, from: body) } catch {
+            guard let value = JSONValue(body), case let converted = LooseJSON.converted(value), converted != value
+            else { throw error }
+            return try ControlJSON.decode(type, from: converted.encoded())
+        }
     }
 
     /// So that a misspelt filter does not select everything.

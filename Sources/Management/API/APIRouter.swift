@@ -33,9 +33,9 @@ struct APIRouter: Sendable {
 
     func admit(_ head: RequestHead) -> Admission {
         if !isLocal, let file = DashboardFiles.reply(to: head) { return .reply(file) }
-        let matches = entries[Self.resource(of: head.path), default: []].compactMap { entry in
-            Self.match(entry.segments, head.path).map { (route: entry.route, values: $0) }
-        }
+        var matches = routes(at: head.path)
+        // Not for DELETE: a final slash may follow an empty variable, and the path without it deletes everything.
+        if matches.isEmpty, head.path.last == "", head.method != "DELETE" { matches = routes(at: head.path.dropLast()) }
         guard
             let (route, values) = matches.first(where: {
                 $0.route.method.rawValue == (head.method == "HEAD" ? "GET" : head.method)
@@ -56,6 +56,12 @@ struct APIRouter: Sendable {
                     route, APIRequest(plane: plane, head: head, pathValues: values, body: body, credential: credential))
             }
         } catch { return .reply(APIError(error).reply) }
+    }
+
+    private func routes(at path: [String]) -> [(route: Route, values: [String: String])] {
+        entries[Self.resource(of: path), default: []].compactMap { entry in
+            Self.match(entry.segments, path).map { (entry.route, $0) }
+        }
     }
 
     private func authorize(_ head: RequestHead, for route: Route) throws -> Credential {
@@ -79,6 +85,9 @@ struct APIRouter: Sendable {
         {
             let known = route.parameters.isEmpty ? "none" : route.parameters.map(\.name).joined(separator: ", ")
             throw ControlError(.invalid, "there is no parameter \"\(unknown.name)\"; this route takes \(known)")
+        }
+        if let given = head.query.first(where: { route.unsupportedParameters.contains($0.name) }) {
+            throw ControlError(.invalid, "Sluice does not support the parameter \"\(given.name)\"; leave it out")
         }
         if route.bodyType != nil, let type = head.contentType, !type.lowercased().hasPrefix("application/json") {
             throw APIError(

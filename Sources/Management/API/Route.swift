@@ -31,6 +31,8 @@ struct Route: Sendable {
     var maxBodyBytes = 1 << 20
     /// Sluice's own routes reject unknown query parameters; EMQX's ignore them.
     var isStrict = false
+    /// EMQX's query parameters that the route cannot obey. They are rejected, so that no filter is ignored.
+    var unsupportedParameters: [String] = []
     /// Where EMQX departs from the usual code or status.
     var notFoundCode = ControlError.Kind.notFound.rawValue
     var duplicateStatus = 409
@@ -110,9 +112,11 @@ enum RouteTable {
     static let groups: [(name: String, routes: [Route])] = [
         ("Accounts", AccountRoutes.all), ("Nodes", NodeRoutes.all), ("Cluster", ClusterRoutes.all),
         ("Metrics", MetricRoutes.all),
-        ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all), ("Authentication", AuthenticationRoutes.all),
-        ("Authorization", AuthorizationRoutes.all), ("Bans", BanRoutes.all), ("Rules", RuleRoutes.all),
-        ("Connectors, actions and webhooks", ObjectRoutes.all), ("Deliveries", DeliveryRoutes.all),
+        ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all),
+        ("Authentication", ChainRoutes.authenticators + UserRoutes.all),
+        ("Authorization", ChainRoutes.sources + AccessRuleRoutes.all), ("Bans", BanRoutes.all),
+        ("Rules", RuleRoutes.all),
+        ("Connectors, actions and webhooks", ObjectRoutes.all + BridgeRoutes.all), ("Deliveries", DeliveryRoutes.all),
         ("Archive", ArchiveRoutes.all), ("Operations", OperationRoutes.all),
     ]
 }

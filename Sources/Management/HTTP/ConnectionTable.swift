@@ -9,7 +9,7 @@ final class ConnectionTable: Sendable {
         var idleSince: ContinuousClock.Instant?
     }
 
-    private let limit: Int
+    let limit: Int
     private let entries = Mutex<[ObjectIdentifier: Entry]>([:])
 
     init(limit: Int) { self.limit = limit }

@@ -41,7 +41,8 @@ final class HTTPListener: Sendable {
         var quiet = Logger(label: "http") { _ in SwiftLogNoOpLogHandler() }
         quiet.logLevel = .critical
         let server = Server(
-            childChannelSetup: setup, configuration: ServerConfiguration(address: address),
+            childChannelSetup: setup,
+            configuration: ServerConfiguration(address: address, backlog: responder.connections.limit),
             onServerRunning: { _ in bound.succeed() },
             eventLoopGroup: group, logger: quiet)
         self.server.withLock { $0 = server }

@@ -1,6 +1,8 @@
+import ConfigSchema
 import Control
 import HTTPTypes
 import HummingbirdCore
+import Listeners
 import NIOCore
 import Synchronization
 
@@ -14,21 +16,27 @@ final class HTTPResponder: Sendable {
     private static let linger = TimeAmount.seconds(2)
     private static let maxBufferedBytes = 128 << 20
 
-    let connections = ConnectionTable(limit: 256)
+    let connections: ConnectionTable
     let workers: WorkerPool
     private let keepsAlive: Bool
+    private let trustedProxies: [AddressRange]
     private let admit: @Sendable (RequestHead) -> Admission
     /// The bodies of all requests in progress.
     private let bufferedBytes = Atomic(0)
 
-    init(workers: WorkerPool, keepsAlive: Bool, admit: @escaping @Sendable (RequestHead) -> Admission) {
+    init(
+        workers: WorkerPool, maxConnections: Int, keepsAlive: Bool, trustedProxies: [AddressRange] = [],
+        admit: @escaping @Sendable (RequestHead) -> Admission
+    ) {
+        connections = ConnectionTable(limit: maxConnections)
+        self.trustedProxies = trustedProxies
         self.workers = workers
         self.keepsAlive = keepsAlive
         self.admit = admit
     }
 
     func respond(to request: Request, with writer: consuming ResponseWriter, on channel: any Channel) async throws {
-        let head = RequestHead(request.head, peer: channel.remoteAddress?.ipAddress ?? "")
+        let head = RequestHead(request.head, peer: caller(of: request.head, on: channel))
         let length = request.headers[.contentLength].flatMap { Int($0) }
         var hasUnreadBody = length ?? 0 > 0 || request.headers[.transferEncoding] != nil
         var chunks = request.body.makeAsyncIterator()
@@ -63,6 +71,18 @@ final class HTTPResponder: Sendable {
         defer { lingering.cancel() }
         while hasUnreadBody, try await chunks.next() != nil {}
         throw ConnectionEnded()
+    }
+
+    /// The address that a trusted proxy names, or else the peer's. A proxy on a unix socket counts as 127.0.0.1.
+    private func caller(of request: HTTPRequest, on channel: any Channel) -> String {
+        let peer = channel.remoteAddress?.ipAddress
+        guard !trustedProxies.isEmpty, let address = NetworkAddress(peer ?? "127.0.0.1") else { return peer ?? "" }
+        let entries = request.headerFields.filter { $0.name.canonicalName == "x-forwarded-for" }
+            .flatMap { $0.value.split { $0 == "," || $0.isWhitespace }.map(String.init) }
+        let client = ForwardedFor.client(entries, peer: address) { address in
+            trustedProxies.contains { $0.contains(address) }
+        }
+        return client?.address.text ?? peer ?? ""
     }
 
     private static func tooLarge(_ limit: Int) -> ControlError {

@@ -14,9 +14,23 @@ enum BanRoutes {
         var until: JSONValue?
     }
 
+    /// With the kinds of ban that each selects.
+    private static let filters: [(name: String, kinds: [String])] = [
+        ("clientid", ["clientid"]), ("username", ["username"]), ("peerhost", ["peerhost"]),
+        ("like_clientid", ["clientid", "clientid_re"]), ("like_username", ["username", "username_re"]),
+        ("like_peerhost", ["peerhost"]), ("like_peerhost_net", ["peerhost_net"]),
+    ]
+
     static let all: [Route] = [
-        .get("/banned", "List the bans", query: Route.Parameter.paging) {
-            try $0.page(of: $0.run(AccessOperations.bans, Empty()).map(entry))
+        .get("/banned", "List the bans", query: filters.map { .init($0.name, .string) } + Route.Parameter.paging) {
+            request -> Listing<Entry> in
+            var bans = try request.run(AccessOperations.bans, Empty())
+            for (name, kinds) in filters {
+                guard let text = request.string(name) else { continue }
+                let matches = try matcher(name, text)
+                bans = bans.filter { kinds.contains($0.kind.rawValue) && matches($0.who) }
+            }
+            return try request.page(of: bans.map(entry))
         },
         .send(.post, "/banned", "Ban clients and end their sessions", body: Entry.self) { request, given -> Entry in
             let ban = try AccessOperations.BanRecord(
@@ -35,6 +49,13 @@ enum BanRoutes {
             try request.run(AccessOperations.removeBans, [.init(kind: kind, who: request["who"])])
         },
     ]
+
+    private static func matcher(_ name: String, _ text: String) throws(ControlError) -> (String) -> Bool {
+        if name.hasPrefix("like_") { return { text.isEmpty || Array($0.utf8).firstRange(of: text.utf8) != nil } }
+        guard name == "peerhost" else { return { $0.utf8.elementsEqual(text.utf8) } }
+        guard let address = NetworkAddress(text) else { throw ControlError(.invalid, "peerhost must be an IP address") }
+        return { NetworkAddress($0) == address }
+    }
 
     private static func entry(_ ban: AccessOperations.BanRecord) -> Entry {
         func time(_ seconds: Int64?) -> JSONValue? {

@@ -44,6 +44,9 @@ enum ClientRoutes {
         .change(.delete, "/clients/{clientid}", "End a client's connection and session") {
             try $0.run(Clients.kick, Target(id: $0["clientid"]))
         },
+        .change(.delete, "/clients/{clientid}/authorization/cache", "Drop a client's cached authorization decisions") {
+            _ = try $0.runAtClient(ChainOperations.clearClientCache, Target(id: $0["clientid"]))
+        },
         .change(
             .post, "/clients/kickout/bulk", "End the sessions of several clients; unknown ones are skipped",
             body: [String].self
@@ -74,11 +77,14 @@ enum ClientRoutes {
             let page = try request.run(Clients.subscriptions, .init(filter: filter, window: window))
             request.noteMissing(page.missingNodes)
             return request.listing(page.data, count: page.count, window)
-        },
+        }.with(\.unsupportedParameters, ["durable"]),
         .get("/clients/{clientid}/subscriptions", "List a client's subscriptions") {
             try $0.runAtClient(Clients.subscriptionsOfClient, Target(id: $0["clientid"]))
         },
-        .send(.post, "/clients/{clientid}/subscribe", "Subscribe a connected client", body: Clients.Subscription.self) {
+        .send(
+            .post, "/clients/{clientid}/subscribe", "Subscribe a client, which may be offline",
+            body: Clients.Subscription.self
+        ) {
             try $0.runAtClient(Clients.subscribe, .init(id: $0["clientid"], subscriptions: [$1]))[0]
         },
         .send(
@@ -137,8 +143,11 @@ enum ClientRoutes {
             "proto_name": client.protoVer == 3 ? "MQIsdp" : "MQTT", "clean_start": .boolean(client.cleanStart),
             "is_persistent": .boolean(client.sessionExpiryInterval > 0), "is_expired": false,
             "created_at": time(client.createdAt),
-            "connected_at": time(client.connectedAt ?? client.createdAt),
+            "connected_at": time(client.connectedAt ?? client.lastConnectedAt ?? client.createdAt),
+            "client_attrs": .object((client.clientAttrs ?? [:]).mapValues(JSONValue.string)),
+            "mountpoint": JSONValue(text: client.mountpoint),
         ]
+        members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
         guard let fields = request.strings("fields")?.flatMap({ $0.split(separator: ",") }), !fields.contains("all")
         else { return .object(members) }

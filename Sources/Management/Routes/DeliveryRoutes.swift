@@ -30,18 +30,24 @@ enum DeliveryRoutes {
 
     static let all = metrics + (sinks + requests + deadLetters).map { $0.with(\.isStrict, true) }
 
-    private static let metrics: [Route] = [
-        .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
-        .get("/bridges", "List all sinks, in the shape of EMQX before 5.4") { request -> [Bridge] in
-            let sinks = try request.gather(SinkOperations.list, .init(probes: true)).flatMap(\.value).filter {
-                !$0.draining
+    private static let metrics: [Route] =
+        [
+            .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
+            .get("/bridges", "List all sinks, in the shape of EMQX before 5.4") { request -> [Bridge] in
+                let sinks = try request.gather(SinkOperations.list, .init(probes: true)).flatMap(\.value).filter {
+                    !$0.draining
+                }
+                return Dictionary(grouping: sinks, by: \.id).sorted { $0.key < $1.key }.map {
+                    Bridge(type: $1[0].type, name: $1[0].name, status: ObjectRoutes.status($1.map(\.status)))
+                }
+            },
+            .get("/bridges/{id}/metrics", "Show a sink's counters", handler: counters),
+        ]
+        + ["actions", "bridges"].map { root in
+            .change(.put, "/\(root)/{id}/metrics/reset", "Start them at zero, except those for Prometheus") {
+                try $0.broadcast(SinkOperations.resetCounters, Target(id: $0["id"]))
             }
-            return Dictionary(grouping: sinks, by: \.id).sorted { $0.key < $1.key }.map {
-                Bridge(type: $1[0].type, name: $1[0].name, status: ObjectRoutes.status($1.map(\.status)))
-            }
-        },
-        .get("/bridges/{id}/metrics", "Show a sink's counters", handler: counters),
-    ]
+        }
 
     private static let sinks: [Route] = [
         .get(

@@ -1,4 +1,5 @@
 import Control
+import JSONTree
 
 /// Publishing, routes, retained messages and the live tail.
 enum MessageRoutes {
@@ -40,6 +41,13 @@ enum MessageRoutes {
     ]
 
     private static let retained: [Route] = [
+        .get("/mqtt/retainer", "Show the retainer's settings") { try $0.run(RetainerSettings.show, Empty()) },
+        .send(
+            .put, "/mqtt/retainer", "Change msg_expiry_interval and max_payload_size for all nodes",
+            body: JSONValue.self
+        ) {
+            try $0.run(RetainerSettings.change, $1)
+        },
         .get(
             "/mqtt/retainer/messages", "List retained messages, without payloads",
             query: ["topic"] + Route.Parameter.paging

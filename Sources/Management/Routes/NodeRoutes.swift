@@ -1,8 +1,7 @@
 import Control
 import FoundationEssentials
-import JSONTree
 
-/// Status, nodes, listeners, alarms and the audit log.
+/// Status, nodes, alarms and the audit log.
 enum NodeRoutes {
     /// A stopped node has only its name, status and edition.
     struct Node: ControlMessage {
@@ -22,30 +21,11 @@ enum NodeRoutes {
         var memoryTotal: String?
         var memoryUsed: String?
     }
-    struct ListenerState: ControlMessage {
-        var running: Bool
-        var currentConnections: Int
-        var maxConnections: JSONValue
-    }
-    struct NodeListener: ControlMessage {
-        var node: String
-        var status: ListenerState
-    }
-    struct Listener: ControlMessage {
-        var id: String
-        var type: String
-        var name: String
-        var enable = true
-        var bind: String
-        var running: Bool
-        var status: ListenerState
-        var nodeStatus: [NodeListener]
-    }
     struct AlarmName: ControlMessage {
         var name: String
     }
 
-    static let all = status + nodes + listeners + alarms
+    static let all = status + nodes + ListenerRoutes.all + alarms
 
     private static let status: [Route] = [
         statusRoute.with(\.path, "/status"), statusRoute,
@@ -90,28 +70,6 @@ enum NodeRoutes {
         }.with(\.isStrict, true),
     ]
 
-    private static let listeners: [Route] =
-        [
-            .get("/listeners", "List the MQTT listeners", query: ["type"]) { request -> [Listener] in
-                try listeners(request).filter { (request.string("type") ?? $0.type) == $0.type }
-            },
-            .get("/listeners/{id}", "Show a listener") { request -> Listener in
-                guard let listener = try listeners(request).first(where: { $0.id == request["id"] }) else {
-                    throw APIError(404, "BAD_LISTENER_ID", "there is no listener \"\(request["id"])\"")
-                }
-                return listener
-            },
-        ]
-        + NodeOperations.ListenerAction.allCases.map { action in
-            Route.raw(
-                .post, "/listeners/{id}/\(action)", "\(action.rawValue.capitalized) a listener on all nodes, or on one",
-                .administer, query: ["node"]
-            ) {
-                try $0.broadcast(NodeOperations.changeListener, .init(id: $0["id"], action: action))
-                return HTTPReply(body: Array("{}".utf8))
-            }.with(\.notFoundCode, "BAD_LISTENER_ID")
-        }
-
     private static let alarms: [Route] = [
         .get(
             "/alarms", "List the active alarms, or with activated=false the ended ones",
@@ -141,30 +99,6 @@ enum NodeRoutes {
                 load1: load.first, load5: load.dropFirst().first, load15: load.last,
                 maxFds: info.host.maxFiles, memoryTotal: size(info.host.totalMemory),
                 memoryUsed: size(info.host.residentMemory))
-        }
-    }
-
-    private static func listeners(_ request: APIRequest) throws -> [Listener] {
-        let found = try request.gather(NodeOperations.listeners, Empty()).flatMap { answer in
-            answer.value.map { (node: answer.node, listener: $0) }
-        }
-        return Dictionary(grouping: found, by: \.listener.id).sorted { $0.key < $1.key }.map { id, entries in
-            let nodes = entries.map {
-                NodeListener(
-                    node: $0.node,
-                    status: .init(
-                        running: $0.listener.running, currentConnections: $0.listener.currentConn,
-                        maxConnections: $0.listener.maxConns))
-            }
-            let limits = nodes.compactMap(\.status.maxConnections.integer)
-            let total = ListenerState(
-                running: nodes.allSatisfy(\.status.running),
-                currentConnections: nodes.reduce(0) { $0 + $1.status.currentConnections },
-                maxConnections: limits.count == nodes.count ? .integer(limits.reduce(0, &+)) : "infinity")
-            return Listener(
-                id: id, type: String(id.prefix { $0 != ":" }), name: String(id.drop { $0 != ":" }.dropFirst()),
-                bind: entries[0].listener.listenOn,
-                running: total.running, status: total, nodeStatus: nodes)
         }
     }
 }

@@ -18,7 +18,8 @@ enum ObjectRoutes {
     ]
 
     static let all =
-        routes(.connector) + routes(.action) + routes(.webhook).map { $0.with(\.isStrict, true) } + [
+        routes(.connector) + [probe(.connector)] + routes(.action) + [probe(.action)]
+        + routes(.webhook).map { $0.with(\.isStrict, true) } + [
             Route.send(.post, "/webhooks_test", "Send one real request from a draft", body: Objects.WebhookTest.self) {
                 request, test in
                 try request.run(
@@ -59,6 +60,23 @@ enum ObjectRoutes {
         return routes.map(\.countingAffectedRows)
     }
 
+    private static func probe(_ kind: Kind) -> Route {
+        Route.change(
+            .post, "/\(kind.root)_probe", "Check a draft and connect to its receiver; 400 if that fails",
+            body: JSONValue.self
+        ) {
+            request, body in
+            let identity = try request.decode(Identity.self)
+            let key = ObjectKey(kind: kind, type: identity.type ?? "", name: identity.name)
+            do throws(ControlError) {
+                try request.run(ProbeOperations.probe, .init(key: key, definition: body.removing(derived)))
+            } catch {
+                if error.kind == .rejected { throw APIError(400, "TEST_FAILED", error.message) }
+                throw error
+            }
+        }.with(\.bodyType, Identity.self)
+    }
+
     private static func key(_ kind: Kind, _ request: APIRequest) throws(ControlError) -> ObjectKey {
         guard kind != .webhook else { return ObjectKey(kind: kind, name: request["name"]) }
         let parts = request["id"].split(separator: ":", maxSplits: 1).map(String.init)
@@ -81,7 +99,7 @@ enum ObjectRoutes {
     }
 
     /// The definitions, with the state of their sinks on all nodes.
-    private static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
+    static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
         let nodes = try request.gather(SinkOperations.list, .init(probes: true))
         let actions = objects.first?.kind == .connector ? try request.run(Objects.list, .init(kinds: [.action])) : []
         return objects.map { object in

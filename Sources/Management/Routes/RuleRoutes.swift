@@ -27,7 +27,8 @@ enum RuleRoutes {
         .get(
             "/rules", "List the rules",
             query: [
-                .init("enable", .boolean), "from", "like_id", "like_from", "match_from", "like_description", "search",
+                .init("enable", .boolean), "from", "like_id", "like_from", "match_from", "like_description",
+                .init("action", .array), .init("source", .array), "search",
                 .init("metrics", .boolean),
             ]
                 + Route.Parameter.paging, handler: list),
@@ -42,6 +43,9 @@ enum RuleRoutes {
         .with(\.bodyType, Definition.self).with(\.parameters, ["revision"]),
         .change(.delete, "/rules/{id}", "Delete a rule") {
             try $0.run(RuleObjectOperations.delete, .init(key: key($0["id"])))
+        },
+        .change(.put, "/rules/{id}/metrics/reset", "Start a rule's counters at zero, except those for Prometheus") {
+            try $0.broadcast(RuleOperations.resetCounters, Target(id: $0["id"]))
         },
         .get("/rules/{id}/metrics", "Show a rule's counters") { request -> NodeMetrics in
             let answers = try request.gather(RuleOperations.show, Target(id: request["id"]))
@@ -101,8 +105,14 @@ enum RuleRoutes {
             "match_from": { rule, topic in rule.from.contains { $0.matches(topic: topic) } },
             "search": { $0.matches(search: $1) },
         ]
+        // EMQX's older name of the type, and the topics by which rules read a source.
+        let actions = request.strings("action")?.map {
+            $0.hasPrefix("webhook:") ? "http" + $0.dropFirst("webhook".count) : $0
+        }
+        let sources = request.strings("source")?.map { "$bridges/\($0)" }
         let rules = try request.run(RuleOperations.list, Empty()).rules.filter { rule in
-            (isEnabled ?? rule.enable) == rule.enable
+            (isEnabled ?? rule.enable) == rule.enable && actions?.contains(where: (rule.sinks ?? []).contains) != false
+                && sources?.contains(where: rule.from.contains) != false
                 && conditions.allSatisfy { name, holds in request.string(name).map { holds(rule, $0) } ?? true }
         }
         let window = try request.window()

@@ -14,6 +14,12 @@ package struct APISettings: Sendable {
     package let tokenLifetime: Duration
     package let allowsHostAccess: Bool
     package let keyFile: String?
+    package let trustedProxies: [AddressRange]
+    /// Created while there is no administrator.
+    package let firstAdministrator: (name: String, password: SecretString)?
+
+    /// EMQX's default, which everybody knows.
+    package static let publicPassword = "public"
 
     private static let bind = Field(
         "bind", .bindAddress, doc: "Where the API is served. Without it, or with port 0, it is off.")
@@ -32,15 +38,34 @@ package struct APISettings: Sendable {
                 "Whether administrators of the API may change the configuration, and apply rule files that read `${file:…}` or "
                 + "`${env:…}` or write outside `files/`. That lets them read and write whatever the node's process can."
         )
-        for name in ["default_username", "default_password"] {
-            dashboard.accept(UnsupportedField(name, instead: "leave it out, and create a user: sluice ctl admins add"))
-        }
+        trustedProxies = dashboard.declare(
+            "proxy_trusted_addresses", .list(.addressRange), default: [], emqx: .absent,
+            doc: "Proxies whose X-Forwarded-For names the caller, for login limits and the audit log.")
+        firstAdministrator = Self.declareAdministrator(dashboard)
 
         let apiKey = root.group("api_key", doc: "API keys that come from a file.")
         keyFile = apiKey.declare(
             "bootstrap_file", .string,
             doc: "Lines of `key:secret[:role]`. Read again on SIGHUP and by `sluice ctl access reload`."
         ).flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    private static func declareAdministrator(_ keys: KeySection) -> (name: String, password: SecretString)? {
+        let name = keys.declare(
+            "default_username", .nonEmptyString, default: "admin", doc: "The first administrator's name.")
+        let password = Field(
+            "default_password", .secret, doc: "Creates that administrator while there is none. `public` never does.")
+        keys.check { values, context in
+            guard let text = values[password]?.revealed, text.count < 8 else { return }
+            let message =
+                text.isEmpty || text == publicPassword
+                ? "is empty or public, so it creates no administrator" : "is short"
+            context.report(
+                values.problem(
+                    .badValue, "dashboard.default_password \(message)", severity: .warning,
+                    hint: "choose one of at least 8 characters", at: password))
+        }
+        return keys.declare(password).flatMap { $0.isEmpty || $0.revealed == publicPassword ? nil : (name, $0) }
     }
 
     private static func declareHTTPS(_ keys: KeySection) -> HTTPS? {

@@ -1,3 +1,4 @@
+package import Access
 package import ConfigSchema
 
 /// One listener, in the units that the accept and socket code uses. [EMQX configuration: listeners]
@@ -54,6 +55,9 @@ package struct ListenerOptions: Sendable {
     package var proxyTimeout: Int64
     package var trustedAddresses: [AddressRange]
     package var authentication: Authentication
+    /// Asked instead of the node's, unless empty.
+    let authenticators: [AuthenticatorSettings]
+    package let mountpoint: Mountpoint?
     /// Nil: the root's `allow_anonymous` decides.
     let allowsAnonymous: Bool?
     package var connectionRate: TokenRate?
@@ -159,7 +163,12 @@ package struct ListenerOptions: Sendable {
                 "buffer", .byteSize, default: .kilobytes(4), noEffect: "buffers belong to the shard",
                 doc: "Read for EMQX's files."))
 
-        keys.accept(UnsupportedField("mountpoint", accepts: ""), UnsupportedField("zone", accepts: "default"))
+        mountpoint = keys.declare(
+            "mountpoint", Mountpoint.fieldType,
+            doc:
+                "Put before its clients' topics and filters; takes `${clientid}`, `${username}` and `${client_attrs.NAME}`."
+        ).flatMap { $0.isEmpty ? nil : $0 }
+        keys.accept(UnsupportedField("zone", accepts: "default"))
         proxyMode = keys.declare(
             "proxy_protocol", Self.proxyModeType, default: .off,
             doc:
@@ -180,6 +189,7 @@ package struct ListenerOptions: Sendable {
             doc:
                 "Whether the authenticators are asked; quick_deny_anonymous refuses clients without credentials at once."
         )
+        authenticators = AuthenticatorSettings.list(keys, doc: "As the root's key; asked instead of those.")
         allowsAnonymous = keys.declare(
             "allow_anonymous", .bool, emqx: .absent, doc: "As the root's key, for this listener.")
         connectionRate = TokenRate(
@@ -232,7 +242,8 @@ package struct ListenerOptions: Sendable {
             FieldType<[String]>.scalar("names parted by commas", show: { "\"\($0.joined(separator: ", "))\"" }) {
                 text, _ in
                 text.split(separator: ",").map { String($0.drop { $0 == " " }.prefix { $0 != " " }) }
-            }, default: ["mqtt", "mqtt-v3", "mqtt-v3.1.1", "mqtt-v5"], doc: "The first that the client names is taken.")
+            }, default: ["mqtt", "mqtt-v3", "mqtt-v3.1.1", "mqtt-v5", "mqttv3.1"],
+            doc: "The first that the client names is taken.")
         maxFrameSize = webSocket.declare(
             "max_frame_size", .byteSizeOrInfinity(), default: .infinity, doc: "Besides mqtt.max_packet_size."
         ).bytes(or: .max)

@@ -1,3 +1,4 @@
+package import Access
 import ConfigSchema
 
 /// The protocol's limits and options, as stored properties in the units that the message path compares with.
@@ -49,6 +50,7 @@ package struct MQTTZone: Sendable {
     package var retainedLimit: Int
     package var retainedByteLimit: Int
     package var topics: TopicOptions
+    package var attributeInitializers: [AttributeInitializer]
 
     /// The defaults.
     package init() { self.init(root: KeySection()) }
@@ -197,10 +199,13 @@ package struct MQTTZone: Sendable {
             UnsupportedField("backend", accepts: #"{"type":"built_in_database"}"#))
 
         topics = TopicOptions(root: root, mqtt: mqtt)
+        attributeInitializers = mqtt.list(
+            "client_attrs_init", doc: "Client attributes that are made of CONNECT, in this order.",
+            of: AttributeInitializer.init)
         mqtt.accept(
             UnsupportedField("mqueue_priorities", accepts: "disabled"),
             UnsupportedField("mqueue_default_priority", accepts: "lowest"),
-            UnsupportedField("keepalive_check_interval", accepts: "30s"), UnsupportedField("client_attrs_init"),
+            UnsupportedField("keepalive_check_interval", accepts: "30s"),
             UnsupportedField("clientid_override", accepts: "disabled"),
             UnsupportedField("shared_dispatch_ack_enabled", accepts: "false"))
     }

@@ -1,4 +1,5 @@
 import ConfigSchema
+import EMQXSyntax
 
 /// Applies `EMQX_…` variables to a configuration tree. Each one is obeyed or reported.
 ///
@@ -29,11 +30,14 @@ struct EMQXVariables {
     mutating func apply(_ name: String, _ text: String) {
         let path = EnvironmentOverrides.path((Self.aliases[name] ?? name).dropFirst(Self.prefix.count))
         let source = SourceFile(name: name, text: text, isVariable: true)
-        let variable = Override(path: path, value: EnvironmentOverrides.value(source, text))
+        var variable = Override(path: path, value: EnvironmentOverrides.value(source, text))
         if path.count == 1, BrokerConfiguration.fields.field(named: path[0]) == nil, isReferenced(name) { return }
-        if let problem = Self.unreadable(variable, text) ?? variable.erasesAccessSetting(in: root) {
-            return problems.append(problem)
+        if Self.isHOCON(variable.value, text) {
+            do { variable = Override(path: path, value: try HOCONParser.value(source).node(from: source)) } catch {
+                return problems.append(Self.unreadable(variable, text, error))
+            }
         }
+        if let problem = variable.erasesAccessSetting(in: root) { return problems.append(problem) }
         if let problem = variable.leaves.compactMap({ ImportPin.problem(of: $0, in: root) }).first {
             return problems.append(problem)
         }
@@ -96,16 +100,21 @@ struct EMQXVariables {
         return override.problem(cause.code, "is ignored\(part): \(reason)", severity: .warning, hint: hint)
     }
 
-    /// The problem of a list or mapping in HOCON's own syntax, such as `{a = b}`, which YAML refuses or misreads.
-    private static func unreadable(_ variable: Override, _ text: String) -> ConfigProblem? {
+    /// Whether it is a list or mapping in HOCON's own syntax, such as `{a = b}`, which YAML refuses or misreads.
+    private static func isHOCON(_ value: YAMLNode, _ text: String) -> Bool {
         let start = text.lazy.filter { !$0.isWhitespace }.prefix(2)
-        guard start.first == "{" || start.elementsEqual("[{"), variable.value.looksLikeHOCON else { return nil }
+        return (start.first == "{" || start.elementsEqual("[{") || start.elementsEqual("[\"")) && value.looksLikeHOCON
+    }
+
+    private static func unreadable(_ variable: Override, _ text: String, _ error: any Error) -> ConfigProblem {
+        let problem = (error as? ImportFailure)?.problem
         let concernsAccess =
             AccessKeys.contains(variable.path)
             || ["listeners", "zones", "mqtt"].contains(variable.path[0]) && AccessKeys.areMentioned(in: text)
         return variable.problem(
-            .syntax, "\(concernsAccess ? "cannot be obeyed" : "is ignored"): its value is not JSON or YAML",
-            severity: concernsAccess ? .error : .warning, hint: "write {\"key\": \"value\"} instead of {key = value}")
+            .syntax,
+            "\(concernsAccess ? "cannot be obeyed" : "is ignored"): its value is not HOCON: \(problem?.message ?? "\(error)")",
+            severity: concernsAccess ? .error : .warning, hint: problem?.hint)
     }
 }
 

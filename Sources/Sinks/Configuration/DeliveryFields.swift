@@ -137,6 +137,8 @@ package enum DeliveryFields {
             "resource_opts",
             [
                 inflightWindow, maximumBufferBytes, batchSize, batchTime,
+                IgnoredField("start_after_created", because: "an enabled action always starts"),
+                IgnoredField("start_timeout", because: "starting never waits"),
                 Field(
                     "worker_pool_size", .int(1...1024), default: 16, noEffect: "one worker serves a sink",
                     doc: "Read for EMQX's files."),

@@ -1,4 +1,5 @@
 import Buffers
+import NodeConfig
 import Replication
 import Sessions
 import Topics

@@ -4,8 +4,9 @@ import MQTTCodec
 import Sessions
 
 /// The part of a stored session that only its holder interprets. Versions up to 4 are those of the node's own WAL.
+/// Version 6 adds the client's attributes, its mountpoint and its last connection.
 struct SessionRecord {
-    private static let version: UInt8 = 5
+    private static let version: UInt8 = 6
 
     private enum Flag {
         static let cleanStart: UInt8 = 1
@@ -14,6 +15,7 @@ struct SessionRecord {
         static let owner: UInt8 = 8
         static let incomplete: UInt8 = 16
         static let access: UInt8 = 32
+        static let lastConnect: UInt8 = 64
         static let connection: UInt8 = 128
     }
 
@@ -30,6 +32,9 @@ struct SessionRecord {
     var will: Will?
     /// Nil while the client is offline.
     var connection: ConnectionSummary?
+    var lastConnect: ConnectSummary?
+    /// Of the current or the last connection; empty if it is not known.
+    var peerName = ""
     /// What only versions up to 4 have. An incomplete session was arriving from a node that still has it.
     private(set) var legacy: (sentBelow: UInt64, connectedAt: Int64, isIncomplete: Bool) = (0, 0, false)
 
@@ -37,25 +42,37 @@ struct SessionRecord {
         (createdAt, leftAt, expiryInterval) = (session.createdAt, session.leftAt, session.expiryInterval)
         (isCleanStart, username, owner) = (session.isCleanStart, session.username, session.owner)
         (access, will, connection) = (session.access, session.will ?? session.leavingWill, session.connection?.summary)
+        lastConnect = session.lastConnect
+        peerName = session.publisher.peerName
     }
 
-    var encoded: [UInt8] { OutputBuffer.encode(append) }
+    /// - Parameter forOlderNodes: whether a member may read only version 5.
+    func encoded(forOlderNodes: Bool) -> [UInt8] {
+        OutputBuffer.encode { append(version: forOlderNodes ? 5 : Self.version, to: $0) }
+    }
 
-    private func append(to buffer: OutputBuffer) {
+    private func append(version: UInt8, to buffer: OutputBuffer) {
+        let lastConnect = version > 5 ? lastConnect : nil
         var flags = isCleanStart ? Flag.cleanStart : 0
         if username != nil { flags |= Flag.username }
         if will != nil { flags |= Flag.will }
         if owner != nil { flags |= Flag.owner }
         if access != nil { flags |= Flag.access }
         if connection != nil { flags |= Flag.connection }
-        buffer.append(Self.version)
+        if lastConnect != nil { flags |= Flag.lastConnect }
+        buffer.append(version)
         buffer.append(flags)
         buffer.append(littleEndian: createdAt)
         buffer.append(littleEndian: leftAt)
         buffer.append(littleEndian: expiryInterval)
         buffer.append(counted: username ?? "")
         buffer.append(counted: owner ?? "")
-        if let access { StoredAccess.append(access, to: buffer) }
+        if let access { StoredAccess.append(access, withAttributes: version > 5, to: buffer) }
+        if let lastConnect {
+            buffer.append(lastConnect.version.rawValue)
+            buffer.append(littleEndian: lastConnect.keepAlive)
+            buffer.append(counted: peerName)
+        }
         if let connection {
             for text in [connection.peerHost, connection.peerName, connection.localName] {
                 buffer.append(counted: text)
@@ -88,6 +105,11 @@ struct SessionRecord {
         if flags & Flag.access != 0 {
             access = StoredAccess.read(&reader, clientID: clientID, username: username, owner: owner)
         }
+        if version > 5, flags & Flag.lastConnect != 0 {
+            lastConnect = ConnectSummary(
+                version: ProtocolVersion(rawValue: reader.byte()) ?? .v5, keepAlive: reader.integer())
+            peerName = reader.text()
+        }
         if flags & Flag.connection != 0 {
             connection = ConnectionSummary(
                 peerHost: reader.text(), peerName: reader.text(), localName: reader.text(),
@@ -104,6 +126,7 @@ struct SessionRecord {
     func restore(_ session: Session, hasAccessControl: Bool) {
         (session.username, session.owner, session.isCleanStart) = (username, owner, isCleanStart)
         (session.expiryInterval, session.will, session.leftAt) = (expiryInterval, will, leftAt)
+        session.lastConnect = lastConnect
         if hasAccessControl {
             session.access = access ?? ClientAccess(clientID: session.clientID, username: username, owner: owner)
         }

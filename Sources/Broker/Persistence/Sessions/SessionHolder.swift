@@ -73,7 +73,10 @@ final class SessionHolder {
         held.hasReadAhead = limit >= 1000
         status.maxInflight = UInt16(clamping: inflight)
         status.window = UInt16(clamping: inflight + (held.hasReadAhead ? min(limit / 4, 1024) : 0))
-        writer.append(.update(epoch: held.epoch, status, record: SessionRecord(session).encoded))
+        writer.append(
+            .update(
+                epoch: held.epoch, status,
+                record: SessionRecord(session).encoded(forOlderNodes: writer.client.state.hasOlderNodes)))
     }
 
     func delete(_ session: Session) {
@@ -123,10 +126,13 @@ final class SessionHolder {
         }
         requests.noteGrant(of: clientID)
         let claim = node.registry.claim(clientID, shard: context.index) {
-            let (host, name) = (record?.connection?.peerHost ?? "", record?.connection?.peerName ?? "")
+            let host = record?.connection?.peerHost ?? record?.access?.peerHost ?? ""
+            let name = record?.connection?.peerName ?? record?.peerName ?? ""
             return Session(
                 id: context.nextSessionID(), clientID: clientID,
-                publisher: Publisher(clientID: clientID, username: record?.username, peerHost: host, peerName: name),
+                publisher: Publisher(
+                    clientID: clientID, username: record?.username, peerHost: host, peerName: name,
+                    access: record?.access),
                 shard: context.index, now: record?.createdAt ?? context.wall)
         }
         switch claim {

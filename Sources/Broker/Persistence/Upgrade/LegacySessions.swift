@@ -1,5 +1,6 @@
 import Buffers
 import Logging
+import NodeConfig
 import Replication
 import Sessions
 import Storage
@@ -118,7 +119,7 @@ struct LegacySessions: ImportSource {
             return image
         }
         guard !record.legacy.isIncomplete else { return nil }
-        image.record = record.encoded
+        image.record = record.encoded(forOlderNodes: true)
         (image.status.owner, image.status.connectedAt) = (
             record.owner.map { Array($0.utf8) }, record.legacy.connectedAt
         )

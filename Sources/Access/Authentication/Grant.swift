@@ -1,0 +1,28 @@
+import JSONTree
+
+/// What an authenticator that lets a client in says of it.
+struct Grant: Sendable {
+    var isSuperuser = false
+    var rules: AccessRules?
+    var expiry: Expiry?
+    /// Who the session belongs to; nil for the user name.
+    var owner: String?
+    /// There was no user name, or it was a secret: the owner replaces it.
+    var replacesUsername = false
+    var attributes = ClientAttributes()
+}
+
+extension Grant {
+    /// The rights in a token's claims or in an HTTP authenticator's answer.
+    ///
+    /// - Parameter aclName: the member with the rules.
+    /// - Throws: for malformed rules, `null` included: ignoring them would lift a restriction.
+    init(_ json: JSONValue, aclName: String) throws(AccessFailure) {
+        self.init(isSuperuser: json["is_superuser"]?.isSet ?? false)
+        attributes = ClientAttributes(json["client_attrs"])
+        guard let acl = json[aclName] else { return }
+        do throws(AccessRuleError) { rules = try AccessRules(claim: acl) } catch {
+            throw AccessFailure("\(aclName): \(error)")
+        }
+    }
+}

@@ -1,0 +1,112 @@
+import ConfigSchema
+import Logging
+
+/// A JSON Web Token as password or user name. [EMQX authn: jwt]
+final class TokenAuthenticator: Authenticator {
+    struct Options: AuthenticatorType {
+        static let mechanism = "jwt"
+        static let grantsRules = true
+
+        private let token: TokenSettings
+
+        init(_ keys: KeySection) { token = TokenSettings(keys) }
+
+        var files: [String] {
+            let keySet = token.keySet.flatMap { $0.hasPrefix("http://") || $0.hasPrefix("https://") ? nil : $0 }
+            let publicKey = token.publicKey.flatMap { $0.hasPrefix("-----BEGIN") ? nil : $0 }
+            return [keySet, publicKey].compactMap { $0 } + token.tls.files
+        }
+
+        func check(readFile: (String) -> [UInt8]?) throws {
+            for claim in token.claims { _ = try Template(claim.value) }
+            if token.keySet == nil { _ = try TokenKeySource(token, lines: LogThrottle(Logger(label: "check"))) }
+        }
+
+        func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator {
+            var settings = token
+            settings.tls = try resources.withFiles(token.tls)
+            return try TokenAuthenticator(settings, lines: resources.lines)
+        }
+    }
+
+    private let settings: TokenSettings
+    private let source: TokenKeySource
+    private let claims: [(name: String, value: Template)]
+    private let lines: LogThrottle
+
+    private init(_ settings: TokenSettings, lines: LogThrottle) throws(AccessFailure) {
+        self.settings = settings
+        self.lines = lines
+        var claims: [(name: String, value: Template)] = []
+        do throws(AccessRuleError) {
+            for (name, value) in settings.claims { claims.append((name, try Template(value))) }
+        } catch { throw AccessFailure("verify_claims: \(error)") }
+        self.claims = claims
+        source = try TokenKeySource(settings, lines: lines)
+    }
+
+    var isRemote: Bool { source.isRemote }
+    func reload() throws(AccessFailure) -> Set<[UInt8]> {
+        try source.reload()
+        return []
+    }
+    var problem: String? { source.health.current }
+    func stop() { source.stop() }
+
+    func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {
+        let text = settings.place == .password ? request.password : request.username?.bytes
+        guard let text else {
+            done(.ignore(sawCredentials: false))
+            return
+        }
+        guard let token = JSONWebToken(text) else {
+            done(.ignore(sawCredentials: true))
+            return
+        }
+        source.withKeys(for: token) { [self] keys in done(keys.map { step(request, token, $0) } ?? .deny(.unavailable))
+        }
+    }
+
+    private func step(_ request: AuthenticationRequest, _ token: JSONWebToken, _ keys: TokenKeySet)
+        -> AuthenticationStep
+    {
+        // Another authenticator may have the key.
+        guard keys.verifies(token) else { return .ignore(sawCredentials: true) }
+        guard token.isInTime(now: unixSeconds()), claimsHold(token, request) else { return .deny(.badCredentials) }
+        do throws(AccessFailure) { return .allow(try grant(token, username: request.username)) } catch {
+            lines.warning(
+                "A correctly signed token has an invalid claim.",
+                metadata: ["client.id": "\(request.clientID.escaped)", "error": "\(error.description.escaped)"])
+            return .deny(.notAuthorized)
+        }
+    }
+
+    private func grant(_ token: JSONWebToken, username: String?) throws(AccessFailure) -> Grant {
+        var grant = try Grant(token.claims, aclName: settings.aclClaim)
+        if let seconds = token.expiresAt {
+            grant.expiry = try Expiry("exp", seconds: seconds, disconnects: settings.disconnectsAfterExpiry)
+        }
+        let isUsername = settings.place == .username
+        grant.replacesUsername = isUsername && !settings.keepsUsername
+        grant.owner = isUsername || username == nil ? try token.subject : username
+        // The next token must get the session too.
+        if isUsername, settings.keepsUsername, grant.owner == nil { grant.owner = "" }
+        return grant
+    }
+
+    private func claimsHold(_ token: JSONWebToken, _ request: AuthenticationRequest) -> Bool {
+        let client = ClientAccess(
+            clientID: request.clientID, username: request.username, peerHost: request.peerHost,
+            certificate: request.certificate, attributes: request.attributes)
+        return claims.allSatisfy { name, value in
+            guard let expected = value.render(client) else { return false }
+            switch token.claims[name] {
+            case .string(let text): return text.bytes == expected
+            case .integer(let number): return "\(number)".bytes == expected
+            case .boolean(let flag): return "\(flag)".bytes == expected
+            case .array(let items): return items.contains { $0.string?.bytes == expected }
+            default: return false
+            }
+        }
+    }
+}

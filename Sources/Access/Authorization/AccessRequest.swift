@@ -1,0 +1,49 @@
+package import Buffers
+
+package enum AccessAction: String, Sendable, CaseIterable { case publish, subscribe }
+
+/// What a client wants to do; the topic is a topic, or a filter without `$share/…`.
+package struct AccessRequest {
+    package var action: AccessAction
+    package var qos: UInt8
+    package var isRetained: Bool
+    package var topic: Bytes
+
+    package init(_ action: AccessAction, topic: Bytes, qos: UInt8 = 0, isRetained: Bool = false) {
+        self.action = action
+        self.topic = topic
+        self.qos = qos
+        self.isRetained = isRetained
+    }
+}
+
+/// Who decided, as EMQX names it.
+package enum AccessSource: String, Sendable {
+    case byDefault = "default"
+    case superuser
+    case clientInfo = "client_info"
+    case file
+    case builtIn = "built_in_database"
+    case http
+    case postgresql
+    case cache
+}
+
+/// What authorization decided, and who did. [EMQX: client.check_authz_complete]
+package struct AccessDecision: Sendable {
+    package var isAllowed: Bool
+    package var source: AccessSource
+    /// Nobody has decided: who had to was not there. Holds for this one request, not for the next.
+    package var isFailure: Bool
+
+    package init(isAllowed: Bool, source: AccessSource, isFailure: Bool = false) {
+        self.isAllowed = isAllowed
+        self.source = source
+        self.isFailure = isFailure
+    }
+
+    /// Where no source has an opinion and none is configured.
+    package static let byDefault = AccessDecision(isAllowed: true, source: .byDefault)
+
+    package var text: StaticString { isAllowed ? "allow" : "deny" }
+}

@@ -1,0 +1,102 @@
+import Buffers
+
+/// The sources in their order: the first that has an opinion decides, then `no_match`. Immutable; a reload makes another.
+package final class AuthorizationChain: Sendable {
+    /// What can be said at once.
+    package enum Step: Sendable {
+        case decided(AccessDecision)
+        /// The source of that number must be asked.
+        case asks(Int)
+    }
+
+    let links: [SourceLink]
+    package let settings: AuthorizationSettings
+
+    init(_ links: [SourceLink], _ settings: AuthorizationSettings) {
+        self.links = links
+        self.settings = settings
+    }
+
+    /// Rules that came with the client are asked first. [EMQX authz: client_info]
+    package func decide(_ client: ClientAccess, _ request: AccessRequest) -> Step {
+        if client.isSuperuser { return .decided(AccessDecision(isAllowed: true, source: .superuser)) }
+        if let decision = client.ownRules?.decide(client, request) {
+            return .decided(AccessDecision(isAllowed: decision, source: .clientInfo))
+        }
+        guard settings.isConfigured || client.ownRules != nil else {
+            let isAllowed = request.action != .publish || Self.isOpenWithoutRules(request.topic)
+            return .decided(AccessDecision(isAllowed: isAllowed, source: .byDefault))
+        }
+        return decide(client, request, from: 0)
+    }
+
+    /// Whether a client may publish there where nobody says who may what. `$SYS/…` is the broker's alone, [MQTT-4.7.2-1] but for the place
+    /// where Mosquitto's bridges say whether they are connected. Any thread.
+    package static func isOpenWithoutRules(_ topic: some Sequence<UInt8>) -> Bool {
+        !topic.starts(with: "$SYS/".utf8) || topic.starts(with: "$SYS/broker/connection/".utf8)
+    }
+
+    private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int) -> Step {
+        for index in first..<max(first, links.count) {
+            let (decision, source): (Bool?, AccessSource)
+            switch links[index].instance {
+            case .file(let rules): (decision, source) = (rules.decide(client, request), .file)
+            case .builtIn(let rules): (decision, source) = (rules.decide(client, request), .builtIn)
+            case .remote: return .asks(index)
+            }
+            links[index].counts.count(decision)
+            if let decision { return .decided(AccessDecision(isAllowed: decision, source: source)) }
+        }
+        return .decided(byDefault(request))
+    }
+
+    /// `$SYS/…` is the broker's: only a rule lets others publish there. [MQTT-4.7.2-1]
+    private func byDefault(_ request: AccessRequest) -> AccessDecision {
+        let isSystem = request.action == .publish && request.topic.starts(with: "$SYS/".utf8)
+        return AccessDecision(isAllowed: settings.noMatch == .allow && !isSystem, source: .byDefault)
+    }
+
+    /// Goes on where ``decide(_:_:)`` had to stop.
+    /// - Parameter done: called once, on any thread, within the service's time.
+    package func ask(
+        _ index: Int, _ client: ClientAccess, _ question: AccessQuestion,
+        _ done: @escaping @Sendable (AccessDecision) -> Void
+    ) {
+        guard index < links.count, case .remote(let authorizer) = links[index].instance else {
+            done(AccessDecision(isAllowed: false, source: .byDefault))
+            return
+        }
+        authorizer.authorize(client, question) { [self] opinion in
+            links[index].counts.count(opinion == .none ? nil : opinion == .allows)
+            switch opinion {
+            case .allows: return done(AccessDecision(isAllowed: true, source: authorizer.source))
+            case .denies: return done(AccessDecision(isAllowed: false, source: authorizer.source))
+            case .fails: return done(AccessDecision(isAllowed: false, source: authorizer.source, isFailure: true))
+            case .none: break
+            }
+            switch question.withRequest({ decide(client, $0, from: index + 1) }) {
+            case .decided(let decision): done(decision)
+            case .asks(let next): ask(next, client, question, done)
+            }
+        }
+    }
+}
+
+/// A request that outlives the packet it came in.
+package struct AccessQuestion: Sendable {
+    package var action: AccessAction
+    package var qos: UInt8
+    package var isRetained: Bool
+    package var topic: [UInt8]
+
+    package init(_ request: AccessRequest) {
+        action = request.action
+        qos = request.qos
+        isRetained = request.isRetained
+        topic = Array(request.topic)
+    }
+
+    package func withRequest<R>(_ body: (AccessRequest) -> R) -> R {
+        topic.withUnsafeBytes { body(AccessRequest(action, topic: $0, qos: qos, isRetained: isRetained)) }
+    }
+}

@@ -1,0 +1,75 @@
+import ConfigSchema
+package import JSONTree
+
+package struct AuthorizationSettings: Sendable {
+    package enum NoMatch: String, Sendable, CaseIterable { case allow, deny }
+    package enum DenyAction: String, Sendable, CaseIterable { case ignore, disconnect }
+
+    /// Whether the configuration has the key `authorization`, or the API has made a source or settings.
+    package var isConfigured: Bool
+    package var noMatch: NoMatch
+    package var denyAction: DenyAction
+    package var caches: Bool
+    /// Decisions cached per client.
+    package var cacheSize: Int
+    package var cacheTime: Duration
+    package var cacheExcludes: [String]
+    /// The enabled ones, in the order in which they are asked.
+    package var sources: [SourceSettings]
+    private let setsNoMatch: Bool
+
+    init(_ keys: KeySection, isConfigured: Bool) {
+        self.isConfigured = isConfigured
+        noMatch = keys.declare(
+            "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "What holds when no source has an opinion.")
+        denyAction = keys.declare(
+            "deny_action", FieldType<DenyAction>.choice, default: .ignore,
+            doc: "Whether a client that does what it may not is closed.")
+
+        keys.accept(IgnoredField("node_cache", because: "decisions are cached by connection"))
+        let cache = keys.group("cache", doc: "Decisions that a client's connection keeps.")
+        caches = cache.declare("enable", .bool, default: true, doc: "Whether decisions are kept.")
+        cacheSize = cache.declare("max_size", .int(1...65_536), default: 32, doc: "How many for a client.")
+        cacheTime = cache.declare(
+            "ttl", .duration(.milliseconds(1) ... .seconds(86_400)), default: .seconds(60), doc: "For how long.")
+        cacheExcludes = cache.declare(
+            "excludes", .list(.nonEmptyString), default: [], doc: "Filters of topics whose decisions are not kept.")
+
+        sources = keys.declare(
+            "sources", .list(SourceSettings.fieldType), default: [],
+            doc: "Asked in this order; the first that has an opinion decides."
+        ).compactMap(SourceSettings.init)
+        setsNoMatch = keys.isSet("no_match")
+    }
+
+    /// Whether every request without rules of its own is denied, although no key says so.
+    package var deniesAllByDefault: Bool { isConfigured && !setsNoMatch && sources.isEmpty }
+
+    /// The active values, as EMQX's `/authorization/settings` has them.
+    package var json: JSONValue {
+        [
+            "no_match": .string(isConfigured ? noMatch.rawValue : NoMatch.allow.rawValue),
+            "deny_action": .string(denyAction.rawValue),
+            "cache": [
+                "enable": .boolean(caches), "max_size": .integer(cacheSize),
+                "ttl": .string(FieldType<Duration>.duration.show(cacheTime)),
+                "excludes": .array(cacheExcludes.map(JSONValue.string)),
+            ],
+        ]
+    }
+
+    /// These settings with other values for the keys that ``json`` has.
+    func applying(_ changes: JSONValue) throws(AccessFailure) -> AuthorizationSettings {
+        guard changes.members != nil, changes["sources"] == nil else {
+            throw AccessFailure("the settings are an object with no_match, deny_action and cache")
+        }
+        var context = ReadContext(path: ["authorization"])
+        let node = try YAMLNode(definition: json.overlaid(by: changes))
+        guard let values = Self.fields.read(node, &context) else { throw AccessFailure(context.problems) }
+        var changed = AuthorizationSettings(KeySection(values), isConfigured: true)
+        changed.sources = sources
+        return changed
+    }
+
+    private static let fields = KeySection.fields("authorization") { AuthorizationSettings($0, isConfigured: true) }
+}

@@ -1,0 +1,59 @@
+import ConfigSchema
+
+/// A running source. Rules on this node decide at once; a remote source answers later.
+enum AuthorizationSource: Sendable {
+    case file(AccessRules)
+    case builtIn(BuiltInRules)
+    case remote(any RemoteAuthorizer)
+}
+
+enum RemoteOpinion: Sendable {
+    case allows, denies, none
+    /// No answer, or one that says to try again: denies this request and is not cached.
+    case fails
+}
+
+protocol RemoteAuthorizer: ChainMember {
+    var source: AccessSource { get }
+    /// - Parameter done: called once, on any thread, within the source's timeout.
+    func authorize(
+        _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void)
+}
+
+struct FileSourceOptions: SourceType {
+    static let name = "file"
+
+    private let path: String?
+    private let rules: YAMLNode?
+
+    init(_ keys: KeySection) {
+        let path = Field("path", .nonEmptyString, doc: "A YAML file with \"rules\", or EMQX's `acl.conf`.")
+        let rules = Field(
+            "rules", FieldType<YAMLNode>.any, doc: "The rules themselves: a list, or the text of an `acl.conf`.")
+        keys.check { values, context in
+            if (values[path] == nil) == (values[rules] == nil) {
+                context.report(values.node.problem(.missingKey, "a file source needs either \"path\" or \"rules\""))
+            }
+        }
+        self.path = keys.declare(path)
+        self.rules = keys.declare(rules, emqx: .absent)
+    }
+
+    var files: [String] { path.map { [$0] } ?? [] }
+
+    func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
+        guard let rules else { return .file(try AccessFile.read(path ?? "")) }
+        guard let text = rules.text else { return .file(try AccessFile.rules(rules, name: "authorization.sources")) }
+        return .file(try AccessFile.rules(in: SourceFile(name: "rules", text: text)))
+    }
+}
+
+struct BuiltInSourceOptions: SourceType {
+    static let name = "built_in_database"
+
+    init(_ keys: KeySection) {
+        keys.accept(IgnoredField("max_rules", because: "the number of rules is not limited by client"))
+    }
+
+    func make(_ resources: AccessResources) -> AuthorizationSource { .builtIn(resources.rules) }
+}

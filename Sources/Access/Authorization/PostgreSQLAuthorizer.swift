@@ -1,0 +1,78 @@
+import ConfigSchema
+import JSONTree
+import PostgreSQL
+
+/// Reads a client's access rules from PostgreSQL; the first that matches decides. [EMQX authz: postgresql]
+///
+/// Differs from EMQX: a failed query and a malformed rule deny, since the missing rule may have denied.
+final class PostgreSQLAuthorizer: RemoteAuthorizer {
+    struct Options: SourceType {
+        static let name = "postgresql"
+
+        let query: QuerySettings
+
+        init(_ keys: KeySection) {
+            query = QuerySettings(
+                keys, queryDoc: "Its rows have `permission`, `action` and `topic`, and may have `qos` and `retain`.")
+        }
+
+        var files: [String] { query.server.tls.files }
+
+        func check(readFile: (String) -> [UInt8]?) throws { _ = try SQLTemplate(query.query, allowed: Template.client) }
+
+        func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
+            .remote(try PostgreSQLAuthorizer(self, resources))
+        }
+    }
+
+    let source = AccessSource.postgresql
+    private let pool: QueryPool
+    private let lines: LogThrottle
+
+    private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
+        pool = try QueryPool(
+            options.query, allowed: Template.client, failure: "The PostgreSQL authorizer's query failed, which denies.",
+            resources)
+        lines = resources.lines
+    }
+
+    var problem: String? { pool.health.current }
+    func stop() { pool.stop() }
+
+    func authorize(
+        _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void
+    ) {
+        pool.query(for: client.peerHost, { client.value(of: $0)?.bytes }) { [self] result in
+            switch result {
+            case .success(let rows): done(opinion(rows, client, question))
+            case .failure(let error): done(error.kind == .data ? .denies : .fails)
+            }
+        }
+    }
+
+    private func opinion(_ rows: [PostgreSQLConnection.Row], _ client: ClientAccess, _ question: AccessQuestion)
+        -> RemoteOpinion
+    {
+        for row in rows {
+            do throws(AccessRuleError) {
+                let rule = try Self.rule(row)
+                if question.withRequest({ rule.applies(client, $0) }) {
+                    return rule.permission == .allow ? .allows : .denies
+                }
+            } catch {
+                lines.warning(
+                    "An access rule in PostgreSQL is malformed, which denies.",
+                    metadata: ["client.id": "\(client.clientID.escaped)", "error": "\(error.description.escaped)"])
+                return .denies
+            }
+        }
+        return .none
+    }
+
+    private static func rule(_ row: PostgreSQLConnection.Row) throws(AccessRuleError) -> AccessRule {
+        var rule: JSONValue = ["match_dollar": true]
+        for name in ["permission", "action", "topic", "qos"] { rule[name] = row[name].map(JSONValue.string) }
+        rule["retain"] = row["retain"].map { .string(["t": "true", "f": "false"][$0] ?? $0) }
+        return try AccessRule(SubmittedRule(rule).stored)
+    }
+}

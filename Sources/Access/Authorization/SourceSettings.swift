@@ -1,0 +1,56 @@
+package import ConfigSchema
+package import JSONTree
+
+/// A kind of authorization source. To add one, write its file and name it in ``SourceSettings/types``.
+protocol SourceType: EntryType {
+    static var name: String { get }
+    func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource
+}
+
+/// An enabled entry of `authorization.sources`.
+package struct SourceSettings: EntrySettings {
+    private static let types: [any SourceType.Type] = [
+        FileSourceOptions.self,
+        BuiltInSourceOptions.self,
+        HTTPAuthorizer.Options.self,
+        PostgreSQLAuthorizer.Options.self,
+    ]
+
+    let options: any SourceType
+    package let shown: JSONValue
+
+    package var id: String { type(of: options).name }
+    var files: [String] { options.files }
+
+    init?(_ entry: VariantValues) {
+        guard let settings = Self.variants[Self.index(of: entry.values.node)].read(entry) else { return nil }
+        self = settings
+    }
+
+    private init(_ options: any SourceType, _ keys: KeySection) {
+        self.options = options
+        shown = keys.values.map { JSONValue(showing: $0.node) } ?? [:]
+    }
+
+    /// Finds what would stop it at the start, without opening a connection.
+    package func check(readFile: (String) -> [UInt8]?) throws { try options.check(readFile: readFile) }
+
+    static func id(of node: YAMLNode) -> String { types[index(of: node)].name }
+
+    static let fieldType = Variant.type("a source", among: variants) { variants[index(of: $0)] }
+
+    package static let variants: [Variant<SourceSettings>] = types.map { type in
+        Variant(type.name) { keys in
+            keys.accept(Field("type", .choice(types.map { $0.name }), .required, doc: "Which kind of source."))
+            guard keys.declare("enable", .bool, default: true, doc: "Whether it is asked.") else { return nil }
+            keys.accept(UnsupportedField("precondition", accepts: ""))
+            return SourceSettings(type.init(keys), keys)
+        }
+    }
+
+    /// An entry of an unknown type is checked as the type with the fewest keys.
+    private static func index(of node: YAMLNode) -> Int {
+        let name = node["type"]?.text?.lowercased()
+        return types.firstIndex { $0.name == name } ?? types.firstIndex { $0 == BuiltInSourceOptions.self } ?? 0
+    }
+}

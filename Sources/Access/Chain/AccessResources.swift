@@ -1,0 +1,40 @@
+import ConfigSchema
+import Cryptography
+import Glibc
+
+/// What a node gives its authenticators and authorization sources.
+struct AccessResources: Sendable {
+    let users: UserStore
+    let rules: BuiltInRules
+    let hashing = WorkPool(threads: 2, capacity: 32_768)
+    let lines: LogThrottle
+    let dataDirectory: String?
+
+    /// The API gives certificates as PEM text, and libcurl and libpq read files.
+    func withFiles(_ settings: ClientTLSSettings) throws(AccessFailure) -> ClientTLSSettings {
+        var settings = settings
+        settings.caCertificateFile = try settings.caCertificateFile.map(file)
+        settings.certificateFile = try settings.certificateFile.map(file)
+        settings.keyFile = try settings.keyFile.map(file)
+        return settings
+    }
+
+    private func file(_ value: String) throws(AccessFailure) -> String {
+        guard value.isPEM else { return value }
+        guard let dataDirectory else { throw AccessFailure("a certificate in PEM text needs a data directory") }
+        let folder = dataDirectory + "/certs"
+        // If this fails, so does the write.
+        mkdir(folder, 0o700)
+        let path = "\(folder)/\(HashFunction.sha256.hash(value.bytes).hexadecimal).pem"
+        try SecretFile.replace(path, with: value.bytes)
+        return path
+    }
+}
+
+extension String {
+    var isPEM: Bool { contains("-----BEGIN") }
+}
+
+extension ClientTLSSettings {
+    var files: [String] { [caCertificateFile, certificateFile, keyFile].compactMap { $0 }.filter { !$0.isPEM } }
+}

@@ -1,0 +1,55 @@
+package import ConfigSchema
+
+/// Who may connect, and what clients may do.
+package struct AccessSettings: Sendable {
+    /// Whether unauthenticated clients may connect from other machines.
+    package var allowsAnonymous: Bool
+    /// The enabled ones, in the order in which they are asked.
+    package var authenticators: [AuthenticatorSettings]
+    package var authorization: AuthorizationSettings
+    /// By listener id: the authenticators that it asks instead.
+    package var listenerAuthenticators: [String: [AuthenticatorSettings]] = [:]
+    package var flapping: FlappingSettings
+    /// Paths of files in the format of the data directory.
+    let seed: (users: String?, rules: String?)
+
+    /// Whether a client can get access rules from its authenticator.
+    package var grantsRules: Bool {
+        (authenticators + listenerAuthenticators.values.joined()).contains(where: \.grantsRules)
+    }
+
+    /// The defaults.
+    package init() { self.init(root: KeySection()) }
+
+    package init(root: KeySection) {
+        allowsAnonymous = root.declare(
+            "allow_anonymous", .bool, default: false, emqx: .absent,
+            doc: "Whether listeners that other machines reach may take clients that nobody asks who they are.")
+        authenticators = AuthenticatorSettings.list(
+            root, doc: "Who clients are: authenticators, asked in this order. [EMQX authentication]")
+        authorization = AuthorizationSettings(
+            root.group("authorization", doc: "What clients may do. [EMQX authorization]"),
+            isConfigured: root.isSet("authorization"))
+        flapping = FlappingSettings(root.group("flapping_detect", doc: "Bans clients that come and go too often."))
+        let files = root.group(
+            "seed", doc: "What a new data directory starts with. Later changes of these files have no effect.")
+        seed = (
+            files.declare("users", .nonEmptyString, emqx: .absent, doc: "A `users.json` with the built-in users."),
+            files.declare("acl", .nonEmptyString, emqx: .absent, doc: "An `acl.json` with the built-in access rules.")
+        )
+    }
+}
+
+package struct FlappingSettings: Sendable {
+    package var isEnabled: Bool
+    package var maximumCount: Int
+    package var window: Duration
+    package var banTime: Duration
+
+    init(_ keys: KeySection) {
+        isEnabled = keys.declare("enable", .bool, default: false, doc: "Whether it is looked for.")
+        maximumCount = keys.declare("max_count", .int(1...1_000_000), default: 15, doc: "Disconnections in the window.")
+        window = keys.declare("window_time", .duration, default: .seconds(60), doc: "The window.")
+        banTime = keys.declare("ban_time", .duration, default: .seconds(300), doc: "How long the client is banned.")
+    }
+}

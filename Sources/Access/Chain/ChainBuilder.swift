@@ -1,0 +1,134 @@
+import JSONTree
+
+/// The chains that a node asks. Immutable; a change makes new ones.
+struct ActiveChains: Sendable {
+    let authentication: AuthenticationChain
+    /// By listener id, for those that have their own.
+    let listeners: [String: AuthenticationChain]
+    let authorization: AuthorizationChain
+    /// Of all authenticators: the global chain's in their order, then the listeners'.
+    let authenticators: [AuthenticatorSettings]
+
+    func authentication(on listenerID: String) -> AuthenticationChain { listeners[listenerID] ?? authentication }
+
+    /// Whether anything can be denied.
+    var authorizes: Bool { authorization.settings.isConfigured || authenticators.contains(where: \.grantsRules) }
+
+    var statuses: [ChainEntryStatus] {
+        func statuses(_ links: [ChainLink<some Any>], _ kind: ChainKind, on listener: String? = nil)
+            -> [ChainEntryStatus]
+        {
+            links.enumerated().map { index, link in
+                ChainEntryStatus(
+                    kind: kind, listener: listener, id: link.id, number: index + 1, counts: link.counts,
+                    problem: link.member?.problem)
+            }
+        }
+        return statuses(authentication.links, .authentication)
+            + listeners.sorted { $0.key < $1.key }.flatMap { statuses($1.links, .authentication, on: $0) }
+            + statuses(authorization.links, .authorization)
+    }
+
+    var authenticatorLinks: [AuthenticatorLink] { authentication.links + listeners.values.flatMap(\.links) }
+}
+
+/// Makes ``ActiveChains`` of the configuration and the API's entries. An unchanged entry keeps running, with its
+/// connections and counts.
+struct ChainBuilder: Sendable {
+    private typealias RunningAuthenticator = (settings: AuthenticatorSettings?, link: AuthenticatorLink)
+
+    private let settings: AccessSettings
+    private let resources: AccessResources
+    private let authenticators: [RunningAuthenticator]
+    private let listeners: [String: AuthenticationChain]
+    private var sources: [SourceLink] = []
+    /// The API's entries, by the JSON of their definitions.
+    private var apiAuthenticators: [String: RunningAuthenticator] = [:]
+    private var apiSources: [String: SourceLink] = [:]
+
+    /// - Throws: if an entry of the configuration cannot start.
+    init(_ settings: AccessSettings, _ resources: AccessResources) throws(AccessFailure) {
+        func start(_ settings: AuthenticatorSettings) throws(AccessFailure) -> AuthenticatorLink {
+            AuthenticatorLink(id: settings.id, try settings.options.make(resources))
+        }
+        self.settings = settings
+        self.resources = resources
+        authenticators = Array(zip(settings.authenticators, try settings.authenticators.map(start)))
+        var listeners: [String: AuthenticationChain] = [:]
+        for (id, own) in settings.listenerAuthenticators where !own.isEmpty {
+            listeners[id] = AuthenticationChain(try own.map(start), pool: resources.hashing)
+        }
+        self.listeners = listeners
+        for source in settings.authorization.sources {
+            sources.append(SourceLink(id: source.id, try source.options.make(resources)))
+        }
+    }
+
+    /// Reads the access lists again, all or none.
+    mutating func reloadAccessLists(_ definitions: ChainDefinitions) throws(AccessFailure) {
+        func reloaded(_ link: SourceLink, _ settings: SourceSettings?) throws(AccessFailure) -> SourceLink {
+            guard let options = settings?.options as? FileSourceOptions else { return link }
+            return SourceLink(id: link.id, try options.make(resources), counts: link.counts)
+        }
+        var changed = self
+        for (index, source) in settings.authorization.sources.enumerated() {
+            changed.sources[index] = try reloaded(sources[index], source)
+        }
+        for entry in definitions.entries[.authorization] ?? [] {
+            guard let link = apiSources[entry.definition.text] else { continue }
+            changed.apiSources[entry.definition.text] = try reloaded(
+                link, SourceSettings.read(entry.definition).settings)
+        }
+        self = changed
+    }
+
+    mutating func build(_ definitions: ChainDefinitions) -> ActiveChains {
+        var runningAuthenticators: [String: RunningAuthenticator] = [:]
+        let authenticators = definitions.merged(.authentication, with: authenticators) { entry in
+            let key = entry.definition.text
+            runningAuthenticators[key] =
+                apiAuthenticators[key].flatMap { $0.settings == nil ? nil : $0 } ?? authenticator(entry)
+            return runningAuthenticators[key]
+        }
+        var runningSources: [String: SourceLink] = [:]
+        let sources = definitions.merged(.authorization, with: sources) { entry in
+            let key = entry.definition.text
+            runningSources[key] = apiSources[key].flatMap { $0.member is BrokenEntry ? nil : $0 } ?? source(entry)
+            return runningSources[key]
+        }
+        apiAuthenticators = runningAuthenticators
+        apiSources = runningSources
+        var authorization = settings.authorization
+        // Disabling the last source must not allow everything.
+        if definitions.entries[.authorization]?.isEmpty == false { authorization.isConfigured = true }
+        do throws(AccessFailure) {
+            if let changes = definitions.settings { authorization = try authorization.applying(changes) }
+        } catch {
+            authorization.isConfigured = true
+            authorization.noMatch = .deny
+            resources.lines.warning(
+                "The API's authorization settings cannot be read, so no_match is deny.", metadata: ["error": "\(error)"]
+            )
+        }
+        return ActiveChains(
+            authentication: AuthenticationChain(authenticators.map(\.link), pool: resources.hashing),
+            listeners: listeners, authorization: AuthorizationChain(sources, authorization),
+            authenticators: authenticators.compactMap(\.settings)
+                + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value))
+    }
+
+    /// Nil for a disabled entry.
+    private func authenticator(_ entry: ChainDefinitions.Entry) -> RunningAuthenticator? {
+        do throws(AccessFailure) {
+            guard let settings = try AuthenticatorSettings.read(entry.definition).settings else { return nil }
+            return (settings, AuthenticatorLink(id: entry.id, try settings.options.make(resources)))
+        } catch { return (nil, AuthenticatorLink(id: entry.id, BrokenEntry(problem: "\(error)"))) }
+    }
+
+    private func source(_ entry: ChainDefinitions.Entry) -> SourceLink? {
+        do throws(AccessFailure) {
+            guard let settings = try SourceSettings.read(entry.definition).settings else { return nil }
+            return SourceLink(id: entry.id, try settings.options.make(resources))
+        } catch { return SourceLink(id: entry.id, .remote(BrokenEntry(problem: "\(error)"))) }
+    }
+}

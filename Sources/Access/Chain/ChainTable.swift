@@ -1,0 +1,123 @@
+import JSONTree
+import Synchronization
+
+/// The authenticators, authorization sources and authorization settings that were made through the API.
+package struct ChainDefinitions: Sendable, Equatable {
+    struct Entry: Sendable, Equatable {
+        let id: String
+        /// With its secrets.
+        var definition: JSONValue
+        /// How many of the configuration's entries are asked before it; nil for all.
+        var position: Int?
+    }
+
+    var entries: [ChainKind: [Entry]] = [:]
+    /// Keys of `authorization` that replace the configuration's.
+    var settings: JSONValue?
+
+    var isEmpty: Bool { settings == nil && entries.values.allSatisfy(\.isEmpty) }
+
+    /// The configuration's entries and these, in the order in which they are asked.
+    func merged<Item>(_ kind: ChainKind, with configured: [Item], _ item: (Entry) -> Item?) -> [Item] {
+        (0...configured.count).flatMap { slot in
+            entries[kind, default: []].filter { min($0.position ?? .max, configured.count) == slot }.compactMap(item)
+                + configured[slot...].prefix(1)
+        }
+    }
+
+    fileprivate var json: JSONValue {
+        var json: JSONValue = [:]
+        json["settings"] = settings
+        for (kind, entries) in entries {
+            json[kind.rawValue] = .array(
+                entries.map {
+                    [
+                        "id": .string($0.id), "definition": $0.definition,
+                        "position": $0.position.map(JSONValue.integer) ?? .null,
+                    ]
+                })
+        }
+        return json
+    }
+}
+
+extension ChainDefinitions {
+    fileprivate init?(_ json: JSONValue?) {
+        guard let json, json.members != nil else { return nil }
+        settings = json["settings"]
+        for kind in ChainKind.allCases {
+            for item in json[kind.rawValue]?.items ?? [] {
+                guard let id = item["id"]?.string, let definition = item["definition"] else { return nil }
+                let position = item["position"]?.integer.map { max(0, $0) }
+                entries[kind, default: []].append(Entry(id: id, definition: definition, position: position))
+            }
+        }
+    }
+}
+
+/// Stores the ``ChainDefinitions``: in one file of the data directory, and as one row in a cluster.
+package final class ChainTable: AccessTable {
+    package typealias Change = @Sendable (inout ChainDefinitions) throws(AccessFailure) -> Void
+
+    private static let key = "chains".bytes
+
+    private let path: String?
+    private let state: Mutex<ChainDefinitions>
+
+    /// - Parameter path: nil keeps them in memory only.
+    init(path: String?) throws(AccessFailure) {
+        self.path = path
+        var known = ChainDefinitions()
+        if let path, let bytes = try SecretFile.read(path) {
+            guard let read = ChainDefinitions(JSONValue(bytes)) else {
+                throw AccessFailure("the file \(path) is damaged: it does not hold authenticators and sources")
+            }
+            known = read
+        }
+        state = Mutex(known)
+    }
+
+    var definitions: ChainDefinitions { state.withLock { $0 } }
+    package var isEmpty: Bool { definitions.isEmpty }
+
+    @discardableResult
+    package func apply(_ changes: [Change]) throws(AccessFailure) -> Int {
+        try state.withLock { state throws(AccessFailure) in
+            var changed = state
+            for change in changes { try change(&changed) }
+            try write(changed)
+            state = changed
+        }
+        return changes.count
+    }
+
+    package func rows(for changes: [Change]) throws(AccessFailure) -> [AccessRow] {
+        var changed = definitions
+        for change in changes { try change(&changed) }
+        return [AccessRow(key: Self.key, value: changed.isEmpty ? nil : changed.json.encoded())]
+    }
+
+    package var rows: [AccessRow] {
+        let definitions = definitions
+        return (definitions.isEmpty ? [] : [AccessRow(key: Self.key, value: definitions.json.encoded())])
+            + [AccessRow(key: [], value: [1])]
+    }
+
+    package func take(_ rows: [AccessRow], replacesAll: Bool) throws(AccessFailure) {
+        var known = replacesAll ? ChainDefinitions() : definitions
+        let unreadable = Self.read(rows) { _, item throws(AccessFailure) in
+            guard let read = item == nil ? ChainDefinitions() : ChainDefinitions(item) else {
+                throw AccessFailure("it does not hold authenticators and sources")
+            }
+            known = read
+        }
+        try Self.check(unreadable: unreadable, "lists of authenticators and sources")
+        state.withLock { $0 = known }
+    }
+
+    package func save() throws(AccessFailure) { try write(definitions) }
+
+    private func write(_ definitions: ChainDefinitions) throws(AccessFailure) {
+        if let path { try SecretFile.replace(path, with: definitions.json.encoded(pretty: true)) }
+    }
+}

@@ -1,0 +1,70 @@
+import JSONTree
+
+/// What a node's tables get from its configuration: the seed files, the users of `bootstrap_file`, and the first
+/// administrator.
+package struct InitialData: Sendable {
+    /// Added at each start where they are missing. [EMQX bootstrap_file]
+    package private(set) var users: [UserFile.User] = []
+    /// Added while there is no administrator. [EMQX dashboard.default_password]
+    package let administrator: Account?
+    private var userNames: Set<[UInt8]> = []
+    private var ruleSubjects: Set<BuiltInRules.Subject> = []
+
+    /// Copies the seed files that the data directory lacks.
+    init(_ settings: AccessSettings, administrator: Account?, dataDirectory: String?) throws(AccessFailure) {
+        self.administrator = administrator
+        for entry in settings.authenticators + settings.listenerAuthenticators.values.joined() {
+            guard let (path, content) = entry.builtInUsers?.bootstrap else { continue }
+            guard let bytes = try SecretFile.read(path) else {
+                throw AccessFailure("bootstrap_file: \(path) is not there")
+            }
+            do throws(AccessFailure) { users += try UserFile.parse(bytes, content: content) } catch {
+                throw AccessFailure("bootstrap_file \(path): \(error)")
+            }
+        }
+        userNames = Set(users.map(\.id.bytes))
+        if let path = settings.seed.users {
+            let bytes = try Self.read(seed: path)
+            do throws(AccessFailure) {
+                guard JSONValue(bytes)?["users"] != nil else {
+                    throw AccessFailure("it is not what sluice ctl users export writes")
+                }
+                userNames.formUnion(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
+            } catch { throw AccessFailure("seed.users \(path): \(error)") }
+            try Self.copy(bytes, to: dataDirectory.map { $0 + "/" + UserStore.fileName })
+        }
+        if let path = settings.seed.rules {
+            let bytes = try Self.read(seed: path)
+            ruleSubjects = Set(try BuiltInRules(path: path).list.map(\.subject))
+            try Self.copy(bytes, to: dataDirectory.map { $0 + "/" + BuiltInRules.fileName })
+        }
+    }
+
+    /// Nil if there is nothing to add.
+    package func addingAdministrator(to table: AccountTable) -> AccountTable.Change? {
+        guard let administrator, !table.hasAdministrator, table.find(.user, administrator.name) == nil else {
+            return nil
+        }
+        return .addFirstAdministrator(administrator)
+    }
+
+    /// Whether the table has an entry that does not come from the configuration, like the next two.
+    package func isExtended(_ table: UserStore) -> Bool { table.list.contains { !userNames.contains($0.id.bytes) } }
+    package func isExtended(_ table: BuiltInRules) -> Bool {
+        table.list.contains { !ruleSubjects.contains($0.subject) }
+    }
+
+    package func isExtended(_ table: AccountTable) -> Bool {
+        !table.list(.apiKey).isEmpty || table.list(.user).contains { $0.name != administrator?.name }
+    }
+
+    private static func read(seed path: String) throws(AccessFailure) -> [UInt8] {
+        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("seed: \(path) is not there") }
+        return bytes
+    }
+
+    private static func copy(_ bytes: [UInt8], to path: String?) throws(AccessFailure) {
+        guard let path, try SecretFile.read(path) == nil else { return }
+        try SecretFile.replace(path, with: bytes)
+    }
+}

@@ -1,0 +1,50 @@
+package import ConfigSchema
+import JSONTree
+
+/// An entry of `mqtt.client_attrs_init`: sets one attribute from what a client sends, before it is authenticated.
+package struct AttributeInitializer: Sendable {
+    private let name: String
+    private let expression: AttributeExpression
+
+    package init(_ keys: KeySection) {
+        let type = FieldType<AttributeExpression>.compiled("an expression") { text throws(AccessRuleError) in
+            try AttributeExpression(text)
+        }
+        expression = keys.declare(
+            Field(
+                "expression", type, .required,
+                doc: "Such as `nth(1, tokens(clientid, '-'))`. An empty result sets nothing."),
+            placeholder: .literal(.null))
+        name = keys.declare(
+            "set_as_attr", FieldType.string.limited("a name of letters, digits, - and _", ClientAttributes.isName),
+            .required, doc: "The attribute's name.")
+    }
+
+    /// - Parameter userProperty: a User Property of CONNECT, by its name.
+    package func apply(to request: inout AuthenticationRequest, userProperty: (String) -> String?) {
+        let value = expression.evaluate { [request] variable in
+            if variable.hasPrefix("user_property.") {
+                return userProperty(String(variable.trimmingPrefix("user_property.")))
+            }
+            let placeholder = ["cn": .commonName, "dn": .subject][variable] ?? Template.Placeholder(name: variable)
+            return placeholder.flatMap(request.value).flatMap { String(validating: $0, as: UTF8.self) }
+        }
+        guard let value, value != "", value.items == nil else { return }
+        request.attributes[name] = value.string ?? value.text
+    }
+}
+
+extension FieldType {
+    /// A text that is compiled when it is read.
+    static func compiled(
+        _ expectation: String, _ compile: @escaping @Sendable (String) throws(AccessRuleError) -> Value
+    ) -> FieldType {
+        FieldType(expectation) { node, context in
+            guard let text = FieldType<String>.string.read(node, &context) else { return nil }
+            do throws(AccessRuleError) { return try compile(text) } catch {
+                context.report(node.problem(.badValue, "\(context.pathText): \(error)"))
+                return nil
+            }
+        }.shaped(.scalar)
+    }
+}

@@ -1,0 +1,33 @@
+package import ConfigSchema
+
+/// A prefix that a listener adds to its clients' topics and filters, and removes from what they receive. [EMQX mountpoint]
+package struct Mountpoint: Sendable {
+    private static let maxBytes = 1024
+
+    private let template: Template
+
+    package static let fieldType = FieldType<Mountpoint>.compiled("a topic prefix") { text throws(AccessRuleError) in
+        let template = try Template(text, allowed: [.clientID, .username, .anyAttribute])
+        guard isValid(template.render { _ in "x".bytes }) else {
+            throw AccessRuleError(
+                "a mountpoint has no + or #, does not begin with $, and has at most \(maxBytes) bytes")
+        }
+        return Mountpoint(template: template)
+    }
+
+    package var isEmpty: Bool { template.constant == [] }
+
+    /// As in EMQX, a placeholder that the client has no value for stays as it is written.
+    /// - Returns: nil if the client's values would lead out of its prefix: a wildcard, or a name with a slash.
+    package func prefix(for client: ClientAccess) -> String? {
+        let isNested = template.placeholders.contains {
+            ($0 == .clientID || $0 == .username) && client.value(of: $0)?.utf8.contains(UInt8(ascii: "/")) == true
+        }
+        guard !isNested, Self.isValid(template.render { (client.value(of: $0) ?? "x").bytes }) else { return nil }
+        return String(decoding: template.render { (client.value(of: $0) ?? "${\($0.name)}").bytes }, as: UTF8.self)
+    }
+
+    private static func isValid(_ prefix: [UInt8]) -> Bool {
+        prefix.count <= maxBytes && prefix.first != UInt8(ascii: "$") && !prefix.contains { "+#\0".utf8.contains($0) }
+    }
+}

@@ -1,0 +1,19 @@
+import ConfigSchema
+import PostgreSQL
+
+/// The keys that the PostgreSQL authenticator and authorization source share.
+struct QuerySettings: Sendable {
+    var server: PostgreSQLServer
+    let query: String
+    let poolSize: Int
+    let timeout: Duration
+
+    init(_ keys: KeySection, queryDoc: String) {
+        server = PostgreSQLServer(keys)
+        query = keys.declare("query", .nonEmptyString, .required, doc: queryDoc)
+        poolSize = keys.declare("pool_size", .int(1...256), default: 8, doc: "Connections, opened as they are needed.")
+        timeout = keys.declare(
+            "query_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5), emqx: .absent,
+            doc: "Of a query, with the time that it is queued and the time to connect.")
+    }
+}

@@ -1,0 +1,93 @@
+import Control
+import JSONTree
+
+/// The MQTT listeners of all nodes.
+enum ListenerRoutes {
+    struct ListenerState: ControlMessage {
+        var running: Bool
+        var currentConnections: Int
+        var maxConnections: JSONValue
+    }
+    struct NodeListener: ControlMessage {
+        var node: String
+        var status: ListenerState
+    }
+    struct Listener: ControlMessage {
+        var id: String
+        var type: String
+        var name: String
+        var enable = true
+        var bind: String
+        var running: Bool
+        var status: ListenerState
+        var nodeStatus: [NodeListener]
+    }
+    struct ListenerType: ControlMessage {
+        var type: String
+        var enable = true
+        var ids: [String]
+        var status: ListenerState
+        var nodeStatus: [NodeListener]
+    }
+
+    static let all: [Route] =
+        [
+            .get("/listeners", "List the MQTT listeners", query: ["type"]) { request -> [Listener] in
+                try listeners(request).filter { (request.string("type") ?? $0.type) == $0.type }
+            },
+            .get("/listeners_status", "Sum the listeners by their type", handler: types),
+            .get("/listeners/{id}", "Show a listener") { request -> Listener in
+                guard let listener = try listeners(request).first(where: { $0.id == request["id"] }) else {
+                    throw APIError(404, "BAD_LISTENER_ID", "there is no listener \"\(request["id"])\"")
+                }
+                return listener
+            },
+        ]
+        + NodeOperations.ListenerAction.allCases.map { action in
+            Route.raw(
+                .post, "/listeners/{id}/\(action)", "\(action.rawValue.capitalized) a listener on all nodes, or on one",
+                .administer, query: ["node"]
+            ) {
+                try $0.broadcast(NodeOperations.changeListener, .init(id: $0["id"], action: action))
+                return HTTPReply(body: Array("{}".utf8))
+            }.with(\.notFoundCode, "BAD_LISTENER_ID")
+        }
+
+    private static func types(_ request: APIRequest) throws -> [ListenerType] {
+        try Dictionary(grouping: listeners(request), by: \.type).sorted { $0.key < $1.key }.map { type, listeners in
+            let nodes = Dictionary(grouping: listeners.flatMap(\.nodeStatus), by: \.node).sorted { $0.key < $1.key }
+            return ListenerType(
+                type: type, ids: listeners.map(\.id), status: ListenerState(sum: listeners.map(\.status)),
+                nodeStatus: nodes.map { NodeListener(node: $0, status: ListenerState(sum: $1.map(\.status))) })
+        }
+    }
+
+    private static func listeners(_ request: APIRequest) throws -> [Listener] {
+        let found = try request.gather(NodeOperations.listeners, Empty()).flatMap { answer in
+            answer.value.map { (node: answer.node, listener: $0) }
+        }
+        return Dictionary(grouping: found, by: \.listener.id).sorted { $0.key < $1.key }.map { id, entries in
+            let nodes = entries.map {
+                NodeListener(
+                    node: $0.node,
+                    status: .init(
+                        running: $0.listener.running, currentConnections: $0.listener.currentConn,
+                        maxConnections: $0.listener.maxConns))
+            }
+            let total = ListenerState(sum: nodes.map(\.status))
+            return Listener(
+                id: id, type: String(id.prefix { $0 != ":" }), name: String(id.drop { $0 != ":" }.dropFirst()),
+                bind: entries[0].listener.listenOn,
+                running: total.running, status: total, nodeStatus: nodes)
+        }
+    }
+}
+
+extension ListenerRoutes.ListenerState {
+    fileprivate init(sum parts: [Self]) {
+        let limits = parts.compactMap(\.maxConnections.integer)
+        self.init(
+            running: parts.allSatisfy(\.running), currentConnections: parts.reduce(0) { $0 + $1.currentConnections },
+            maxConnections: limits.count == parts.count ? .integer(limits.reduce(0, &+)) : "infinity")
+    }
+}

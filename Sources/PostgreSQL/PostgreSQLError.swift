@@ -1,0 +1,43 @@
+import CPostgreSQL
+
+/// Why a statement has no result.
+package struct PostgreSQLError: Error, CustomStringConvertible {
+    package enum Kind: Sendable {
+        /// The connection could not be opened, or has ended.
+        case connection
+        case timeout
+        /// A parameter does not fit the statement, such as a word for an integer column. [SQLSTATE class 22]
+        case data
+        /// Any other refusal, such as a missing table.
+        case statement
+    }
+
+    package let kind: Kind
+    package let description: String
+
+    static let timeout = PostgreSQLError(.timeout, "the database did not answer in time")
+
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
+
+    /// The last error of a connection, in one line.
+    init(connection: OpaquePointer) {
+        let lines = String(cString: PQerrorMessage(connection)).split(whereSeparator: \.isNewline)
+        self.init(.connection, lines.first.map(String.init) ?? "the connection has ended")
+    }
+
+    init(result: OpaquePointer, of connection: OpaquePointer) {
+        func field(_ code: Unicode.Scalar) -> String? {
+            PQresultErrorField(result, Int32(code.value)).map { String(cString: $0) }
+        }
+        guard let state = field("C"), let message = field("M") else {
+            self.init(connection: connection)
+            return
+        }
+        // Class 57P is a server that shuts down or has ended the session.
+        let isDisconnected = state.hasPrefix("08") || state.hasPrefix("57P")
+        self.init(isDisconnected ? .connection : state.hasPrefix("22") ? .data : .statement, message)
+    }
+}
