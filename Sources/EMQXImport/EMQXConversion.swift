@@ -11,15 +11,20 @@ package struct EMQXConversion {
     /// - Parameters:
     ///   - folder: the absolute path that the files will be written to.
     ///   - environment: the variables and files that the input may refer to.
+    ///   - allowsAnonymous: whether EMQX's default listeners open to the network without authentication.
     /// - Throws: ``ImportFailure``.
-    package init(_ inputs: [InputFile], into folder: String, environment: Environment = .regularFiles()) throws {
+    package init(
+        _ inputs: [InputFile], into folder: String, allowsAnonymous: Bool = false,
+        environment: Environment = .regularFiles()
+    ) throws {
         let builder = ReportBuilder()
         let input = try EMQXInput(inputs, environment: environment, report: builder)
         let context = ImportContext(
             source: input.configuration, folder: folder,
-            locator: FileLocator(inputs: inputs.map(\.path), environment: environment), report: builder)
+            locator: input.locator, report: builder)
         let ruleFiles = try RuleSetConverter(context).convert()
-        let configuration = try ConfigurationConverter(context, input: input).convert()
+        let configuration = try ConfigurationConverter(context, input: input, allowsAnonymous: allowsAnonymous)
+            .convert()
         guard context.usesInput else {
             let reason = builder.report.items.first { $0.status == .leftOut }
                 .map { "; \($0.object): \($0.notes.joined(separator: " "))" }

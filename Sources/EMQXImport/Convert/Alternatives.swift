@@ -1,17 +1,12 @@
 /// The nearest thing that Sluice has, for the report.
 enum Alternatives {
-    private static let erlang =
-        "It tunes the Erlang VM. Sluice bounds memory with limits such as mqtt.max_mqueue_bytes."
     private static let rates = "Use a listener's max_conn_rate, messages_rate and bytes_rate."
     private static let hooks = "Use HTTP authentication and authorization, and rules on $events/…."
     private static let certificates = "Use TLS client certificates, with the authenticator client_certificate."
 
     private static let roots = [
-        "sysmon": erlang, "force_gc": erlang, "force_shutdown": erlang, "overload_protection": erlang,
-        "conn_congestion": erlang, "limiter": rates, "exhook": hooks, "plugins": hooks,
+        "limiter": rates, "exhook": hooks, "plugins": hooks,
         "psk_authentication": certificates,
-        "rpc": "Sluice's nodes use their own links; see cluster.listen.",
-        "license": "Sluice needs no license key.",
         "gateway": "Sluice speaks only MQTT. Run a protocol adapter as an MQTT client.",
         "opentelemetry": "Read metrics from prometheus.listen.",
         "slow_subs": "Watch client queues with `sluice ctl clients list`.",
@@ -21,25 +16,21 @@ enum Alternatives {
         "schema_registry": "Rules decode JSON; decode other formats in the webhook's receiver.",
         "crl_cache": "Use a listener's ssl_options.crlfile.",
         "broker": "Set mqtt.shared_subscription_strategy for shared subscriptions.",
-        "api_key": "Create keys with `sluice ctl api-keys add`, or copy the file and set api_key.bootstrap_file.",
         "rules": "EMQX reads rules from rule_engine.rules; move them there and import again.",
     ]
 
     private static let keys = [
         "access_rules": "Filter addresses in a firewall, or with `sluice ctl banned add`.",
-        "mountpoint": "Separate clients' topics with `rewrite` and an access list.",
         "ssl_options.enable_crl_check": "Use ssl_options.crlfile.",
         "ssl_options.ciphers":
             "Sluice uses OpenSSL's default ciphers; to accept them, remove the key and import again.",
         "ssl.password": "Use a key without a password.",
         "limiter": rates, "max_conn_burst": rates, "messages_burst": rates, "bytes_burst": rates,
-        "authentication": "Use the global authentication chain.",
-        "default_username": "Create a user with `sluice ctl admins add`.",
-        "default_password": "Create a user with `sluice ctl admins add`.",
         "push_gateway": "Let Prometheus read from prometheus.listen.",
         "clientid_override": "Use mqtt.use_username_as_clientid or mqtt.peer_cert_as_clientid.",
-        "client_attrs_init": "Access lists can use ${username}, ${clientid} and ${cert_common_name}.",
     ]
+
+    static func knows(root name: String) -> Bool { roots[name] != nil }
 
     static func forRoot(_ name: String) -> String {
         roots[name] ?? "Sluice has no such setting; `sluice config reference` lists its keys."
@@ -57,11 +48,13 @@ enum Alternatives {
 
     static func forArchiveMember(_ name: String) -> String {
         let tables = [
-            ("authn", "Add users with `sluice ctl users import`."), ("acl", "Add the rules with `sluice ctl acl`."),
+            ("scram", "Add users with `sluice ctl users add`."),
             ("banned", "Add bans with `sluice ctl banned add`."), ("admin", "Add users with `sluice ctl admins add`."),
             ("emqx_app", "Add keys with `sluice ctl api-keys add`."), ("retain", "Publish retained messages again."),
         ]
-        guard name.hasPrefix("mnesia/") else { return "Only the archive's cluster.hocon is read." }
-        return "Mnesia tables are not read." + (tables.first { name.contains($0.0) }.map { " \($0.1)" } ?? "")
+        guard name.hasPrefix("mnesia/") else {
+            return "Only the archive's cluster.hocon, users and access rules are read."
+        }
+        return "This table is not read." + (tables.first { name.contains($0.0) }.map { " \($0.1)" } ?? "")
     }
 }

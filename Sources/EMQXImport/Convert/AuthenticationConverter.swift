@@ -1,37 +1,69 @@
 import Access
 import EMQXSyntax
 
-/// Converts `authentication`.
+/// Converts an `authentication` list: the node's, or a listener's.
 struct AuthenticationConverter {
     private let context: ImportContext
+    /// Whether the input has the table of built-in users.
+    private let hasUsers: Bool
 
     private static let policy = KeyPolicy(
-        inert: ["pool_type", "max_retries", "retry_interval"],
         optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "refresh_interval"])
+    /// EMQX reads this file unless its configuration names another.
+    private static let defaultBootstrapFile = "${EMQX_ETC_DIR}/auth-built-in-db-bootstrap.csv"
 
-    init(_ context: ImportContext) { self.context = context }
+    init(_ context: ImportContext, hasUsers: Bool) {
+        self.context = context
+        self.hasUsers = hasUsers
+    }
 
-    func convert() -> [Setting] {
+    /// - Parameter listener: nil for the node's list.
+    func convert(_ list: Setting?, of listener: (kind: String, name: String)?) -> [Setting] {
+        let object = (listener.map { "listeners.\($0).\($1)." } ?? "") + "authentication"
+        let group = listener.map { "\($0):\($1)" } ?? SeedConverter.globalGroup
         let builtIn = Setting.map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])
         var chain = AccessChain(placeholder: builtIn)
-        for (index, source) in (context.source.take("authentication")?.elements ?? []).enumerated() {
-            let draft = Draft("authentication.\(index + 1)", source, context)
+        let sources = list?.elements ?? []
+        for (index, source) in sources.enumerated() {
+            let draft = Draft("\(object).\(index + 1)", source, context)
             var own = source
             own["enable"] = nil
             let deniesOthers = own.take("on_missing_jwt")?.text == "deny"
-            chain.add(convert(own, draft), from: source, draft, isComplete: !deniesOthers)
+            let entry = convert(own, draft, group: source.isEnabled ? group : nil)
+            if sources[(index + 1)...].contains(where: \.isEnabled),
+                let note = Self.endsChain[own["backend"]?.text ?? ""]
+            {
+                draft.changes.append(note)
+            }
+            chain.add(entry, from: source, draft, isComplete: !deniesOthers)
         }
         guard let gap = chain.gap, !chain.entries.contains(where: \.isEnabled) else { return chain.entries }
         context.usesInput = true
+        // The built-in users may be another chain's.
+        let listeners = context.source["listeners"]?.entries.flatMap(\.value.entries) ?? []
+        let isTaken =
+            context.builtInUsers != nil || listener != nil || listeners.contains { $0.value["authentication"] != nil }
         context.report.add(
-            "authentication", .changed,
-            "An empty built-in database rejects every client. Add users with `sluice ctl users add`.", at: nil)
+            object, .changed,
+            isTaken
+                ? "An empty password file rejects every client."
+                : "An empty built-in database rejects every client. Add users with `sluice ctl users add`.", at: nil)
         var entries = chain.entries
         entries[gap.index]["enable"] = nil
+        if isTaken { entries[gap.index].merge(.map(["backend": .text("file"), "path": .text("/dev/null")])) }
         return entries
     }
 
-    private func convert(_ original: Setting, _ draft: Draft) -> Setting {
+    /// By backend.
+    private static let endsChain = [
+        "http": "An answer such as 401 or 404, or none, rejects the client; EMQX asks the next authenticator. "
+            + "Let the service answer 200 with {\"result\": \"ignore\"} for names it does not know, or put it last.",
+        "postgresql": "A failed query rejects the client; EMQX asks the next authenticator. "
+            + "Put it last if other clients must connect while the database is down.",
+    ]
+
+    /// - Parameter group: EMQX's name of the chain; nil if the entry is disabled.
+    private func convert(_ original: Setting, _ draft: Draft, group: String?) -> Setting {
         var source = original
         let mechanism = source["mechanism"]?.text ?? ""
         let backend = source["backend"]?.text ?? "built_in_database"
@@ -43,43 +75,61 @@ struct AuthenticationConverter {
                     + "or import its users with `sluice ctl users import`.")
             return source
         }
-        HTTPOptions.simplify(&source, draft)
-        let users = source.take("bootstrap_file")
+        HTTPOptions.simplify(&source, of: .authentication, draft)
+        let written = source.take("bootstrap_file")
         var entry = draft.convert(source, by: fields, Self.policy)
-        if mechanism == "jwt" {
-            checkToken(entry, draft)
-        } else if backend == "built_in_database" {
-            // Without a name, Sluice reads imported hashes as SHA-256.
-            if source["password_hash_algorithm"]?["name"]?.text == "pbkdf2" {
-                entry.merge(.nested(["password_hash_algorithm", "name"], .text("pbkdf2")))
-            }
-            draft.changes.append("Users in EMQX's database are not imported. Add them with `sluice ctl users import`.")
+        if mechanism == "jwt" { checkToken(&entry, draft) }
+        // Without a name, Sluice reads imported hashes as SHA-256.
+        if source["password_hash_algorithm"]?["name"]?.text == "pbkdf2" {
+            entry.merge(.nested(["password_hash_algorithm", "name"], .text("pbkdf2")))
         }
-        check(entry, draft)
-        return users.map { adding(bootstrapFile: $0, to: entry, draft) } ?? entry
+        guard let users = check(entry, draft)?.builtInUsers else { return entry }
+        if let group, let hashes = users.importedHashes {
+            guard context.builtInUsers == nil else {
+                draft.blockers.append(
+                    "Sluice has one table of built-in users, and another chain uses it. Use backend: file.")
+                return entry
+            }
+            context.builtInUsers = (group, hashes)
+        }
+        if !hasUsers || mechanism == "scram" {
+            draft.changes.append(
+                "Users in EMQX's database are not imported. "
+                    + (mechanism == "scram"
+                        ? "Add them with `sluice ctl users add`." : "Add an `emqx ctl data export` to the inputs."))
+        }
+        return mechanism == "scram" ? entry : adding(bootstrapFile: written, to: entry, draft)
     }
 
-    private func checkToken(_ entry: Setting, _ draft: Draft) {
+    private func checkToken(_ entry: inout Setting, _ draft: Draft) {
         if entry["use_jwks"]?.isTrue == true, entry["endpoint"]?.text.hasPrefix("http") != true {
             draft.blockers.append("The endpoint of the JWK set must be a URL.")
         }
         if entry["from"]?.text == "username" {
-            draft.changes.append("Access lists and rules see the token's sub as the user name, not the token.")
+            entry["keep_token_as_username"] = .flag(true)
+            draft.changes.append(
+                "As in EMQX, rules and archives see the token as the user name. Without keep_token_as_username they see its sub."
+            )
         }
     }
 
-    private func check(_ entry: Setting, _ draft: Draft) {
+    @discardableResult
+    private func check(_ entry: Setting, _ draft: Draft) -> AuthenticatorSettings? {
         guard let settings = draft.validate(in: .map(["authentication": .list([entry])]))?.access.authenticators.first
-        else { return }
+        else { return nil }
         do { try settings.check(readFile: context.environment(adding: draft.files).readFile) } catch {
             draft.blockers.append("\(error)".asSentence)
         }
+        return draft.blockers.isEmpty ? settings : nil
     }
 
-    private func adding(bootstrapFile written: Setting, to entry: Setting, _ draft: Draft) -> Setting {
-        guard !written.isBlank, draft.blockers.isEmpty else { return entry }
-        guard let file = context.locator.find(written.text) else {
-            draft.omit("bootstrap_file", Draft.notFound(written.text, "bootstrap_file"), at: written.place)
+    private func adding(bootstrapFile written: Setting?, to entry: Setting, _ draft: Draft) -> Setting {
+        let path = written?.text ?? Self.defaultBootstrapFile
+        guard !path.isEmpty else { return entry }
+        guard let file = context.locator.find(path) else {
+            if path != Self.defaultBootstrapFile {
+                draft.omit("bootstrap_file", Draft.notFound(path, "bootstrap_file"), at: written?.place)
+            }
             return entry
         }
         var extended = entry
@@ -87,7 +137,7 @@ struct AuthenticationConverter {
         extended["bootstrap_file"] = .text(draft.attach(file.bytes, named: "users", suffix: suffix, isSecret: true))
         check(extended, draft)
         guard draft.blockers.isEmpty else {
-            draft.omit("bootstrap_file", "\(file.path): \(draft.blockers.joined(separator: " "))", at: written.place)
+            draft.omit("bootstrap_file", "\(file.path): \(draft.blockers.joined(separator: " "))", at: written?.place)
             draft.blockers = []
             draft.files.removeLast()
             return entry

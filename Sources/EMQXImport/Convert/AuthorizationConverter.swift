@@ -7,17 +7,26 @@ import NodeConfig
 final class AuthorizationConverter {
     private let context: ImportContext
     private let hasConfigurationFile: Bool
+    /// Whether the input has the table of built-in rules.
+    private let hasRules: Bool
+    private var deniesNoMatch = false
     /// The `acl.conf` files among the inputs that no source has used yet.
     private var accessLists: [SourceFile]
 
     private static let policy = KeyPolicy(
-        inert: ["pool_type", "max_retries", "retry_interval"],
-        optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "max_rules"])
+        optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout"])
+
+    /// By type.
+    private static let endsChain = [
+        "http": "An answer such as 403 or 404, or none, denies; EMQX goes on to the next source and no_match. "
+            + "Let the service answer 200 with {\"result\": \"ignore\"} where it has no opinion.",
+        "postgresql": "A failed query or a malformed row denies; EMQX goes on to the next source and no_match.",
+    ]
 
     /// EMQX reads this file unless its configuration says otherwise.
     private static let defaultPath = "${EMQX_ETC_DIR}/acl.conf"
 
-    /// What EMQX 5.8 enforces without any configuration, before `no_match`.
+    /// What EMQX 5.8 enforces without any configuration, without the final `{allow, all}`: `no_match` decides instead.
     private static let defaultRules = """
         {allow, {username, "dashboard"}, subscribe, ["$SYS/#"]}.
         {allow, {ipaddr, "127.0.0.1"}, all, ["$SYS/#", "#"]}.
@@ -28,6 +37,7 @@ final class AuthorizationConverter {
         self.context = context
         accessLists = input.accessLists
         hasConfigurationFile = input.hasConfigurationFile
+        hasRules = input.tables[MnesiaTable.accessRules] != nil
     }
 
     /// - Parameter addingDefault: whether EMQX's default access list is written even if the input says nothing of
@@ -50,8 +60,13 @@ final class AuthorizationConverter {
         var result = draft.convert(settings, by: ConfigurationFields.below("authorization"), policy)
         let denial = Setting.map(["permission": .text("deny")])
         var chain = AccessChain(placeholder: .map(["type": .text("file"), "rules": .list([denial])]))
-        for (index, source) in (sources?.elements ?? [.map(["type": .text("file")])]).enumerated() {
-            add(source, Draft("authorization.sources.\(index + 1)", source, context), to: &chain)
+        let list = sources?.elements ?? [.map(["type": .text("file")])]
+        deniesNoMatch = settings["no_match"]?.text != "allow"
+        for (index, source) in list.enumerated() {
+            let draft = Draft("authorization.sources.\(index + 1)", source, context)
+            let hasFallback = !deniesNoMatch || list[(index + 1)...].contains(where: \.isEnabled)
+            if hasFallback, let note = Self.endsChain[source["type"]?.text ?? ""] { draft.changes.append(note) }
+            add(source, draft, to: &chain)
         }
         for list in accessLists {
             let reason = "No source of authorization.sources uses it. Add a file source in EMQX's configuration."
@@ -79,18 +94,20 @@ final class AuthorizationConverter {
             return chain.add(source, from: original, draft)
         }
         if type == "file" { return addFile(original, draft, to: &chain) }
-        HTTPOptions.simplify(&source, draft)
+        HTTPOptions.simplify(&source, of: .authorization, draft)
         let entry = draft.convert(source, by: fields, Self.policy)
         let loaded = draft.validate(in: .nested(["authorization", "sources"], .list([entry])))
         do { try loaded?.access.authorization.sources.first?.check { _ in nil } } catch {
             draft.blockers.append("\(error)".asSentence)
         }
-        let isBuiltIn = type == "built_in_database"
-        if isBuiltIn, original.isEnabled {
+        let lacksRules = type == "built_in_database" && !hasRules
+        if lacksRules, original.isEnabled {
             draft.omit(
-                "rules", "Rules in EMQX's database are not read. Add them with `sluice ctl acl`.", at: original.place)
+                "rules",
+                "Rules in EMQX's database are not in the input. Add an `emqx ctl data export`, or let your scripts create them.",
+                at: original.place)
         }
-        chain.add(entry, from: original, draft, isComplete: !isBuiltIn)
+        chain.add(entry, from: original, draft, isComplete: !lacksRules)
     }
 
     private func addFile(_ source: Setting, _ draft: Draft, to chain: inout AccessChain) {
@@ -133,6 +150,11 @@ final class AuthorizationConverter {
         guard path != nil || context.locator.exists(Self.defaultPath) else {
             draft.changes.append(
                 "It has the rules of EMQX's default acl.conf. If you changed that file, import it too.")
+            if deniesNoMatch {
+                draft.changes.append(
+                    "That file's last rule, {allow, all}, is not written, so no_match = deny denies what EMQX allowed. "
+                        + "Add your own rules, or set no_match to allow.")
+            }
             return SourceFile(name: "default acl.conf", text: Self.defaultRules)
         }
         draft.blockers.append(

@@ -4,30 +4,45 @@ import EMQXSyntax
 struct ConfigurationConverter {
     private let context: ImportContext
     private let input: EMQXInput
+    private let allowsAnonymous: Bool
 
-    init(_ context: ImportContext, input: EMQXInput) {
+    init(_ context: ImportContext, input: EMQXInput, allowsAnonymous: Bool) {
+        self.allowsAnonymous = allowsAnonymous
         self.context = context
         self.input = input
     }
 
     func convert() throws -> OutputFile {
         let zones = applyDefaultZone()
-        let hasClients = ["listeners", "authentication"].contains { context.source[$0]?.isBlank == false }
+        let hasClients =
+            input.hasConfigurationFile
+            || ["listeners", "authentication"].contains { context.source[$0]?.isBlank == false }
         let sections = SectionConverter(context)
         var result = Setting.map(["node": sections.node()])
         let mqtt = sections.mqtt()
-        let authentication = AuthenticationConverter(context).convert()
+        let authenticators = AuthenticationConverter(context, hasUsers: input.tables[MnesiaTable.users] != nil)
+        let authentication = authenticators.convert(context.source.take("authentication"), of: nil)
+        let authenticates = authentication.contains(where: \.isEnabled)
+        let isOpen = authenticates || allowsAnonymous
         let listeners = ListenerConverter(
-            context: context, zones: zones, authenticates: authentication.contains(where: \.isEnabled),
-            sharedBlockers: mqtt.blockers + unknownAccessControl())
+            context: context, zones: zones, authenticators: authenticators, authenticates: authenticates,
+            defaults: !input.hasConfigurationFile ? .unknown : isOpen ? .open : .loopback,
+            sharedBlockers: mqtt.blockers + UnusedRoots.accessBlockers(context))
         result["listeners"] = listeners.convert()
         result["authentication"] = Setting.list(authentication).unlessBlank
         result["authorization"] = AuthorizationConverter(context, input: input).convert(addingDefault: hasClients)
+        let seed = SeedConverter(context: context)
+        result["seed"] =
+            Setting.map([
+                "users": try input.tables[MnesiaTable.users].flatMap {
+                    try seed.users(of: $0, owner: context.builtInUsers)
+                },
+                "acl": try input.tables[MnesiaTable.accessRules].flatMap(seed.rules),
+            ]).unlessBlank
         result["mqtt"] = mqtt.value
+        result.merge(APIConverter(context).convert(defaults: listeners.defaults))
         result.merge(sections.others())
-        for (name, value) in context.source.entries where !value.isBlank {
-            context.report.add(name, .leftOut, Alternatives.forRoot(name), at: value.place)
-        }
+        UnusedRoots.report(context)
         let text = YAMLWriter.document(result, comment: "Imported from EMQX. `sluice config reference` lists all keys.")
         if let problem = context.load(configuration: text).problems.first(where: { $0.severity == .error }) {
             throw ImportFailure(
@@ -43,26 +58,18 @@ struct ConfigurationConverter {
         let zones = context.source.take("zones") ?? .map()
         for (name, zone) in context.entries(of: zones, "zones") where !zone.isBlank {
             guard name == "default", zone.kind == .map else {
+                let isUsed = context.source["listeners"]?.entries.contains {
+                    $0.value.entries.contains { $0.value["zone"]?.text == name }
+                }
                 let reason = "Sluice has no zones. Put the settings under mqtt, or run a node for each zone."
-                context.report.add("zones.\(name)", .leftOut, reason, at: zone.place)
+                context.report.add(
+                    "zones.\(name)", isUsed == true ? .leftOut : .changed,
+                    isUsed == true ? reason : "No listener uses it.", at: zone.place)
                 continue
             }
             context.source.merge(zone)
             context.report.add("zones.default", .changed, "Its settings apply to the whole node.", at: zone.place)
         }
         return zones
-    }
-
-    /// Roots that may decide who connects, and that no converter understands.
-    private func unknownAccessControl() -> [String] {
-        context.source.entries.compactMap { name, value in
-            let isAccess =
-                ["auth", "acl", "allow_anonymous"].contains { name.lowercased().hasPrefix($0) }
-                && name != "authentication" && name != "authorization" && !value.isBlank
-            let hasHooks = name == "exhook" && value["servers"]?.elements.contains(where: \.isEnabled) == true
-            guard isAccess || hasHooks else { return nil }
-            return
-                "The setting \(name) may control access and cannot be imported. Replace it, remove it and import again."
-        }
     }
 }

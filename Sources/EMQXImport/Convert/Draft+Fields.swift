@@ -7,6 +7,8 @@ import NodeConfig
 struct KeyPolicy {
     /// They change nothing in Sluice.
     var inert: [String] = []
+    /// They change nothing with these values, which are EMQX's defaults.
+    var inertValues: [String: String] = [:]
     /// They are left out and reported, and the object is imported without them.
     var optional: [String] = []
 
@@ -60,7 +62,9 @@ extension Draft {
     private func refuse(_ value: Setting, at path: String, _ reason: String, _ policy: KeyPolicy) -> Setting? {
         if value.isBlank { return nil }
         let advice = Alternatives.forKey(path).map { " \($0)" } ?? ""
-        if KeyPolicy.names(policy.inert, path) {
+        if KeyPolicy.names(policy.inert, path) || policy.inertValues[path] == value.text
+            || value["enable"]?.text == "false"
+        {
             keysWithoutEffect.append(path)
         } else if KeyPolicy.names(policy.optional, path) {
             omit(path, reason + advice, at: value.place)

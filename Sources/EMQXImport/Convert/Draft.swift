@@ -26,6 +26,8 @@ final class Draft {
         place = source?.place
     }
 
+    var hasNotes: Bool { !changes.isEmpty || !omissions.isEmpty }
+
     /// Leaves out a key, without which the object still works.
     func omit(_ key: String, _ reason: String, at place: Place?) { omissions.append((key, reason, place)) }
 

@@ -1,3 +1,4 @@
+import Access
 import EMQXSyntax
 
 /// The keys that webhooks, HTTP authenticators and HTTP authorization sources share.
@@ -31,6 +32,42 @@ enum HTTPOptions {
         let url = source["url"] ?? source["endpoint"]
         guard url?.text.lowercased().hasPrefix("https://") == true else { return source["ssl"] = nil }
         source["ssl"]?["enable"] = nil
+        simplifyVerification(&source, draft)
+    }
+
+    /// Prepares an authenticator or an authorization source that may ask a service or a database.
+    static func simplify(_ source: inout Setting, of kind: ChainKind, _ draft: Draft) {
+        switch (source["backend"] ?? source["type"])?.text {
+        case "postgresql":
+            if source["ssl"]?["enable"]?.isTrue == true {
+                simplifyVerification(&source, draft)
+            } else {
+                source["ssl"] = nil
+            }
+        case "http":
+            for key in ["url", "headers", "body"] {
+                source[key] = source[key].map { escapingPlaceholders($0, kind, draft) }
+            }
+            fallthrough
+        default: simplify(&source, draft)
+        }
+    }
+
+    /// EMQX sends a placeholder that it does not know as it is written.
+    private static func escapingPlaceholders(_ value: Setting, _ kind: ChainKind, _ draft: Draft) -> Setting {
+        var result = value
+        for (key, member) in value.entries { result[key] = escapingPlaceholders(member, kind, draft) }
+        result.text = value.text.replacing(/\$\{([A-Za-z0-9_.]+)\}/) { match in
+            let name = String(match.1)
+            // EMQX fills these in.
+            guard !kind.takes(placeholder: name), !["cert_pem", "zone"].contains(name) else { return match.0 }
+            draft.changes.append("${\(name)} is not a placeholder. It is sent as it is written, as EMQX does.")
+            return "${$}{\(name)}"
+        }
+        return result
+    }
+
+    private static func simplifyVerification(_ source: inout Setting, _ draft: Draft) {
         switch source["ssl"]?["verify"]?.text {
         case "verify_none": source["ssl"]?["cacertfile"] = nil
         case nil:

@@ -1,9 +1,13 @@
+import Access
 import ConfigSchema
 import EMQXSyntax
 import NodeConfig
 
 /// What the converters share. Each takes its keys out of ``source``; the keys that remain are reported as left out.
 final class ImportContext {
+    /// The one chain that has the built-in users, by EMQX's name, and how their passwords are hashed.
+    typealias BuiltInUsers = (group: String, hashes: PasswordHashSettings)
+
     var source: Setting
     /// Absolute.
     let folder: String
@@ -14,6 +18,7 @@ final class ImportContext {
     var files: [OutputFile] = []
     /// Whether the output has anything of the input.
     var usesInput = false
+    var builtInUsers: BuiltInUsers?
 
     init(source: Setting, folder: String, locator: FileLocator, report: ReportBuilder) {
         self.source = source

@@ -4,10 +4,22 @@ import NodeConfig
 
 /// Converts `listeners`. One that would accept more clients than in EMQX is written with `enable: false`.
 struct ListenerConverter {
+    /// What becomes of the listeners that EMQX opens without being told.
+    enum Defaults {
+        /// On all addresses, as in EMQX.
+        case open
+        /// Nothing authenticates their clients.
+        case loopback
+        /// The input has no configuration file, which may define them otherwise.
+        case unknown
+    }
+
     let context: ImportContext
     let zones: Setting
-    /// Whether the output has an enabled authenticator.
+    let authenticators: AuthenticationConverter
+    /// Whether the node has an enabled authenticator.
     let authenticates: Bool
+    let defaults: Defaults
     /// Why no listener may open.
     let sharedBlockers: [String]
 
@@ -17,6 +29,7 @@ struct ListenerConverter {
         inert: [
             "parse_unit", "websocket.deflate_opts", "ssl_options.client_renegotiation", "ssl_options.user_lookup_fun",
         ],
+        inertValues: ["max_conn_burst": "0", "messages_burst": "0", "bytes_burst": "0"],
         optional: [
             "tcp_options", "acceptors", "limiter", "max_conn_burst", "messages_burst", "bytes_burst",
             "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback", "websocket.validate_utf8",
@@ -36,37 +49,53 @@ struct ListenerConverter {
         for (kind, named) in context.entries(of: source, "listeners") {
             for (name, listener) in context.entries(of: named, "listeners.\(kind)") {
                 let draft = Draft("listeners.\(kind).\(name)", listener, context)
-                guard let value = convert(listener, kind: kind, draft, &bound) else { continue }
+                guard let value = convert(listener, kind: kind, name: name, draft, &bound) else { continue }
                 result.merge(.nested([kind, name], value))
             }
         }
-        if result["tcp"]?["default"] == nil { addDefault(to: &result, bound) }
+        var local: [String] = []
+        for kind in defaults == .unknown ? ["tcp"] : ["tcp", "ssl", "ws", "wss"] where result[kind]?["default"] == nil {
+            guard let value = defaultListener(kind, &bound) else { continue }
+            result.merge(.nested([kind, "default"], value))
+            if value.isEnabled, let bind = value["bind"] { local.append(bind.text) }
+        }
+        if defaults == .loopback, !local.isEmpty {
+            context.report.report.notices.append(
+                "The input has no authentication, so EMQX's default listeners stay on loopback: \(local.joined(separator: ", ")). "
+                    + "To accept every client from the network as EMQX does, import with --allow-anonymous.")
+        }
         return result.unlessBlank
     }
 
-    /// EMQX opens its default listeners on all addresses, unless a file that is not in the input says otherwise.
-    private func addDefault(to result: inout Setting, _ bound: [BindAddress]) {
-        let loopback = BindAddress(host: "127.0.0.1", port: 1883)
-        var listener = Setting.map(["bind": .text("\(loopback)")])
-        var note = "The input does not define it, so it listens on \(loopback) only."
-        if !sharedBlockers.isEmpty {
-            listener["enable"] = .flag(false)
-            context.report.add("listeners.tcp.default", .leftOut, sharedBlockers + ["It is disabled."], at: nil)
-        } else {
-            if bound.contains(where: loopback.overlaps) {
-                listener = .map()
-                note = "The input does not define it, and another listener has its port."
-            }
-            note += " EMQX's other default listeners open only if the input defines them."
-            context.report.add("listeners.tcp.default", .changed, note, at: nil)
-            // Sluice's own default.
-            if result.keys.isEmpty { return }
+    /// The listener `default` of a kind, which the input does not define.
+    private func defaultListener(_ kind: String, _ bound: inout [BindAddress]) -> Setting? {
+        let draft = Draft("listeners.\(kind).default", nil, context)
+        let address = BindAddress(host: defaults == .open ? "0.0.0.0" : "127.0.0.1", port: Self.defaultPorts[kind] ?? 0)
+        var absence: String?
+        if bound.contains(where: address.overlaps) {
+            absence = "Another listener has its port."
+        } else if kind == "ssl" || kind == "wss", context.locator.find("${EMQX_ETC_DIR}/certs/key.pem") == nil {
+            absence = "EMQX's example certificate is not in the input. Add a listener with your own."
         }
-        if !listener.isBlank { result.merge(.nested(["tcp", "default"], listener)) }
+        if let absence {
+            context.report.add(draft.object, .changed, "It is not opened. \(absence)", at: nil)
+            return nil
+        }
+        draft.changes.append(
+            defaults == .unknown
+                ? "The input does not define it, so it listens on \(address) only."
+                : "EMQX opens it by default. It listens on \(address).")
+        return convert(.map(["bind": .text("\(address)")]), kind: kind, name: "default", draft, &bound)
     }
 
-    private func convert(_ listener: Setting, kind: String, _ draft: Draft, _ bound: inout [BindAddress]) -> Setting? {
+    private func convert(_ listener: Setting, kind: String, name: String, _ draft: Draft, _ bound: inout [BindAddress])
+        -> Setting?
+    {
         guard let port = Self.defaultPorts[kind] else {
+            guard listener.isEnabled, listener.text != "marked_for_deletion" else {
+                context.report.add(draft.object, .imported, "It is disabled in EMQX.", at: listener.place)
+                return nil
+            }
             draft.blockers.append("Sluice has no \(kind) listeners. Use tcp, ssl, ws or wss.")
             draft.reject()
             return nil
@@ -86,8 +115,12 @@ struct ListenerConverter {
         }
         if source.kind == .map { source["bind"] = .text(bind) }
         prepare(&source, kind: kind, draft)
+        let chain = authenticators.convert(source.take("authentication"), of: (kind, name))
         var value = draft.convert(source, by: ConfigurationFields.below("listeners.\(kind)"), Self.policy)
-        if address?.isLoopback == false, !authenticates || value["enable_authn"]?.text == "false" {
+        value["authentication"] = Setting.list(chain).unlessBlank
+        if address?.isLoopback == false,
+            !authenticates && !chain.contains(where: \.isEnabled) || value["enable_authn"]?.text == "false"
+        {
             value["allow_anonymous"] = .flag(true)
             draft.changes.append(
                 "It accepts every client without authentication, as the input does; allow_anonymous says so. "

@@ -1,5 +1,4 @@
 import Buffers
-import ConfigSchema
 import EMQXSyntax
 import NodeConfig
 import RuleEngine
@@ -29,11 +28,17 @@ struct SectionConverter {
         }.value
     }
 
-    /// - Returns: also why no listener may open: without these keys, clients could choose their own identity.
+    /// - Returns: also why no listener may open: without these keys, clients could choose their own identity,
+    ///   or escape a rule that denies by an attribute.
     func mqtt() -> (value: Setting?, blockers: [String]) {
         let identity = [
             "peer_cert_as_username", "peer_cert_as_clientid", "use_username_as_clientid", "clientid_override",
+            "client_attrs_init",
         ]
+        // Variables write a list as a mapping of numbers.
+        if let list = context.source["mqtt"]?["client_attrs_init"] {
+            context.source["mqtt"]?["client_attrs_init"] = .list(list.elements)
+        }
         let source = context.source["mqtt"] ?? .map()
         let check = Draft("mqtt", source, context)
         for key in identity {
@@ -58,13 +63,12 @@ struct SectionConverter {
         result["rewrite"] = list(context.source.take("rewrite"), "rewrite", check: Self.checkRewrite)
         let topics = list(context.source["auto_subscribe"]?.take("topics"), "auto_subscribe.topics") { _, _ in }
         result["auto_subscribe"] = topics.map { .map(["topics": $0]) }
-        result["dashboard"] = section("dashboard", Self.dashboardPolicy, prepare: Self.prepareDashboard).value
         result["log"] = section("log", KeyPolicy(), prepare: Self.prepareLog).value
         reportReplaced()
         return result
     }
 
-    private func section(
+    func section(
         _ name: String, _ policy: KeyPolicy, prepare: (inout Setting, Draft) -> Void = { _, _ in }
     ) -> (value: Setting?, isAccepted: Bool) {
         guard var source = context.source.take(name), !source.isBlank else { return (nil, true) }
@@ -119,52 +123,6 @@ struct SectionConverter {
             "cluster", discovers || cluster["links"]?.isBlank == false ? .leftOut : .changed,
             "The node starts alone, since it cannot join EMQX nodes. To form a cluster, see docs/guide/cluster.md.",
             at: cluster.place)
-    }
-
-    // MARK: Dashboard and log
-
-    private static let dashboardPolicy = KeyPolicy(
-        inert: ["swagger_support", "i18n_lang", "sample_interval"], optional: ["*"])
-
-    private static func prepareDashboard(_ dashboard: inout Setting, _ draft: Draft) {
-        for (kind, port) in [("http", 18083), ("https", 0)] {
-            guard var listener = dashboard["listeners"]?.take(kind), !listener.isBlank, listener.isEnabled else {
-                continue
-            }
-            let bind = ListenerConverter.address(listener["bind"]?.text ?? "\(port)")
-            guard BindAddress(bind)?.port != 0 else { continue }
-            listener["bind"] = .text(bind)
-            listener["enable"] = nil
-            if kind == "https", let reason = prepareHTTPS(&listener, draft) {
-                draft.omit("listeners.https", reason, at: listener.place)
-            } else {
-                dashboard["listeners"]?[kind] = listener
-            }
-        }
-    }
-
-    /// - Returns: why the listener cannot be imported.
-    private static func prepareHTTPS(_ listener: inout Setting, _ draft: Draft) -> String? {
-        // Before EMQX 5.2, the options are in the listener itself.
-        var tls = listener["ssl_options"] ?? listener
-        let versions = tls["versions"]?.elements.map(\.text) ?? ["tlsv1.2"]
-        guard tls["verify"]?.text != "verify_peer", tls["ciphers"]?.isBlank != false, versions.contains("tlsv1.2")
-        else {
-            return
-                "Sluice's API does not verify client certificates or restrict TLS. Serve it behind a proxy that does."
-        }
-        tls = .map(["certfile": tls["certfile"], "keyfile": tls["keyfile"]])
-        let check = Draft(draft.object, nil, draft.context)
-        let names = draft.context.fileNames
-        _ = check.convert(tls, by: ConfigurationFields.below("dashboard.listeners.https.ssl_options"), KeyPolicy())
-        draft.context.fileNames = names
-        guard check.files.count == 2 else { return check.blockers.first ?? "It names no certfile and keyfile." }
-        draft.keysWithoutEffect += listener.keys.filter {
-            !["bind", "ssl_options", "certfile", "keyfile"].contains($0)
-        }
-        .map { "listeners.https.\($0)" }
-        listener = .map(["bind": listener["bind"], "ssl_options": tls])
-        return nil
     }
 
     private static func prepareLog(_ log: inout Setting, _ draft: Draft) {

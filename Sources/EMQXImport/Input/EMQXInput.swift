@@ -3,17 +3,52 @@ import EMQXSyntax
 
 /// All input files as one configuration, in EMQX's order of precedence, and the access lists among them.
 struct EMQXInput {
-    let configuration: Setting
+    private(set) var configuration = Setting.map()
+    /// Finds the files that the configuration names.
+    let locator: FileLocator
     private(set) var accessLists: [SourceFile] = []
+    /// By member name, from a data export.
+    private(set) var tables: [String: MnesiaTable] = [:]
     /// Whether an input is a configuration, rather than an access list or objects of the REST API.
     private(set) var hasConfigurationFile = false
 
-    init(_ files: [InputFile], environment: Environment, report: ReportBuilder) throws {
+    init(_ inputs: [InputFile], environment host: Environment, report: ReportBuilder) throws {
+        let composeFiles = inputs.filter(ComposeService.isOne)
+        let variableFiles = inputs.filter { VariableFile.isOne($0) && !ComposeService.isOne($0) }
+        var files = inputs.filter { !ComposeService.isOne($0) && !VariableFile.isOne($0) }
+        var environment = host
+        let variables: [Variable]
+        if composeFiles.isEmpty {
+            variables = try variableFiles.flatMap {
+                try VariableFile.read($0.text(), known: host.variables) { $0.hasPrefix("EMQX_") }
+            }
+            locator = FileLocator(inputs: inputs.map(\.path), environment: host)
+        } else {
+            let service = try ComposeService(
+                composeFiles, variableFiles: variableFiles, environment: host, report: report)
+            variables = service.variables
+            environment = service.files.environment(over: host)
+            // Files that lie beside a Compose file without being mounted are not EMQX's.
+            locator = FileLocator(inputs: [ComposeService.home + "/etc/"] + files.map(\.path), environment: environment)
+            files = try service.files.inputs(in: environment) + files
+        }
+        for variable in variables { environment.variables[variable.name] = variable.value }
+        hasConfigurationFile = !composeFiles.isEmpty || variables.contains { $0.setting != nil }
+        files = try files.map { try unpacked($0, report) }
+        Self.reportUnnamedLayers(beside: files, environment, report)
+        try merge(files, environment, report)
+        // In the order of their names, `EMQX_AUTHENTICATION` comes before `EMQX_AUTHENTICATION__1__SECRET`.
+        let newest = Dictionary(variables.map { ($0.name, $0) }) { $1 }
+        for setting in newest.sorted(by: { $0.key < $1.key }).compactMap(\.value.setting) {
+            Self.reportOverrides(of: configuration, by: setting, path: [], report)
+            configuration.merge(setting)
+        }
+    }
+
+    private mutating func merge(_ files: [InputFile], _ environment: Environment, _ report: ReportBuilder) throws {
         let budget = InputBudget()
         var merged = Setting.map()
         var rest = RESTDocument(report: report)
-        let files = try files.map { try Self.unpacked($0, report) }
-        Self.reportUnnamedLayers(beside: files, environment, report)
         for file in files.sorted(by: { Self.rank($0) < Self.rank($1) }) {
             let source = try file.text()
             if file.name == "acl.conf" || ErlangTerm.isAccessList(source) {
@@ -59,17 +94,19 @@ struct EMQXInput {
         }
     }
 
-    private static func unpacked(_ file: InputFile, _ report: ReportBuilder) throws -> InputFile {
+    private mutating func unpacked(_ file: InputFile, _ report: ReportBuilder) throws -> InputFile {
         guard ExportArchive.isOne(file) else { return file }
         let archive = try ExportArchive(file)
         for name in archive.others {
             report.add("\(file.name): \(name)", .leftOut, Alternatives.forArchiveMember(name), at: nil)
         }
+        tables.merge(archive.tables) { $1 }
         return archive.configuration
     }
 
     private static func reportOverrides(of old: Setting, by new: Setting, path: [String], _ report: ReportBuilder) {
         if new.kind == .map {
+            guard old.kind == .map else { return }
             for (key, value) in new.entries {
                 if let earlier = old[key] { reportOverrides(of: earlier, by: value, path: path + [key], report) }
             }

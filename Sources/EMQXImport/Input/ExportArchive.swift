@@ -6,11 +6,15 @@ import EMQXSyntax
 /// It is read as a stream, and nothing is unpacked to disk.
 struct ExportArchive {
     let configuration: InputFile
-    /// The other members, without the top folder.
+    /// By member name, the tables of users and of access rules.
+    private(set) var tables: [String: MnesiaTable] = [:]
+    /// The other members, without the top folder and without empty tables.
     private(set) var others: [String] = []
 
     private static let blockSize = 512
     private static let maxMembers = 10_000
+    /// A larger table has rows.
+    private static let maxEmptyTableBytes = 64 << 10
 
     static func isOne(_ file: InputFile) -> Bool { file.bytes.starts(with: [0x1F, 0x8B]) }
 
@@ -37,6 +41,15 @@ struct ExportArchive {
                     throw stream.failure(.inputLimit, "cluster.hocon is larger than 16 MiB")
                 }
                 found = InputFile(path: "\(file.path)/cluster.hocon", bytes: try stream.read(size))
+            } else if isFile, name == MnesiaTable.users || name == MnesiaTable.accessRules {
+                guard size <= DiskLog.maxBytes else {
+                    throw stream.failure(.inputLimit, "\(name) is larger than 256 MiB")
+                }
+                tables[name] = MnesiaTable(file: InputFile(path: "\(file.path)/\(name)", bytes: try stream.read(size)))
+            } else if isFile, name.hasPrefix("mnesia/"), size <= Self.maxEmptyTableBytes {
+                if !MnesiaTable(file: InputFile(path: name, bytes: try stream.read(size))).isEmpty {
+                    others.append(name)
+                }
             } else {
                 if isFile, name != "META.hocon" { others.append(name) }
                 try stream.skip(size)

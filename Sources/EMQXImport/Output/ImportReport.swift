@@ -18,6 +18,8 @@ package struct ImportReport {
     }
 
     package fileprivate(set) var items: [Item] = []
+    /// What has to be read first.
+    package internal(set) var notices: [String] = []
     /// What `sluice rules check` warns about in the output.
     package internal(set) var warnings: [String] = []
 
@@ -25,7 +27,7 @@ package struct ImportReport {
 
     /// For a terminal: grouped by status, so that the objects that were left out come last.
     package var text: String {
-        var lines: [String] = []
+        var lines = notices
         for status in Status.allCases {
             let label = [.imported: "imported", .changed: "changed ", .leftOut: "left out"][status, default: ""]
             for item in items where item.status == status {

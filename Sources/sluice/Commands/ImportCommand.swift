@@ -17,12 +17,14 @@ struct Import: ParsableCommand {
 
         @Argument(
             help: ArgumentHelp(
-                "emqx.conf, cluster.hocon, base.hocon, acl.conf, JSON from the REST API, or the .tar.gz of `data export`.",
+                "emqx.conf, cluster.hocon, base.hocon, acl.conf, a Compose or .env file, JSON from the REST API, or the .tar.gz of `data export`.",
                 valueName: "file"), completion: .file())
         var files: [String]
         @Option(help: ArgumentHelp("The folder to write to.", valueName: "dir"), completion: .directory)
         var out: String
         @Flag(help: "Fail, and write nothing, if anything is left out.") var strict = false
+        @Flag(help: "Open EMQX's default listeners to the network even without authentication.") var allowAnonymous =
+            false
         @Flag(help: "Overwrite existing files.") var force = false
         @Flag(help: "Print the report as JSON.") var json = false
 
@@ -43,7 +45,8 @@ struct Import: ParsableCommand {
 
         private func convert() throws {
             let folder = try OutputFolder(out)
-            let result = try EMQXConversion(files.map { try InputFile(reading: $0) }, into: folder.path)
+            let result = try EMQXConversion(
+                files.map { try InputFile(reading: $0) }, into: folder.path, allowsAnonymous: allowAnonymous)
             guard !strict || result.report.count(.leftOut) == 0 else {
                 print(json ? Self.json(result.report, written: [], others: []) : result.report.text)
                 Problems.print(line: "Nothing was written, because --strict allows nothing to be left out.")
@@ -67,7 +70,8 @@ struct Import: ParsableCommand {
                 ])
             }
             var result = JSONValue.object([
-                "objects": .array(objects), "warnings": texts(report.warnings), "files": texts(written),
+                "notices": texts(report.notices), "objects": .array(objects), "warnings": texts(report.warnings),
+                "files": texts(written),
                 "other_rule_files": texts(others),
             ])
             for status in ImportReport.Status.allCases { result[status.rawValue] = .integer(report.count(status)) }

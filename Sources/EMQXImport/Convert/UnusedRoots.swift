@@ -1,0 +1,45 @@
+import EMQXSyntax
+
+/// Reports the roots that no converter has taken. Only one that does something in EMQX is left out.
+enum UnusedRoots {
+    /// They tune Erlang or EMQX's internals, and no client sees the difference.
+    private static let tuning: Set = [
+        "sysmon", "force_gc", "force_shutdown", "overload_protection", "conn_congestion", "rpc", "license", "telemetry",
+        "stats", "durable_storage",
+    ]
+    /// EMQX's features that ``Alternatives`` has no advice for.
+    private static let features: Set = [
+        "file_transfer", "statsd", "trace", "banned", "message_validation", "session_persistence",
+        "persistent_session_store", "multi_tenancy", "ai", "mq", "streams", "ft",
+    ]
+
+    static func report(_ context: ImportContext) {
+        for (name, value) in context.source.entries where !value.isBlank {
+            if tuning.contains(name) || isOff(name, value) {
+                context.report.add(name, .imported, "No effect in Sluice.", at: value.place)
+            } else if features.contains(name) || Alternatives.knows(root: name) {
+                context.report.add(name, .leftOut, Alternatives.forRoot(name), at: value.place)
+            } else {
+                let isAccess = ["auth", "acl", "allow_anonymous"].contains { name.lowercased().hasPrefix($0) }
+                let note = isAccess ? " Only authentication and authorization control access." : ""
+                context.report.add(
+                    name, .changed, "EMQX 5 ignores this key, and so does the import.\(note)", at: value.place)
+            }
+        }
+    }
+
+    /// Why no listener may open: hooks may decide who connects.
+    static func accessBlockers(_ context: ImportContext) -> [String] {
+        guard let hooks = context.source["exhook"], !isOff("exhook", hooks) else { return [] }
+        return ["The setting exhook may control access and cannot be imported. Replace it, remove it and import again."]
+    }
+
+    private static func isOff(_ name: String, _ value: Setting) -> Bool {
+        switch name {
+        case "exhook": value["servers"]?.elements.contains(where: \.isEnabled) != true
+        case "plugins": value["states"]?.elements.contains(where: \.isEnabled) != true
+        case "gateway": value.kind == .map && !value.entries.contains { $0.value.isEnabled }
+        default: !value.isEnabled
+        }
+    }
+}
