@@ -293,7 +293,7 @@ let package = Package(
             swiftSettings: unoptimised),
         .testTarget(
             name: "RuleFilesTests",
-            dependencies: ["RuleFiles", "EMQXImport", "EMQXSyntax", "NodeConfig", "HTTPClient"],
+            dependencies: ["RuleFiles", "Access", "EMQXImport", "EMQXSyntax", "NodeConfig", "HTTPClient"],
             swiftSettings: unoptimised
         ),
         .testTarget(

@@ -99,6 +99,10 @@ package struct Setting {
         if new.isUnresolved || isUnresolved && new.kind == .map {
             if kind != .layers { self = Setting(.layers, items: [self], at: new.place) }
             items.append(new)
+        } else if kind == .map, self["mechanism"] != nil, new.indexed?.isEmpty == false {
+            // `authentication` may be one entry, which variables address as the first.
+            self = Setting(.list, items: [self], at: place)
+            merge(new)
         } else if kind == .map, new.kind == .map {
             for (key, value) in new.entries {
                 if members[key]?.merge(value) == nil { self[key] = value }

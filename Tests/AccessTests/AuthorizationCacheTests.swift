@@ -16,8 +16,6 @@ struct AuthorizationCacheTests {
         #expect(with("a/c") { cache.find($0, hash: 7, flags: 1, now: 0)?.isAllowed } == nil)
         with("a/b") { cache.store($0, hash: 7, flags: 1, isAllowed: true, now: 50) }
         #expect(with("a/b") { cache.find($0, hash: 7, flags: 1, now: 100)?.isAllowed } == true)
-        cache.removeAll()
-        #expect(with("a/b") { cache.find($0, hash: 7, flags: 1, now: 60)?.isAllowed } == nil)
     }
 
     @Test(arguments: [1, 2, 3, 32, 100, 1024])

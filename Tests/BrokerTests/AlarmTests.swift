@@ -1,6 +1,5 @@
 import Broker
 import Logging
-import NodeConfig
 import RowQueue
 import Synchronization
 import Testing

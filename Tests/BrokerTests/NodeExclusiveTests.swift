@@ -1,6 +1,5 @@
 import Broker
 import MQTTCodec
-import NodeConfig
 import Storage
 import Testing
 

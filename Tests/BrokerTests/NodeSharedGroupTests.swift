@@ -1,7 +1,6 @@
 import Broker
 import Cluster
 import MQTTCodec
-import NodeConfig
 import Testing
 
 /// Shared subscriptions whose members are on several nodes.

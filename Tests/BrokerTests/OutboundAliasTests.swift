@@ -1,7 +1,6 @@
 import Broker
 import Buffers
 import MQTTCodec
-import NodeConfig
 import Testing
 
 extension TestClient {

@@ -2,7 +2,6 @@ import Broker
 import Buffers
 import Logging
 import MQTTCodec
-import NodeConfig
 import Synchronization
 import Testing
 

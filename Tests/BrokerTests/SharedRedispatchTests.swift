@@ -1,7 +1,6 @@
 import Broker
 import Buffers
 import MQTTCodec
-import NodeConfig
 import Testing
 
 /// What a member of a shared group leaves behind. [MQTT5 §4.8.2]

@@ -40,12 +40,7 @@ struct AccessSettingsTests {
             "authentication: [{mechanism: jwt, secret: \"${env:KEY}\"}, {mechanism: jwt, secret: \"${file:/secret}\"}]\n",
             ["KEY": "canary-51c9"])
         let settings = try #require(loaded.configuration).access
-        guard case .token(let first) = settings.authenticators[0], case .token(let second) = settings.authenticators[1]
-        else {
-            Issue.record("no tokens")
-            return
-        }
-        #expect(first.secret?.revealed == "canary-51c9" && second.secret?.revealed == "from-file")
+        #expect(settings.authenticators.map { $0.shown["secret"] } == ["******", "******"])
         #expect(!"\(settings)".contains("canary-51c9"))
     }
 

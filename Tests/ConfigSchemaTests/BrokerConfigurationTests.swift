@@ -106,7 +106,7 @@ struct BrokerConfigurationTests {
                   tcp: {a: {bnd: 1883}, b: {bind: 99999}}
                   ssl: {s: {bind: 8883}}
                 mqtt: {max_inflight: 0, mqueue_default_priority: high, max_qos_alowed: 1}
-                dashboard: {default_password: x}
+                prometheus: {push_gateway: x}
                 log: {level: loud}
                 """) == [
                     "sluice.yaml:1:1: error KEY002: unknown key \"nod\" in the configuration; did you mean \"node\"?",
@@ -119,7 +119,7 @@ struct BrokerConfigurationTests {
                     "sluice.yaml:6:22: error KEY004: mqtt.max_inflight takes an integer from 1 to 65535, not 0",
                     "sluice.yaml:6:50: error KEY006: mqtt.mqueue_default_priority is not supported yet; leave it out, or write lowest",
                     "sluice.yaml:6:56: error KEY002: unknown key \"max_qos_alowed\" in mqtt; did you mean \"max_qos_allowed\"?",
-                    "sluice.yaml:7:31: error KEY006: dashboard.default_password is not supported yet; leave it out, and create a user: sluice ctl admins add",
+                    "sluice.yaml:7:28: error KEY006: prometheus.push_gateway is not supported yet; have Prometheus read from `prometheus.listen`",
                     "sluice.yaml:8:14: error KEY003: log.level takes one of debug, info, notice, warning, error, not \"loud\"",
                 ])
     }
@@ -232,12 +232,7 @@ struct BrokerConfigurationTests {
         ]
         let list = "authentication: [{mechanism: password_based, backend: built_in_database}]\n"
         let both = try #require(load(list, variables).configuration)
-        guard case .builtIn(.clientid, _, _, _)? = both.access.authenticators.first,
-            both.access.authenticators.count == 2
-        else {
-            Issue.record("\(both.access.authenticators)")
-            return
-        }
+        #expect(both.access.authenticators.map { $0.shown["user_id_type"] } == ["clientid", nil])
         let made = try #require(load("", ["SLUICE_AUTHENTICATION__1__MECHANISM": "client_certificate"]).configuration)
         #expect(made.access.authenticators.count == 1)
     }

@@ -29,17 +29,17 @@ struct EMQXCompatibilityTests {
     }
 
     @Test(arguments: [
-        ("EMQX_AUTHENTICATION", "[{mechanism = jwt, secret = \"canary\"}]"),
+        ("EMQX_AUTHENTICATION", "[{mechanism = jwt, secret = \"canary}]"),
         ("EMQX_AUTHENTICATION", "[{mechanism: jwt, secret: canary, on_missing_jwt: deny}]"),
-        ("EMQX_AUTHENTICATION", "[{mechanism: jwt, secret: canary"), ("EMQX_AUTHORIZATION", "{no_match:deny}"),
+        ("EMQX_AUTHENTICATION", "[{mechanism: jwt, secret: canary"), ("EMQX_AUTHORIZATION", "{no_match:maybe}"),
         ("EMQX_AUTHORIZATION", ""), ("SLUICE_AUTHORIZATION", " "), ("EMQX_AUTHORIZATION__NOMATCH", "deny"),
         ("EMQX_AUTHENTICATION__1__BACKEND", "mysql"), ("EMQX_AUTHENTICATION_1_MECHANISM", "jwt"),
         ("EMQX_AUTH__USER__1__PASSWORD", "canary"), ("EMQX_ACL_NOMATCH", "deny"),
         ("EMQX_LOADED_PLUGINS", "emqx_recon,emqx_auth_http"), ("EMQX_PSK_AUTHENTICATION__ENABLE", "true"),
         ("EMQX_LISTENERS__TCP__DEFAULT__ACCESS_RULES", "[\"deny all\"]"),
         ("EMQX_LISTENERS__TCP__DEFAULT__AUTHENTICATION__1__SECRET", "canary"),
-        ("EMQX_LISTENERS__TCP__DEFAULT__MOUNTPOINT", "tenant/"), ("EMQX_MQTT__CLIENTID_OVERRIDE", "username"),
-        ("EMQX_LISTENERS__TCP__DEFAULT", "{enable_authn = quick_deny_anonymous}"),
+        ("EMQX_LISTENERS__TCP__DEFAULT__MOUNTPOINT", "tenant/#"), ("EMQX_MQTT__CLIENTID_OVERRIDE", "username"),
+        ("EMQX_LISTENERS__TCP__DEFAULT", "{enable_authn = sometimes}"),
         ("EMQX_LISTENERS", "{tcp: {default: {access_rules: [deny all]}}}"),
         ("EMQX_ZONES__A__MQTT__PEER_CERT_AS_USERNAME", "cn"), ("EMQX_EXHOOK__SERVERS", "[]"),
     ])
@@ -50,10 +50,31 @@ struct EMQXCompatibilityTests {
         #expect(!ProblemRenderer().render(loaded.problems).contains("canary"))
     }
 
+    @Test func `a variable's value may be HOCON`() throws {
+        let variables = [
+            "EMQX_AUTHENTICATION": "[{mechanism = jwt, secret = \"a #b\", verify_claims.sub = \"${username}\"}]",
+            "EMQX_AUTHORIZATION": "{no_match:allow\n cache {max_size = 9}}",
+            "EMQX_LISTENERS__TCP__A": "{bind = \"127.0.0.1:1\" max_conn_rate = 200}",
+        ]
+        let configuration = try #require(load("", variables).configuration)
+        #expect(configuration.access.authenticators.first?.shown["verify_claims"] == ["sub": "${username}"])
+        #expect(
+            configuration.access.authorization.noMatch == .allow && configuration.access.authorization.cacheSize == 9)
+        #expect(configuration.listeners.first?.connectionRate == TokenRate(burst: 200, perMillisecond: 0.2))
+    }
+
+    @Test func `a variable that makes authorization deny everything gets a warning`() {
+        #expect(
+            load("", ["EMQX_AUTHORIZATION__SOURCES": "[]"]).problems.contains {
+                $0.message.contains("no_match is deny")
+            })
+        #expect(load("", ["EMQX_AUTHORIZATION": "{sources = [], no_match = deny}"]).problems.isEmpty)
+    }
+
     @Test func `every other variable that is ignored gets a warning of its own`() throws {
         let variables = [
-            "EMQX_DASHBOARD__DEFAULT_PASSWORD": "canary", "EMQX_DASHBOARD__DEFAULT_USERNAME": "admin", "EMQX_HOST": "h",
-            "EMQX_NODE": "emqx@h", "EMQX_MQTT": "", "EMQX_LOG": "{level = debug}",
+            "EMQX_DASHBOARD__DEFAULT_PASSWORD": "canary", "EMQX_HOST": "h",
+            "EMQX_NODE": "emqx@h", "EMQX_MQTT": "", "EMQX_LOG": "{level = debug",
             "EMQX_RETAINER": "{enable: false, a: 1}",
             "EMQX_LISTENERS__TCP__NOAUTH__ZONE": "a", "EMQX_LISTENERS__SSL__DEFAULT__SSL_OPTIONS__CIPHERS": "a",
             "EMQX_LISTENERS__QUIC__DEFAULT__ENABLE_AUTHN": "true", "EMQX_": "a", "EMQX_AUTHENTICATION": "",
@@ -90,11 +111,8 @@ struct EMQXCompatibilityTests {
     @Test func `a JWKS authenticator is read as EMQX writes it, with its interval in seconds`() throws {
         let keys = "endpoint: \"https://a/\", refresh_interval: 120, pool_size: 8, headers: {Accept: application/json}"
         let loaded = load("authentication: [{mechanism: jwt, use_jwks: true, \(keys), ssl: {enable: true, depth: 10}}]")
-        guard case .token(let settings) = try #require(loaded.configuration?.access.authenticators.first) else {
-            Issue.record("not a token authenticator")
-            return
-        }
-        #expect(settings.refreshInterval == .seconds(120) && settings.tls.verifies)
+        let settings = try #require(loaded.configuration?.access.authenticators.first)
+        #expect(settings.id == "jwt" && settings.shown["refresh_interval"] == 120)
     }
 
     @Test(arguments: ["versions: [tlsv1.3]", "ciphers: [TLS_AES_256_GCM_SHA384]", "depth: 1"])

@@ -65,7 +65,7 @@ struct NetworkAddressTests {
 
     @Test(arguments: [
         ("proxy_protocol: maybe", "auto, on or off"), ("proxy_trusted_addresses: [10.0.0.1/8]", "an address or range"),
-        ("messages_rate: fast", "a rate such as 1000/s"), ("bytes_rate: 1MB", "a rate such as 1MB/s"),
+        ("messages_rate: fast", "a rate such as 1000/s"), ("bytes_rate: 1MB/week", "a rate such as 1MB/s"),
         ("bind: \"unix:relative\"", "a port or an address"),
     ])
     func `a wrong value of a listener says what it takes`(_ line: String, _ expected: String) {

@@ -52,6 +52,11 @@ package enum ErlangAccessList {
                 return nil
             }
         }
+        // In a rule that denies, a placeholder's value may be a wildcard.
+        let wildcards = permission == "deny" ? ["#", "+", "${"] : ["#", "+"]
+        if rule["topics"]?.items.contains(where: { wildcards.contains(where: $0.text.hasPrefix) }) == true {
+            rule["match_dollar"] = .flag(true)
+        }
         return rule
     }
 
@@ -120,8 +125,7 @@ package enum ErlangAccessList {
             let levels = filter.text.split(separator: "/", omittingEmptySubsequences: false)
             return .text((levels.prefix { !$0.contains("${") } + ["#"]).joined(separator: "/"))
         }
-        let beginsWithWildcard = filters?.items.contains { $0.text.hasPrefix("#") || $0.text.hasPrefix("+") } == true
-        return filters.map { .map(["topics": $0, "match_dollar": beginsWithWildcard ? .flag(true) : nil]) }
+        return filters.map { .map(["topics": $0]) }
     }
 
     private static func string(_ term: ErlangTerm) -> Setting? {

@@ -2,7 +2,6 @@ import Access
 import Buffers
 import Listeners
 import MQTTCodec
-import NodeConfig
 import Topics
 
 /// Handles CONNECT up to authentication, PINGREQ and DISCONNECT. Confined to its shard.

@@ -3,7 +3,6 @@ import Buffers
 import Listeners
 import Logging
 import MQTTCodec
-import NodeConfig
 import Topics
 
 /// Adds and removes the subscriptions of clients: by SUBSCRIBE and UNSUBSCRIBE, by `auto_subscribe`, and for an

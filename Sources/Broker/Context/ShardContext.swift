@@ -2,7 +2,6 @@ import Access
 import Buffers
 import Glibc
 import Logging
-import NodeConfig
 import RuleEngine
 import Synchronization
 

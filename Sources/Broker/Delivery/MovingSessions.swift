@@ -1,5 +1,3 @@
-import NodeConfig
-
 /// The sessions that are moving to or from a shard, as far as delivery has to know of them. Confined to its shard.
 /// [ADR-0003]
 final class MovingSessions {

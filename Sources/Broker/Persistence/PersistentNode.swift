@@ -2,7 +2,6 @@ import Access
 import Buffers
 import Cluster
 import Logging
-import NodeConfig
 import Replication
 import RowQueue
 import Sessions

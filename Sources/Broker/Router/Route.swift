@@ -1,5 +1,3 @@
-import NodeConfig
-
 /// One session on this shard that gets the messages of a route, once, at the highest QoS of what it subscribed.
 /// [MQTT-3.3.4-2] [MQTT3-3.3.5-1]
 struct LocalTarget {

@@ -1,6 +1,5 @@
 import Buffers
 import Cluster
-import NodeConfig
 import Synchronization
 import Topics
 

@@ -1,5 +1,4 @@
 import DequeModule
-import NodeConfig
 
 /// A retained message on its way to a new subscription.
 struct RetainedDelivery {

@@ -1,7 +1,6 @@
 import Access
 import Buffers
 import Logging
-import NodeConfig
 import RuleEngine
 
 /// What all shards of a node share. Every member is thread-safe.

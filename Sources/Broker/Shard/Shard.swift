@@ -1,7 +1,6 @@
 import Access
 import Buffers
 import Listeners
-import NodeConfig
 import RuleEngine
 
 /// One event loop's share of the broker: it builds the components and runs their tick. [ADR-0028]

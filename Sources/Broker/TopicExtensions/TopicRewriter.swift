@@ -1,5 +1,4 @@
 import Buffers
-import NodeConfig
 import RuleEngine
 import Topics
 

@@ -126,6 +126,18 @@ extension FieldType where Value == Limit<Rate> {
             text == "infinity" ? .infinity : Units.byteRate(text).map { .at($0) }
         }
     }
+
+    /// The same type, in which an amount without `/…` is per second. [EMQX emqx_limiter_schema:to_rate]
+    package var perSecondByDefault: FieldType {
+        FieldType(expectation, show: show) { node, context in
+            var node = node
+            if let text = node.text, Units.byteRate(text + "/s") != nil {
+                node.content = .scalar(text + "/s")
+                node.style = .doubleQuoted
+            }
+            return read(node, &context)
+        }.shaped(.scalar)
+    }
 }
 
 /// Texts with units to values and back.
@@ -188,9 +200,7 @@ package enum Units {
 
     private static func rate(_ text: String, count: (String) -> Int?) -> Rate? {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let count = count(String(parts[0])), count > 0 else { return nil }
-        // [EMQX emqx_limiter_schema:to_rate]
-        guard parts.count == 2 else { return Rate(count: count, per: .seconds(1)) }
+        guard parts.count == 2, let count = count(String(parts[0])), count > 0 else { return nil }
         let unit = parts[1].first?.isNumber == true ? String(parts[1]) : "1" + parts[1]
         guard let per = duration(unit), per > .zero else { return nil }
         return Rate(count: count, per: per)

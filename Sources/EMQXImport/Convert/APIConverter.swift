@@ -10,7 +10,8 @@ struct APIConverter {
         "backlog", "num_acceptors", "max_connections", "send_timeout", "inet6", "ipv6_v6only",
     ]
     private static let policy = KeyPolicy(
-        inert: ["swagger_support", "i18n_lang", "sample_interval"] + socketKeys.map { "listeners.http.\($0)" },
+        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user"]
+            + socketKeys.map { "listeners.http.\($0)" },
         inertValues: ["cors": "false", "listeners.http.proxy_header": "false", "password_expired_time": "0"],
         optional: ["*"])
 

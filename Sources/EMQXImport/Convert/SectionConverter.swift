@@ -44,7 +44,7 @@ struct SectionConverter {
         for key in identity {
             _ = check.convert(.map([key: source[key]]), by: ConfigurationFields.below("mqtt"), KeyPolicy())
         }
-        let result = section("mqtt", .lenient)
+        let result = section("mqtt", KeyPolicy(inert: ["allow_anonymous", "session"], optional: ["*"]))
         return (result.value, (result.isAccepted ? check.blockers : ["The mqtt settings cannot be imported."]))
     }
 

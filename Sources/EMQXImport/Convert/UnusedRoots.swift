@@ -2,10 +2,10 @@ import EMQXSyntax
 
 /// Reports the roots that no converter has taken. Only one that does something in EMQX is left out.
 enum UnusedRoots {
-    /// They tune Erlang or EMQX's internals, and no client sees the difference.
+    /// They name the Erlang node or tune EMQX's internals, and no client sees the difference.
     private static let tuning: Set = [
         "sysmon", "force_gc", "force_shutdown", "overload_protection", "conn_congestion", "rpc", "license", "telemetry",
-        "stats", "durable_storage",
+        "stats", "durable_storage", "name", "host", "node_name", "node_cookie",
     ]
     /// EMQX's features that ``Alternatives`` has no advice for.
     private static let features: Set = [

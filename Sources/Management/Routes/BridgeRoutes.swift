@@ -9,17 +9,13 @@ enum BridgeRoutes {
     private static let actionKeys = ["enable", "resource_opts", "description"]
 
     static let all: [Route] = [
-        .get("/bridges", "List the http actions as bridges") { request -> [JSONValue] in
-            let actions = try request.run(Objects.list, .init(kinds: [.action])).filter { $0.type == "http" }
-            return try bridges(actions, request)
-        },
         Route.send(.post, "/bridges", "Create an http action and its connector", status: 201, body: JSONValue.self) {
             request, body -> JSONValue in
             let identity = try request.decode(ObjectRoutes.Identity.self)
             return try create(key(type: identity.type ?? "", name: identity.name), body, request)
         }.with(\.duplicateStatus, 400).with(\.bodyType, ObjectRoutes.Identity.self),
         .get("/bridges/{id}", "Show an http action as a bridge") {
-            try bridges([$0.run(Objects.show, key($0))], $0)[0]
+            try bridge(key($0), $0)
         },
         Route.change(
             .delete, "/bridges/{id}", "Delete an http action, and the connector that was made for it",
@@ -73,16 +69,16 @@ enum BridgeRoutes {
             try request.run(Objects.delete, .init(key: connector))
             throw error
         }
-        return try bridges([request.run(Objects.show, key)], request)[0]
+        return try bridge(key, request)
     }
 
-    /// Each action with its parameters and its connector's keys in one object.
-    private static func bridges(_ actions: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
-        let connectors = try request.run(Objects.list, .init(kinds: [.connector])).filter { $0.type == "http" }
-        return try ObjectRoutes.described(actions, request).map { action in
-            let connector = connectors.first { $0.name == action["connector"]?.string }?.definition ?? [:]
-            return connector.overlaid(by: action["parameters"] ?? [:])
-                .overlaid(by: action.removing(["parameters", "connector", "id"])).adding(["type": "webhook"])
+    /// The action with its parameters and its connector's keys in one object.
+    private static func bridge(_ key: ObjectKey, _ request: APIRequest) throws -> JSONValue {
+        let action = try ObjectRoutes.described([request.run(Objects.show, key)], request)[0]
+        let connector = try action["connector"]?.string.map {
+            try request.run(Objects.show, ObjectKey(kind: .connector, type: key.type, name: $0)).definition
         }
+        return (connector ?? [:]).overlaid(by: action["parameters"] ?? [:])
+            .overlaid(by: action.removing(["parameters", "connector", "id"]))
     }
 }

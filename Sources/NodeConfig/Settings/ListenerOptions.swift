@@ -194,13 +194,14 @@ package struct ListenerOptions: Sendable {
             "allow_anonymous", .bool, emqx: .absent, doc: "As the root's key, for this listener.")
         connectionRate = TokenRate(
             keys.declare(
-                "max_conn_rate", .rate, default: .infinity, doc: "Connections accepted; more wait in the backlog."))
+                "max_conn_rate", FieldType.rate.perSecondByDefault, default: .infinity,
+                doc: "Connections accepted; more wait in the backlog."))
         clientRates = ReceiveRates(
             messages: keys.declare(
-                "messages_rate", .rate, default: .infinity,
+                "messages_rate", FieldType.rate.perSecondByDefault, default: .infinity,
                 doc: "Messages taken from each client; it isn't read from while it is ahead."),
             bytes: keys.declare(
-                "bytes_rate", .byteRate, default: .infinity,
+                "bytes_rate", FieldType.byteRate.perSecondByDefault, default: .infinity,
                 doc: "Bytes taken from each client; it isn't read from while it is ahead."))
         totalRates = ReceiveRates(
             messages: keys.declare(

@@ -133,8 +133,8 @@ def test_a_login_with_a_known_key_does_not_wait_for_a_hanging_key_set(sluice, se
 
 
 def test_an_ignored_emqx_variable_is_reported_at_the_start(sluice):
-    broker = sluice(env={"EMQX_DASHBOARD__DEFAULT_PASSWORD": "canary"})
-    assert "EMQX_DASHBOARD__DEFAULT_PASSWORD is ignored" in broker.output and "canary" not in broker.output
+    broker = sluice(env={"EMQX_LICENSE__KEY": "canary"})
+    assert "EMQX_LICENSE__KEY is ignored" in broker.output and "canary" not in broker.output
 
 
 RULES = "authorization/sources/built_in_database/rules"

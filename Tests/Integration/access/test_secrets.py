@@ -36,6 +36,12 @@ def put(tree: dict, path: str, value) -> None:
     tree[last] = value
 
 
+DATABASE = {"server": "127.0.0.1:1", "database": "d", "username": "u", "password": "${env:CANARY}", "query": "SELECT 1"}
+DATABASE_USERS = {"mechanism": "password_based", "backend": "postgresql", **DATABASE}
+DATABASE_RULES = {"type": "postgresql", **DATABASE}
+DATABASE_SECRETS = {"authentication[].password", "authorization.sources[].password"}
+
+
 def test_there_are_keys_that_take_secrets():
     assert {"node.cookie", "authentication[].secret", "listeners.ssl.<name>.ssl_options.password"} <= set(secret_keys())
 
@@ -46,6 +52,8 @@ def test_no_message_about_a_wrong_configuration_shows_a_secret(tmp_path, literal
     file = tmp_path / "wrong.yaml"
     for path in secret_keys():
         tree = {"authentication": [{"mechanism": "jwt"}]} if path.startswith("authentication") else {}
+        if path in DATABASE_SECRETS:
+            tree = {"authentication": [dict(DATABASE_USERS)], "authorization": {"sources": [dict(DATABASE_RULES)]}}
         put(tree, path, CANARY if literal else "${env:CANARY}")
         put(tree, path.rsplit(".", 1)[0] + ".no_such_key", 1)
         file.write_text(json.dumps(tree))
@@ -130,12 +138,12 @@ def test_no_secret_shows_in_logs_answers_or_a_crash(sluice, client, service, tmp
         "log": {"level": "debug"}, "durability": "none",
         "authentication": [
             {"mechanism": "jwt"}, {"mechanism": "jwt", "use_jwks": True, "endpoint": away + "/?key=${env:CANARY}"},
-            {"mechanism": "password_based", "backend": "http", "url": away + "/${env:CANARY}", **http}],
-        "authorization": {"sources": [{"type": "http", "url": asked.url + "/${env:CANARY}", **http}]},
+            {"mechanism": "password_based", "backend": "http", "url": away + "/${env:CANARY}", **http}, DATABASE_USERS],
+        "authorization": {"sources": [{"type": "http", "url": asked.url + "/${env:CANARY}", **http}, DATABASE_RULES]},
     }
     tls = {"ssl_options": {**pair, "sni_hosts": {"x": pair}}, "bind": "127.0.0.1:0"}
     config["listeners"] = {"ssl": {"x": json.loads(json.dumps(tls))}, "wss": {"x": json.loads(json.dumps(tls))}}
-    for path in secret_keys():
+    for path in set(secret_keys()) - DATABASE_SECRETS:
         # A key of a group that does not stand above fails the start: it needs its neighbours there.
         put(config, path, "${env:CANARY}")
     broker = sluice(config, {"secret.yaml": RULES.replace("{AUTH}", auth).replace("URL", asked.url)}, env={"CANARY": CANARY, "SWIFT_BACKTRACE": "enable=yes,interactive=no,symbolicate=off"})

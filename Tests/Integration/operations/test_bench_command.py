@@ -297,3 +297,18 @@ def test_the_file_limit_is_checked_before_connecting():
 @pytest.mark.parametrize("flags", ["-q 3", "-c 0", "-t a/#", "-S big", "-im nan", "-m a -S 1", "--insecure", "-V 6"])
 def test_wrong_usage_exits_with_2(flags):
     assert run_sluice(*arguments("pub", free_port(), flags), check=False).returncode == 2
+
+
+@pytest.mark.parametrize("flags", ["-V 5 --no-clean", "-V 3.1.1 --no-clean", "-se 60"])
+def test_a_run_removes_its_sessions_unless_they_are_named(sluice, flags):
+    broker = sluice()
+    bench("roundtrip", broker.port, f"-c 3 -q 1 -L 3 -im 1 {flags}")
+    wait_for(lambda: broker.ctl_json("clients", "list") == [])
+    bench("conn", broker.port, f"-c 2 --duration 0 -I kept {flags}")
+    assert len(broker.ctl_json("clients", "list")) == 2
+
+
+@pytest.mark.parametrize("flags", ["-rp 0", "-rt reply", "-up a:b", "-Wt gone"])
+def test_flags_of_mqttx_are_not_read_as_joined_short_flags(flags):
+    result = run_sluice(*arguments("pub", free_port(), f"-c 1 -L 1 {flags}"), check=False)
+    assert result.returncode == 2, result.stderr

@@ -1,62 +1,17 @@
 """`sluice import emqx`: what it writes loads, behaves like the input, and never allows more."""
 
-import io
 import json
 import socket
-import tarfile
 
 import pytest
 
 from support.access import connack, suback, token
 from support.broker import clean_environment, free_port, run_sluice
+from support.importing import Imported, archive
 from support.mqtt import Client
 from support.waiting import wait_for
 
 RULE = 'rule_engine.rules.r { sql = "SELECT * FROM \\"t\\"", actions = [{function = console}] }\n'
-
-
-class Imported:
-    """One run of the importer on `files`. Those in `beside` exist, and are not named on the command line."""
-
-    def __init__(self, folder, files, *options, beside=None, code=0, env=None):
-        self.out = folder / "out"
-        for name, content in {**files, **(beside or {})}.items():
-            path = folder / "in" / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(content if isinstance(content, bytes) else content.encode())
-        result = run_sluice(
-            "import",
-            "emqx",
-            *(f"in/{name}" for name in files),
-            "--out",
-            "out",
-            "--json",
-            *options,
-            cwd=folder,
-            check=False,
-            env=clean_environment(**(env or {})),
-        )
-        assert result.returncode == code, result.stdout + result.stderr
-        self.text, self.report = result.stdout, json.loads(result.stdout)
-
-    def status(self, name):
-        return next(item["status"] for item in self.report["objects"] if item["object"] == name)
-
-    def notes(self, name):
-        return " ".join(next(item["notes"] for item in self.report["objects"] if item["object"] == name))
-
-    def read(self, name="sluice.yaml"):
-        return (self.out / name).read_text()
-
-    def check(self):
-        run_sluice("rules", "check", str(self.out / "rules"))
-
-    def start(self, sluice, port):
-        """The input must bind `port` on loopback."""
-        broker = sluice(run=False, env={"SLUICE_NODE__DATA_DIR": "unused"})
-        broker.environment["SLUICE_NODE__DATA_DIR"] = str(broker.data)
-        broker.config, broker.port = self.out / "sluice.yaml", port
-        return broker.start()
 
 
 @pytest.fixture
@@ -73,16 +28,6 @@ def remote_client(port, **kwargs):
     return Client(
         port, "remote", version=5, sock=socket.create_connection(("127.0.0.1", port), 20, ("127.0.0.2", 0)), **kwargs
     )
-
-
-def archive(members):
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w:gz") as tar:
-        for name, text in members.items():
-            member = tarfile.TarInfo(f"emqx-export-2026-01-02-03-04-05.678/{name}")
-            member.size = len(text.encode())
-            tar.addfile(member, io.BytesIO(text.encode()))
-    return buffer.getvalue()
 
 
 def test_a_node_starts_on_the_output_and_delivers_a_webhook(imported, sluice, client, flask_receiver):
@@ -119,7 +64,7 @@ def test_a_node_starts_on_the_output_and_delivers_a_webhook(imported, sluice, cl
     assert '    sql: |\n      SELECT clientid, payload.t AS t\n        FROM "plant/#"\n' in rules
     assert not [word for word in ("connect_timeout", "method", "qos", "content-type", "ssl", "s3cret") if word in rules]
     assert "mqtt:\n  max_inflight: 64\n" in result.read() and "session_expiry_interval" not in result.read()
-    assert "emqx.conf" in result.notes("mqtt.max_inflight") and result.status("sysmon") == "left_out"
+    assert "emqx.conf" in result.notes("mqtt.max_inflight") and result.status("sysmon") == "imported"
     secrets = list((result.out / "secrets").iterdir())
     assert sorted(path.read_text() for path in secrets) == ["Bearer s3cret\n", "signing-key\n"]
     assert {path.stat().st_mode & 0o777 for path in secrets} == {0o600}
@@ -213,7 +158,7 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
             "export.tar.gz": archive(
                 {
                     "META.hocon": 'version = "5.8.9"',
-                    "mnesia/emqx_authn_mnesia": "x",
+                    "mnesia/emqx_banned": "x",
                     "cluster.hocon": listener(port)
                     + f'''
         listeners.ssl.default {{bind = "127.0.0.1:{secure}"
@@ -229,7 +174,7 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
             )
         }
     )
-    assert "users import" in result.notes("export.tar.gz: mnesia/emqx_authn_mnesia")
+    assert "banned add" in result.notes("export.tar.gz: mnesia/emqx_banned")
     assert [result.status(f"authorization.sources.1.rules.{number}") for number in (1, 2)] == ["changed", "left_out"]
     assert "PRIVATE KEY" in result.read("secrets/listeners-ssl-default-keyfile.pem")
     assert str(secure) in result.start(sluice, port).output
@@ -276,9 +221,8 @@ def test_missing_authorization_rules_deny(imported, sluice, client, source):
 def test_a_listener_whose_restriction_is_unsupported_stays_closed(imported):
     restricted = {
         "rules": 'access_rules = ["allow 10.0.0.0/8", "deny all"]',
-        "mount": 'mountpoint = "a/"',
+        "mount": 'mountpoint = "${zone}/"',
         "zone": "zone = small",
-        "own": "authentication = [{mechanism = jwt}]",
         "unknown": "only_staff = true",
     }
     text = "".join(
@@ -396,8 +340,11 @@ def test_a_variable_cannot_enable_a_database_whose_rules_are_missing(imported):
 
 @pytest.mark.parametrize(
     "options, written",
-    [("", "cacertfile"), ("verify = verify_peer", "partial_chain: false"),
-     ("verify = verify_peer, partial_chain = true", "partial_chain: true")],
+    [
+        ("", "cacertfile"),
+        ("verify = verify_peer", "partial_chain: false"),
+        ("verify = verify_peer, partial_chain = true", "partial_chain: true"),
+    ],
 )
 def test_a_tls_listener_keeps_its_chain_and_whom_it_trusts(imported, certificates, options, written):
     files = {"certfile": "server.pem", "keyfile": "server.key", "cacertfile": "ca.pem"}

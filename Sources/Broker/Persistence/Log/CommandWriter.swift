@@ -1,5 +1,4 @@
 import Buffers
-import NodeConfig
 import Replication
 import Sessions
 import Topics

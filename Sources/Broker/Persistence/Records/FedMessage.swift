@@ -1,5 +1,4 @@
 import Buffers
-import NodeConfig
 import Sessions
 
 /// The body of a queued message as the leader sends it, decoded once for all sessions of a shard.

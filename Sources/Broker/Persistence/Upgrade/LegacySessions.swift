@@ -1,6 +1,5 @@
 import Buffers
 import Logging
-import NodeConfig
 import Replication
 import Sessions
 import Storage
