@@ -6,7 +6,7 @@ extension EventDeclaration {
     // MARK: Messages
 
     private static let identity = EventColumn("id", .text, "The message's identity: 32 hexadecimal digits.")
-    private static let attributes = EventColumn("client_attrs", .object, "The client's attributes; always empty.")
+    private static let attributes = EventColumn("client_attrs", .object, "The client's attributes.")
 
     private static let content = [
         EventColumn("payload", .text, "The payload, as it came."),
@@ -106,7 +106,7 @@ extension EventDeclaration {
         EventDeclaration(
             .clientConnected, ["$events/client_connected", "$events/client/connected"], "A client has connected.",
             connection + agreed + [
-                EventColumn("mountpoint", .text, optional: true, "The listener's topic prefix; never there."),
+                EventColumn("mountpoint", .text, optional: true, "The client's topic prefix."),
                 EventColumn("receive_maximum", .integer, "How many messages may be in flight to the client."),
                 EventColumn("is_bridge", .boolean, "Whether it is a bridge of MQTT 3, as Mosquitto's."), connectedAt,
                 attributes,

@@ -275,7 +275,7 @@ def test_what_emqx_exporter_reads(sluice, client, faulty_receiver):
 
     (authenticator,) = get("authentication")
     assert (authenticator["backend"], authenticator["enable"]) == ("built_in_database", True)
-    assert get("authorization/sources") == {"sources": [{"type": "built_in_database", "enable": True}]}
+    assert get("authorization/sources") == {"sources": [{"type": "built_in_database", "enable": True, "origin": "configuration"}]}
     for path, allowed, denied in [
         (f"authentication/{authenticator['id']}/status", "success", "failed"),
         ("authorization/sources/built_in_database/status", "allow", "deny"),

@@ -165,8 +165,8 @@ def test_an_export_with_its_certificates_and_access_list(imported, sluice, certi
           ssl_options {{certfile = {certificate}, keyfile = {key}, partial_chain = false}}}}
         authorization {{no_match = deny, sources = [{{type = file, rules = """~
           % comment
-          {{deny, {{client_attr, "group", "guest"}}, subscribe, ["a/private/#"]}}.
-          {{allow, {{client_attr, "group", "staff"}}, all, ["staff/#"]}}.
+          {{deny, {{zone, "guest"}}, subscribe, ["a/private/#"]}}.
+          {{allow, {{zone, "staff"}}, all, ["staff/#"]}}.
           {{allow, {{'and', [{{user, {{re, "^u"}}}}, {{ipaddrs, ["127.0.0.0/8"]}}]}},
             {{subscribe, [{{qos, 0}}]}}, [<<"a/#">>]}}.
           ~"""}}]}}''',
