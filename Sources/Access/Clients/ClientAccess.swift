@@ -46,12 +46,15 @@ package final class ClientAccess: Sendable {
         self.mountpoint = mountpoint
     }
 
-    /// The same client under another client identifier, or with another mountpoint.
-    package func with(clientID: String? = nil, mountpoint: String? = nil) -> ClientAccess {
+    /// The same client under another client identifier, or with another mountpoint or other attributes.
+    package func with(clientID: String? = nil, mountpoint: String? = nil, attributes: ClientAttributes? = nil)
+        -> ClientAccess
+    {
         ClientAccess(
             clientID: clientID ?? self.clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isSuperuser: isSuperuser, isAnonymous: isAnonymous, ownRules: ownRules,
-            expiry: expiry, owner: owner, attributes: attributes, mountpoint: mountpoint ?? self.mountpoint)
+            expiry: expiry, owner: owner, attributes: attributes ?? self.attributes,
+            mountpoint: mountpoint ?? self.mountpoint)
     }
 
     /// The same client after its credentials have expired: it is no superuser, and if it brought rules it is denied

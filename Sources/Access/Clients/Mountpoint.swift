@@ -18,12 +18,15 @@ package struct Mountpoint: Sendable {
     package var isEmpty: Bool { template.constant == [] }
 
     /// As in EMQX, a placeholder that the client has no value for stays as it is written.
-    /// - Returns: nil if the client's values would lead out of its prefix: a wildcard, or a name with a slash.
+    /// - Returns: nil if the client's values would lead out of its prefix: a wildcard, nothing at all, or a slash that may
+    ///   stem from its names, also through an attribute.
     package func prefix(for client: ClientAccess) -> String? {
-        let isNested = template.placeholders.contains {
-            ($0 == .clientID || $0 == .username) && client.value(of: $0)?.utf8.contains(UInt8(ascii: "/")) == true
+        func hasSlash(_ name: Template.Placeholder) -> Bool {
+            client.value(of: name)?.utf8.contains(UInt8(ascii: "/")) == true
         }
-        guard !isNested, Self.isValid(template.render { (client.value(of: $0) ?? "x").bytes }) else { return nil }
+        let isNested = template.placeholders.contains(where: hasSlash) && (hasSlash(.clientID) || hasSlash(.username))
+        let probe = template.render { (client.value(of: $0) ?? "x").bytes }
+        guard !isNested, Self.isValid(probe), isEmpty || !probe.isEmpty else { return nil }
         return String(decoding: template.render { (client.value(of: $0) ?? "${\($0.name)}").bytes }, as: UTF8.self)
     }
 

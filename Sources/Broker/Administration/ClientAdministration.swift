@@ -75,7 +75,7 @@ package struct ClientAdministration: Sendable {
             qos: min(UInt8(clamping: wanted.qos), shard.context.settings.maxQoS), noLocal: wanted.noLocal,
             retainAsPublished: wanted.retainAsPublished, retainHandling: UInt8(clamping: wanted.retainHandling))
         let subscription = Subscription(
-            session: session, filter: filter, options: options, claim: Subscription.topicFilter(of: wanted.filter))
+            session: session, filter: filter, options: options, claim: Subscription.noClaim)
         return shard.handlers.subscriptions.add(subscription)
             ? nil : "the subscription cannot be stored"
     }

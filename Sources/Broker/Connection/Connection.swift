@@ -199,6 +199,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     // MARK: SessionClient
 
     var owner: String? { authorization.client?.owner }
+    var mountpoint: String { authorization.client?.mountpoint ?? "" }
     var connectedAt: Int64 { terms.connectedAt }
     var summary: ConnectionSummary {
         ConnectionSummary(

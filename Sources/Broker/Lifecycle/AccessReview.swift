@@ -30,20 +30,16 @@ final class AccessReview {
 
     /// - Parameter endsUndecided: whether to end the subscriptions that only a remote source could allow.
     func reviewSubscriptions(of session: Session, endsUndecided: Bool = false) {
-        guard let access, let client = session.access, !session.subscriptions.isEmpty else { return }
-        let authorizes = access.authorizes && !client.isSuperuser
-        guard authorizes || !client.mountpoint.isEmpty else { return }
+        guard let access, access.authorizes, let client = session.access, !client.isSuperuser,
+            !session.subscriptions.isEmpty
+        else { return }
         let chain = access.authorizationChain
         for subscription in Array(session.subscriptions.values) {
-            guard let claim = subscription.claim else { continue }
-            // The client may have come back with another mountpoint.
-            var ends = !subscription.topicFilter.utf8.starts(with: client.mountpoint.utf8)
-            if authorizes, !ends {
-                let step = withBytes(claim) {
-                    chain.decide(client, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
-                }
-                ends = if case .decided(let decision) = step { !decision.isAllowed } else { endsUndecided }
+            guard let claim = subscription.claim, claim != Subscription.noClaim else { continue }
+            let step = withBytes(claim) {
+                chain.decide(client, AccessRequest(.subscribe, topic: $0, qos: subscription.options.qos))
             }
+            let ends = if case .decided(let decision) = step { !decision.isAllowed } else { endsUndecided }
             guard ends else { continue }
             sessions.end(subscription, of: session)
             context.lines.log(

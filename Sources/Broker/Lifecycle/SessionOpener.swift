@@ -13,6 +13,7 @@ final class SessionOpener: @unchecked Sendable {
         let packet: ConnectPacket
         let shard: Int
         let owner: String?
+        let mountpoint: String
         let numberIfAbandoned: UInt64?
     }
 
@@ -66,6 +67,7 @@ final class SessionOpener: @unchecked Sendable {
         case .elsewhere(let session, let owner):
             let request = Request(
                 client: client, packet: packet, shard: context.index, owner: client.owner,
+                mountpoint: client.mountpoint,
                 numberIfAbandoned: client.numberIfAbandoned)
             send(to: owner) { $0.handOver(session, request) }
         }
@@ -90,7 +92,10 @@ final class SessionOpener: @unchecked Sendable {
             // It is moving, so try again after the mailbox has been read.
             return scheduler.resume { self.open(for: client, packet: packet) }
         }
-        switch release(session, to: packet, owner: client.owner, numberIfAbandoned: client.numberIfAbandoned) {
+        switch release(
+            session, to: packet, owner: client.owner, mountpoint: client.mountpoint,
+            numberIfAbandoned: client.numberIfAbandoned)
+        {
         case .otherUser: client.refuseSession(packet)
         case .staleConnect: client.dropAsStale(packet)
         case .discarded: open(for: client, packet: packet)
@@ -100,15 +105,17 @@ final class SessionOpener: @unchecked Sendable {
 
     /// Closes the session's connection if the CONNECT may have the session, and discards the session for a clean start.
     private func release(
-        _ session: Session, to packet: ConnectPacket, owner: String?, numberIfAbandoned: UInt64?
+        _ session: Session, to packet: ConnectPacket, owner: String?, mountpoint: String, numberIfAbandoned: UInt64?
     ) -> Takeover {
         // The log has made it for this client.
         if session.connectedAt == 0, !session.isTerminated { return .resume }
         sessions.expireBeforeResuming(session)
         guard session.isTerminated || session.belongs(to: owner) else { return .otherUser }
         if session.isKept(from: packet, abandoned: numberIfAbandoned) { return .staleConnect }
-        sessions.closeForTakeover(session, isDiscarded: packet.cleanStart)
-        guard session.isTerminated || packet.cleanStart else { return .resume }
+        // Subscriptions and queued messages under another mountpoint are not this client's.
+        let isDiscarded = packet.cleanStart || session.access?.mountpoint ?? "" != mountpoint
+        sessions.closeForTakeover(session, isDiscarded: isDiscarded)
+        guard session.isTerminated || isDiscarded else { return .resume }
         sessions.terminate(session, reason: .cleanStart)
         return .discarded
     }
@@ -127,7 +134,9 @@ final class SessionOpener: @unchecked Sendable {
         sessions.expireDue()
         let reopen: @Sendable (SessionOpener) -> Void = { $0.open(for: request.client, packet: request.packet) }
         guard sessions.isSettled(session), !session.isTerminated else { return send(to: request.shard, reopen) }
-        switch release(session, to: request.packet, owner: request.owner, numberIfAbandoned: request.numberIfAbandoned)
+        switch release(
+            session, to: request.packet, owner: request.owner, mountpoint: request.mountpoint,
+            numberIfAbandoned: request.numberIfAbandoned)
         {
         case .otherUser: send(to: request.shard) { _ in request.client.refuseSession(request.packet) }
         case .staleConnect: send(to: request.shard) { _ in request.client.dropAsStale(request.packet) }

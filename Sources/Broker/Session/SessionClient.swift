@@ -7,6 +7,8 @@ protocol SessionClient: AnyObject {
     var endpoints: Endpoints { get }
     /// The authenticated user; nil for an anonymous client.
     var owner: String? { get }
+    /// Empty if it has none.
+    var mountpoint: String { get }
     /// Milliseconds since 1970.
     var connectedAt: Int64 { get }
     var summary: ConnectionSummary { get }

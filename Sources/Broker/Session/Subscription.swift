@@ -12,8 +12,10 @@ final class Subscription: Sendable {
     /// How the other nodes count it; see ``NodeLinks``. Written by the session's shard.
     let advertised = Atomic<UInt8>(0)
 
-    /// The filter that the client needs the right for: as it asked, before rewriting; nil for one that the operator gave.
+    /// The filter that the client needs the right for: as it asked, before rewriting; nil for an automatic one.
     let claim: String?
+    /// The claim of a subscription that an operator made, which needs no right.
+    static let noClaim = ""
 
     /// - Parameter claim: nil for the filter itself.
     init(session: Session, filter: String, options: DeliveryOptions, claim: String? = nil, isAutomatic: Bool = false) {

@@ -39,8 +39,6 @@ package struct SessionLogState: OptionSet, Sendable {
     /// A member may run a version whose leader sends all replicated rows.
     static let lacksLeases = SessionLogState(rawValue: 1 << 16)
 
-    /// Whether a member may run a version below feature level 7.
-    package var hasOlderNodes: Bool { contains(.lacksLeases) }
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
 
     var rowConditions: SharedRowLog.Conditions {

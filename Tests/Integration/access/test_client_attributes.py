@@ -11,6 +11,7 @@ from support.mqtt import Client, Will
 from support.waiting import wait_for
 
 NOT_AUTHORIZED = 0x87
+SESSION_EXPIRY, WILL_DELAY = 0x11, 0x18
 JWT = {"mechanism": "jwt", "secret": "${env:KEY}"}
 KEY = {"KEY": "key"}
 ECHO = """
@@ -111,7 +112,8 @@ def test_a_client_with_too_many_attributes_is_refused(sluice, service):
     assert connack(node.port) == NOT_AUTHORIZED
 
 
-def test_an_offline_session_keeps_its_attributes_across_a_restart(sluice, client):
+@pytest.mark.parametrize("will", [None, Will("north/gone", b"bye", properties={WILL_DELAY: 3600})])
+def test_an_offline_session_keeps_its_attributes_across_a_restart(sluice, client, will):
     rules = [{"permission": "allow", "topics": ["${client_attrs.site}/#"]}]
     node = serve(
         sluice,
@@ -119,9 +121,9 @@ def test_an_offline_session_keeps_its_attributes_across_a_restart(sluice, client
         env=KEY,
     )
     login = {"clean": False, "username": "ada", "password": token({"client_attrs": {"site": "north"}})}
-    with Client(node.port, "meter", keepalive=45, **login) as meter:
+    login |= {"version": 5, "properties": {SESSION_EXPIRY: 3600}}
+    with Client(node.port, "meter", keepalive=45, will=will, **login) as meter:
         meter.subscribe("north/cmd", qos=1)
-        meter.disconnect()
     wait_for(lambda: not node.api.get("clients/meter")["connected"])
     fields = "client_attrs,connected_at,disconnected_at,proto_ver,keepalive,ip_address,port,listener"
     before = node.api.get("clients/meter", fields=fields)
@@ -179,14 +181,24 @@ def test_a_name_cannot_lead_out_of_its_mountpoint(sluice, name):
     assert connack(mounted(sluice, "${username}/").mounted, username=name) == NOT_AUTHORIZED
 
 
-def test_a_session_loses_the_subscriptions_of_another_mountpoint(sluice):
+@pytest.mark.parametrize(("name", "code"), [("acme-1", 0), ("acme/dev-1", NOT_AUTHORIZED)])
+def test_a_name_cannot_lead_into_another_mountpoint_through_an_attribute(sluice, name, code):
+    init = [{"expression": "nth(1, tokens(username, '-'))", "set_as_attr": "team"}]
+    node = mounted(sluice, "${client_attrs.team}/", mqtt={"client_attrs_init": init})
+    assert connack(node.mounted, username=name) == code
+
+
+def test_a_client_with_another_mountpoint_gets_a_new_session(sluice):
     node = mounted(sluice, "${client_attrs.team}", authentication=[JWT])
     for team, expected in [("a/", ["a/t"]), ("b/", ["b/t"])]:
         with Client(
             node.mounted, "c", clean=False, username="u", password=token({"client_attrs": {"team": team}})
         ) as device:
-            device.subscribe("t")
+            device.subscribe("t", qos=1)
             assert [row["topic"] for row in node.api.get("clients/c/subscriptions")] == expected
+            node.api.publish(expected[0], team, qos=1)
+            assert device.message().payload == team.encode()
+        node.api.publish(expected[0], "queued", qos=1)
 
 
 def test_a_listener_asks_its_own_authenticators_instead(sluice, service):

@@ -4,9 +4,11 @@ import MQTTCodec
 import Sessions
 
 /// The part of a stored session that only its holder interprets. Versions up to 4 are those of the node's own WAL.
-/// Version 6 adds the client's attributes, its mountpoint and its last connection.
+///
+/// The ``SessionDetails`` stand where a reader that does not know them skips them: at the end, or with a will, whose
+/// payload is the end, in the will's queue target.
 struct SessionRecord {
-    private static let version: UInt8 = 6
+    private static let version: UInt8 = 5
 
     private enum Flag {
         static let cleanStart: UInt8 = 1
@@ -15,7 +17,7 @@ struct SessionRecord {
         static let owner: UInt8 = 8
         static let incomplete: UInt8 = 16
         static let access: UInt8 = 32
-        static let lastConnect: UInt8 = 64
+        static let details: UInt8 = 64
         static let connection: UInt8 = 128
     }
 
@@ -32,9 +34,7 @@ struct SessionRecord {
     var will: Will?
     /// Nil while the client is offline.
     var connection: ConnectionSummary?
-    var lastConnect: ConnectSummary?
-    /// Of the current or the last connection; empty if it is not known.
-    var peerName = ""
+    private(set) var details: SessionDetails?
     /// What only versions up to 4 have. An incomplete session was arriving from a node that still has it.
     private(set) var legacy: (sentBelow: UInt64, connectedAt: Int64, isIncomplete: Bool) = (0, 0, false)
 
@@ -42,37 +42,27 @@ struct SessionRecord {
         (createdAt, leftAt, expiryInterval) = (session.createdAt, session.leftAt, session.expiryInterval)
         (isCleanStart, username, owner) = (session.isCleanStart, session.username, session.owner)
         (access, will, connection) = (session.access, session.will ?? session.leavingWill, session.connection?.summary)
-        lastConnect = session.lastConnect
-        peerName = session.publisher.peerName
+        details = SessionDetails(session)
     }
 
-    /// - Parameter forOlderNodes: whether a member may read only version 5.
-    func encoded(forOlderNodes: Bool) -> [UInt8] {
-        OutputBuffer.encode { append(version: forOlderNodes ? 5 : Self.version, to: $0) }
-    }
+    var encoded: [UInt8] { OutputBuffer.encode(append) }
 
-    private func append(version: UInt8, to buffer: OutputBuffer) {
-        let lastConnect = version > 5 ? lastConnect : nil
+    private func append(to buffer: OutputBuffer) {
         var flags = isCleanStart ? Flag.cleanStart : 0
         if username != nil { flags |= Flag.username }
         if will != nil { flags |= Flag.will }
         if owner != nil { flags |= Flag.owner }
         if access != nil { flags |= Flag.access }
         if connection != nil { flags |= Flag.connection }
-        if lastConnect != nil { flags |= Flag.lastConnect }
-        buffer.append(version)
+        if details != nil { flags |= Flag.details }
+        buffer.append(Self.version)
         buffer.append(flags)
         buffer.append(littleEndian: createdAt)
         buffer.append(littleEndian: leftAt)
         buffer.append(littleEndian: expiryInterval)
         buffer.append(counted: username ?? "")
         buffer.append(counted: owner ?? "")
-        if let access { StoredAccess.append(access, withAttributes: version > 5, to: buffer) }
-        if let lastConnect {
-            buffer.append(lastConnect.version.rawValue)
-            buffer.append(littleEndian: lastConnect.keepAlive)
-            buffer.append(counted: peerName)
-        }
+        if let access { StoredAccess.append(access, to: buffer) }
         if let connection {
             for text in [connection.peerHost, connection.peerName, connection.localName] {
                 buffer.append(counted: text)
@@ -80,11 +70,12 @@ struct SessionRecord {
             buffer.append(connection.version.rawValue)
             buffer.append(littleEndian: connection.connectedAt)
         }
-        guard let will else { return }
+        let details = details.map { OutputBuffer.encode($0.append) } ?? []
+        guard let will else { return details.withUnsafeBytes { buffer.append($0) } }
         buffer.append(littleEndian: will.delay)
         buffer.append(flag: will.expiry != nil)
         buffer.append(littleEndian: will.expiry ?? 0)
-        StoredMessageCodec.append(will.message.view, to: buffer)
+        StoredMessageCodec.append(will.message.view, targetBytes: details, to: buffer)
     }
 
     init?(_ bytes: Bytes, clientID: String) {
@@ -105,11 +96,6 @@ struct SessionRecord {
         if flags & Flag.access != 0 {
             access = StoredAccess.read(&reader, clientID: clientID, username: username, owner: owner)
         }
-        if version > 5, flags & Flag.lastConnect != 0 {
-            lastConnect = ConnectSummary(
-                version: ProtocolVersion(rawValue: reader.byte()) ?? .v5, keepAlive: reader.integer())
-            peerName = reader.text()
-        }
         if flags & Flag.connection != 0 {
             connection = ConnectionSummary(
                 peerHost: reader.text(), peerName: reader.text(), localName: reader.text(),
@@ -119,14 +105,20 @@ struct SessionRecord {
             let (delay, hasExpiry, expiry) = (reader.integer(UInt32.self), reader.flag(), reader.integer(UInt32.self))
             guard !reader.hasFailed, let message = StoredMessageCodec.decode(reader.rest) else { return nil }
             will = Will(message: message.makeMessage(), delay: delay, expiry: hasExpiry ? expiry : nil)
+            if flags & Flag.details != 0 {
+                details = message.target?.sharedFilter.withUnsafeBytes { SessionDetails($0) }
+            }
+        } else if flags & Flag.details != 0 {
+            details = SessionDetails(reader.rest)
         }
+        if let details { access = access?.with(mountpoint: details.mountpoint, attributes: details.attributes) }
         guard !reader.hasFailed else { return nil }
     }
 
     func restore(_ session: Session, hasAccessControl: Bool) {
         (session.username, session.owner, session.isCleanStart) = (username, owner, isCleanStart)
         (session.expiryInterval, session.will, session.leftAt) = (expiryInterval, will, leftAt)
-        session.lastConnect = lastConnect
+        session.lastConnect = details?.lastConnect
         if hasAccessControl {
             session.access = access ?? ClientAccess(clientID: session.clientID, username: username, owner: owner)
         }

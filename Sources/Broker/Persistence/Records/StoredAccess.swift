@@ -6,7 +6,7 @@ import JSONTree
 /// Who a client was when it was let in, in its session's record: what it may do while it is away is judged by that, also after
 /// a restart and on another node.
 ///
-///     flags · address · listener [common name · subject · alternative names] [rules] [attributes · mountpoint]
+///     flags · address · listener [common name · subject · alternative names] [rules]
 enum StoredAccess {
     private enum Flag {
         static let isSuperuser: UInt8 = 1
@@ -14,18 +14,15 @@ enum StoredAccess {
         static let hasCertificate: UInt8 = 4
         static let hasCommonName: UInt8 = 8
         static let hasRules: UInt8 = 16
-        static let hasAttributes: UInt8 = 32
     }
 
-    /// - Parameter withAttributes: false for a record of version 5.
-    static func append(_ access: ClientAccess, withAttributes: Bool, to buffer: OutputBuffer) {
+    static func append(_ access: ClientAccess, to buffer: OutputBuffer) {
         let certificate = access.certificate
         var flags: UInt8 = access.isSuperuser ? Flag.isSuperuser : 0
         if access.isAnonymous { flags |= Flag.isAnonymous }
         if certificate != nil { flags |= Flag.hasCertificate }
         if certificate?.commonName != nil { flags |= Flag.hasCommonName }
         if access.ownRules != nil { flags |= Flag.hasRules }
-        if withAttributes, !access.attributes.isEmpty || !access.mountpoint.isEmpty { flags |= Flag.hasAttributes }
         buffer.append(flags)
         buffer.append(counted: access.peerHost)
         buffer.append(counted: access.listenerID)
@@ -36,9 +33,6 @@ enum StoredAccess {
             for name in certificate.alternativeNames { buffer.append(counted: name) }
         }
         if let rules = access.ownRules { buffer.append(counted: rules.claim) }
-        guard flags & Flag.hasAttributes != 0 else { return }
-        buffer.append(counted: access.attributes.json.text)
-        buffer.append(counted: access.mountpoint)
     }
 
     /// - Returns: nil for what is no such record.
@@ -66,14 +60,10 @@ enum StoredAccess {
                 rules = .denyingAll
             }
         }
-        let hasAttributes = flags & Flag.hasAttributes != 0
-        let attributes = ClientAttributes(hasAttributes ? JSONValue(Array(reader.text().utf8)) : nil)
-        let mountpoint = hasAttributes ? reader.text() : ""
         guard !reader.hasFailed else { return nil }
         return ClientAccess(
             clientID: clientID, username: username, peerHost: peerHost, listenerID: listenerID,
             certificate: certificate, isSuperuser: flags & Flag.isSuperuser != 0,
-            isAnonymous: flags & Flag.isAnonymous != 0, ownRules: rules, owner: owner, attributes: attributes,
-            mountpoint: mountpoint)
+            isAnonymous: flags & Flag.isAnonymous != 0, ownRules: rules, owner: owner)
     }
 }

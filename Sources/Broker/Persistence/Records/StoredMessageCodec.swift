@@ -21,17 +21,20 @@ struct StoredMessageCodec {
         static let hasUsername: UInt8 = 64
     }
 
-    static func append(_ view: MessageView, to buffer: OutputBuffer) {
+    /// - Parameter targetBytes: stored as the filter of the message's target.
+    static func append(_ view: MessageView, targetBytes: [UInt8] = [], to buffer: OutputBuffer) {
         let user = view.publisher?.username == nil ? nil : view.publisher?.usernameValue.bytes
-        append(view, client: view.publisherName, user: user, to: buffer)
+        append(view, client: view.publisherName, user: user, targetBytes: targetBytes, to: buffer)
     }
 
-    private static func append(_ view: MessageView, client: Bytes, user: Bytes?, to buffer: OutputBuffer) {
+    private static func append(
+        _ view: MessageView, client: Bytes, user: Bytes?, targetBytes: [UInt8] = [], to buffer: OutputBuffer
+    ) {
         var flags = view.traits.qos & 3
         if view.traits.isRetained { flags |= Flag.retained }
         if view.traits.isDuplicate { flags |= Flag.duplicate }
         if view.traits.bypassesHooks { flags |= Flag.bypasses }
-
+        if !targetBytes.isEmpty { flags |= Flag.extended }
         if user != nil { flags |= Flag.hasUsername }
         buffer.reserve(
             headerBytes + client.count + (user?.count ?? 0) + view.topic.count + view.properties.count
@@ -49,6 +52,11 @@ struct StoredMessageCodec {
         buffer.append(littleEndian: view.id.high)
         buffer.append(littleEndian: view.id.low)
         buffer.append(littleEndian: 0 as UInt64)
+        if !targetBytes.isEmpty {
+            buffer.append(littleEndian: 0 as UInt32)
+            buffer.append(littleEndian: UInt32(targetBytes.count))
+            targetBytes.withUnsafeBytes { buffer.append($0) }
+        }
         buffer.append(client)
         if let user { buffer.append(user) }
         buffer.append(view.topic)

@@ -73,10 +73,7 @@ final class SessionHolder {
         held.hasReadAhead = limit >= 1000
         status.maxInflight = UInt16(clamping: inflight)
         status.window = UInt16(clamping: inflight + (held.hasReadAhead ? min(limit / 4, 1024) : 0))
-        writer.append(
-            .update(
-                epoch: held.epoch, status,
-                record: SessionRecord(session).encoded(forOlderNodes: writer.client.state.hasOlderNodes)))
+        writer.append(.update(epoch: held.epoch, status, record: SessionRecord(session).encoded))
     }
 
     func delete(_ session: Session) {
@@ -127,7 +124,7 @@ final class SessionHolder {
         requests.noteGrant(of: clientID)
         let claim = node.registry.claim(clientID, shard: context.index) {
             let host = record?.connection?.peerHost ?? record?.access?.peerHost ?? ""
-            let name = record?.connection?.peerName ?? record?.peerName ?? ""
+            let name = record?.connection?.peerName ?? record?.details?.peerName ?? ""
             return Session(
                 id: context.nextSessionID(), clientID: clientID,
                 publisher: Publisher(

@@ -118,7 +118,7 @@ struct LegacySessions: ImportSource {
             return image
         }
         guard !record.legacy.isIncomplete else { return nil }
-        image.record = record.encoded(forOlderNodes: true)
+        image.record = record.encoded
         (image.status.owner, image.status.connectedAt) = (
             record.owner.map { Array($0.utf8) }, record.legacy.connectedAt
         )
