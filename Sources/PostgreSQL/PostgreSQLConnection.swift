@@ -55,7 +55,7 @@ package final class PostgreSQLConnection {
     ) throws(PostgreSQLError) -> [Row] {
         // libpq would cut the value there.
         guard !parameters.contains(where: { $0.contains(0) }) else {
-            throw PostgreSQLError(.data, "a value contains a zero byte")
+            throw PostgreSQLError(.parameter, "a value contains a zero byte")
         }
         let status = Self.withPointers(parameters, send)
         // Row by row, so that a result beyond the bounds is never in memory.
@@ -83,7 +83,7 @@ package final class PostgreSQLConnection {
                 rows.append(row)
             case PGRES_FATAL_ERROR:
                 let error = PostgreSQLError(result: result, of: handle)
-                guard error.kind == .data else { throw error }
+                guard error.concernsValue else { throw error }
                 failure = error
             default: throw PostgreSQLError(.statement, "the statement is not a query")
             }

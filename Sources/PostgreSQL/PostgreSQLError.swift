@@ -6,7 +6,9 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         /// The connection could not be opened, or has ended.
         case connection
         case timeout
-        /// A parameter does not fit the statement, such as a word for an integer column. [SQLSTATE class 22]
+        /// A parameter does not fit the statement, such as a word for an integer column.
+        case parameter
+        /// A value in a row does not fit the statement. [SQLSTATE class 22]
         case data
         /// Any other refusal, such as a missing table.
         case statement
@@ -14,6 +16,9 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
 
     package let kind: Kind
     package let description: String
+
+    /// Whether the connection and the statement work for other parameters.
+    package var concernsValue: Bool { kind == .parameter || kind == .data }
 
     static let timeout = PostgreSQLError(.timeout, "the database did not answer in time")
 
@@ -38,6 +43,8 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         }
         // Class 57P is a server that shuts down or has ended the session.
         let isDisconnected = state.hasPrefix("08") || state.hasPrefix("57P")
-        self.init(isDisconnected ? .connection : state.hasPrefix("22") ? .data : .statement, message)
+        // From PostgreSQL 13 on, the context names the parameter, in every language as `$1`.
+        let value: Kind = field("W")?.firstMatch(of: /\$\d/) == nil ? .data : .parameter
+        self.init(isDisconnected ? .connection : state.hasPrefix("22") ? value : .statement, message)
     }
 }

@@ -54,7 +54,8 @@ final class PostgreSQLAuthenticator: Authenticator {
             case .success(let row?): verify(password, row, request, done)
             case .success(nil): done(.ignore(sawCredentials: true))
             // No row has a name that its column cannot hold.
-            case .failure(let error): done(error.kind == .data ? .ignore(sawCredentials: true) : .deny(.unavailable))
+            case .failure(let error):
+                done(error.kind == .parameter ? .ignore(sawCredentials: true) : .deny(.unavailable))
             }
         }
     }

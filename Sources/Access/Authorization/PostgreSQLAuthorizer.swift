@@ -45,7 +45,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
         pool.query(for: client.peerHost, { client.value(of: $0)?.bytes }) { [self] result in
             switch result {
             case .success(let rows): done(opinion(rows, client, question))
-            case .failure(let error): done(error.kind == .data ? .denies : .fails)
+            case .failure(let error): done(error.concernsValue ? .denies : .fails)
             }
         }
     }

@@ -36,6 +36,7 @@ final class QueryPool: Sendable {
     private static let statementName = "sluice_access"
 
     let health: SourceHealth
+    private let lines: LogThrottle
     private let settings: QuerySettings
     private let template: SQLTemplate
     /// Guards `state` across waits; the mutex only makes it `Sendable`.
@@ -51,7 +52,8 @@ final class QueryPool: Sendable {
         settings.server.tls = try resources.withFiles(settings.server.tls)
         self.settings = settings
         template = try SQLTemplate(settings.query, allowed: allowed)
-        health = SourceHealth(failure, lines: resources.lines)
+        lines = resources.lines
+        health = SourceHealth(failure, lines: lines)
         try monitor.withLock { () throws(AccessFailure) in try addThread() }
     }
 
@@ -142,7 +144,7 @@ final class QueryPool: Sendable {
                 ? try open.rows(prepared: Self.statementName, request.parameters, deadline: request.deadline)
                 : try open.rows(of: template.sql, request.parameters, deadline: request.deadline)
         } catch {
-            guard error.kind != .data else { throw error }
+            guard !error.concernsValue else { throw error }
             connection = nil
             // The server may have restarted, or a table may have changed under the prepared statement.
             guard isReused, error.kind != .timeout else { throw error }
@@ -163,8 +165,12 @@ final class QueryPool: Sendable {
     }
 
     private func finish(_ result: Result<[PostgreSQLConnection.Row], PostgreSQLError>, _ done: Completion) {
+        if case .failure(let error) = result, error.kind == .data {
+            lines.warning(
+                "A row in PostgreSQL does not fit the query.", metadata: ["error": "\(error.description.escaped)"])
+        }
         var nextProbe: Int64?
-        if case .failure(let error) = result, error.kind != .data {
+        if case .failure(let error) = result, !error.concernsValue {
             health.failed(error.description.escaped)
             nextProbe = MonotonicClock.milliseconds + Self.probeInterval
         } else {

@@ -82,6 +82,17 @@ def test_a_name_that_its_column_cannot_hold_is_unknown_and_raises_no_alarm(sluic
     assert alarms(node) == []
 
 
+def test_an_error_in_a_row_denies_only_its_user(sluice, database):
+    entry = authenticator(database, "", password_hash_algorithm={"name": "plain", "salt_position": "disable"})
+    entry["query"] = (
+        "SELECT 'pw' AS password, level::int AS is_superuser"
+        " FROM (VALUES ('ada', '0'), ('bob', 'x')) users (name, level) WHERE name = ${username}"
+    )
+    node = sluice(config={"authentication": [entry]}, env=database.environment)
+    assert [login(node, name) for name in ("bob", "ada")] == [0x88, 0]
+    node.wait_for_output("does not fit the query")
+
+
 def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, database, users):
     _, entry = source(
         database,
