@@ -26,13 +26,14 @@ package struct BenchOptions: Sendable {
     }
 
     /// A run that ends these clients' sessions by connecting with a clean start.
-    func removingSessions(of clientIDs: [String]) -> BenchOptions {
+    package func removingSessions(of clientIDs: [String]) -> BenchOptions {
         var options = BenchOptions(endpoint: endpoint, client: client)
         options.client.connect.cleanStart = true
         options.client.connect.properties.sessionExpiryInterval = nil
         options.connections = clientIDs.count
         options.clientIDs = clientIDs
         options.duration = 0
+        options.connectInterval = connectInterval
         return options
     }
 }

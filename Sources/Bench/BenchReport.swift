@@ -60,4 +60,6 @@ package struct BenchReport: Sendable {
     package var cpuTime = Nanoseconds(0)
     /// Why the run failed; empty if it did not.
     package var errors: [String] = []
+    /// The clients whose sessions are to be removed.
+    package var sessions: [String] = []
 }

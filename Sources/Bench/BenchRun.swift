@@ -51,12 +51,10 @@ package final class BenchRun: @unchecked Sendable {
             progress(try loop.submit { run.snapshot() }.wait())
         }
         var report = try loop.submit { run.result ?? run.snapshot() }.wait()
-        let clientIDs = try loop.submit { run.connections.filter(\.wasAccepted).map(\.clientID) }.wait()
-        try group.syncShutdownGracefully()
-        if options.removesSessions, !clientIDs.isEmpty {
-            let removal = try Self.run(options.removingSessions(of: clientIDs), isInterrupted: { false }) { _ in }
-            report.errors += removal.errors.map { "the run's sessions were not all removed: \($0)" }
+        if options.removesSessions {
+            report.sessions = try loop.submit { run.connections.filter(\.wasAccepted).map(\.clientID) }.wait()
         }
+        try group.syncShutdownGracefully()
         return report
     }
 

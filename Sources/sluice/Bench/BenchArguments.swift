@@ -70,12 +70,21 @@ struct BenchArguments: ParsableArguments {
         Interrupt.trap()
         let line = ProgressLine()
         var progress = BenchProgress()
-        let report = try BenchRun.run(options, isInterrupted: { Interrupt.isRequested }) { report in
+        var report = try BenchRun.run(options, isInterrupted: { Interrupt.isRequested }) { report in
             line.show(progress.text(report))
         }
         line.clear()
-        let printer = BenchPrinter(report: report, url: options.endpoint.url)
-        if json || report.connections.established > 0 { Console.write(json ? printer.json : printer.text) }
+        var printer: BenchPrinter { BenchPrinter(report: report, url: options.endpoint.url) }
+        if !json, report.connections.established > 0 { Console.write(printer.text) }
+        if !report.sessions.isEmpty {
+            // A second Ctrl-C ends the process.
+            let removal = try BenchRun.run(options.removingSessions(of: report.sessions), isInterrupted: { false }) {
+                line.show("Removing sessions: \($0.connections.established) of \($0.connections.requested)")
+            }
+            line.clear()
+            report.errors += removal.errors.map { "the run's sessions were not all removed: \($0)" }
+        }
+        if json { Console.write(printer.json) }
         for error in report.errors { Problems.print(line: "Error: \(error)") }
         if !report.errors.isEmpty { throw ExitCode(1) }
     }
