@@ -25,7 +25,7 @@ package struct EMQXConversion {
         let ruleFiles = try RuleSetConverter(context).convert()
         let configuration = try ConfigurationConverter(context, input: input, allowsAnonymous: allowsAnonymous)
             .convert()
-        guard context.usesInput else {
+        guard context.usesInput || input.ports != nil else {
             let reason = builder.report.items.first { $0.status == .leftOut }
                 .map { "; \($0.object): \($0.notes.joined(separator: " "))" }
             throw ImportFailure(

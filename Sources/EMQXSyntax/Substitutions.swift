@@ -87,7 +87,7 @@ package struct Substitutions {
         guard reference.kind == .optionalReference else {
             throw failure(
                 .missingInput, "\(written) is neither a key nor an environment variable",
-                "set the variable for the import, or put a template in double quotes", reference)
+                "set the variable, or put a template in double quotes", reference)
         }
         observe(written, "Skipped, because the environment variable is not set.", reference.place)
         return nil

@@ -27,7 +27,7 @@ struct `An imported access list` {
     }
 
     private static let names = ["a", "b", "a/b", "#", "+", "$SYS", ""]
-    private static let levels = ["a", "b", "default", "$SYS"]
+    private static let levels = ["a", "b", "default", "$SYS", "10.0.0.1"]
 
     private static func who(_ random: inout SplitMix, depth: Int = 0) -> Part {
         let name = ["a", "b"].randomElement(using: &random) ?? ""
@@ -79,7 +79,7 @@ struct `An imported access list` {
             let exact = filter(of: levels, wildcards: true, &random)
             return Part(text: "{eq, \"\(exact)\"}") { $1.topic == exact }
         }
-        let pattern = filter(of: levels + levels + placeholders, wildcards: true, &random)
+        let pattern = filter(of: levels + levels + placeholders + ["${peerhost}"], wildcards: true, &random)
         return Part(text: "\"\(pattern)\"") { client, request in
             var rendered = pattern
             for (placeholder, value) in zip(placeholders, [client.username, client.id, client.group, "default"])

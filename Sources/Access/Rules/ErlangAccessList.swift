@@ -100,6 +100,8 @@ package enum ErlangAccessList {
             guard case .tuple(let pair) = option, pair.count == 2 else { return nil }
             switch (pair[0], pair[1]) {
             case (.atom("qos"), .list(let items)) where !items.isEmpty: levels += items
+            // Erlang stores a list of small numbers like a text.
+            case (.atom("qos"), .string(let bytes)) where !bytes.isEmpty: levels += bytes.utf8.map { .atom("\($0)") }
             case (.atom("qos"), .atom): levels.append(pair[1])
             case (.atom("retain"), .atom("all")): break
             case (.atom("retain"), .atom(let flag)) where Bool(flag) != nil: keys["retain"] = .flag(flag == "true")
@@ -118,14 +120,22 @@ package enum ErlangAccessList {
             if case .tuple(let pair) = item, pair.count == 2, pair[0] == .atom("eq") {
                 return string(pair[1]).map { .map(["eq": $0]) }
             }
-            guard widens, let filter = string(item), !isValid(.map(["topics": .list([filter])])) else {
-                return string(item)
-            }
+            guard let filter = string(item).map(escapingPlaceholders) else { return nil }
+            guard widens, !isValid(.map(["topics": .list([filter])])) else { return filter }
             // A value may have slashes, so everything from the first placeholder on is denied.
             let levels = filter.text.split(separator: "/", omittingEmptySubsequences: false)
             return .text((levels.prefix { !$0.contains("${") } + ["#"]).joined(separator: "/"))
         }
         return filters.map { .map(["topics": $0]) }
+    }
+
+    /// In a topic, EMQX fills in only these; any other placeholder is text.
+    private static func escapingPlaceholders(_ filter: Setting) -> Setting {
+        .text(
+            filter.text.replacing(/\$\{(\.?([A-Za-z0-9_]+)[A-Za-z0-9_.]*)\}/) { match in
+                ["username", "clientid", "cert_common_name", "zone", "client_attrs"].contains(match.2)
+                    ? String(match.0) : "${$}{\(match.1)}"
+            })
     }
 
     private static func string(_ term: ErlangTerm) -> Setting? {

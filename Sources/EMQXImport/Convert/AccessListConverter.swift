@@ -18,6 +18,11 @@ struct AccessListConverter {
             if ErlangAccessList.matchesNothing(term) { continue }
             if let rule = ErlangAccessList.rule(term) {
                 rules.append(rule)
+                if rule["topics"]?.items.contains(where: { $0.text.contains("${$}{") }) == true {
+                    draft.context.report.add(
+                        object, .changed, "EMQX does not fill in one of its placeholders, so that stays text.",
+                        at: place)
+                }
                 denials.add(rule, number: index + 1, at: place)
             } else if permission == "deny" {
                 rules.append(ErlangAccessList.rule(term, widens: true) ?? .map(["permission": .text("deny")]))

@@ -1,3 +1,4 @@
+import ConfigSchema
 import EMQXSyntax
 
 /// Builds `sluice.yaml` from all that ``RuleSetConverter`` has left in the source.
@@ -27,6 +28,7 @@ struct ConfigurationConverter {
         let listeners = ListenerConverter(
             context: context, zones: zones, authenticators: authenticators, authenticates: authenticates,
             defaults: !input.hasConfigurationFile ? .unknown : isOpen ? .open : .loopback,
+            allowsAnonymous: allowsAnonymous, ports: input.ports,
             sharedBlockers: mqtt.blockers + UnusedRoots.accessBlockers(context))
         result["listeners"] = listeners.convert()
         result["authentication"] = Setting.list(authentication).unlessBlank
@@ -43,6 +45,7 @@ struct ConfigurationConverter {
         result.merge(APIConverter(context).convert(defaults: listeners.defaults))
         result.merge(sections.others())
         UnusedRoots.report(context)
+        reportUnpublishedPorts(of: result)
         let text = YAMLWriter.document(result, comment: "Imported from EMQX. `sluice config reference` lists all keys.")
         if let problem = context.load(configuration: text).problems.first(where: { $0.severity == .error }) {
             throw ImportFailure(
@@ -50,6 +53,17 @@ struct ConfigurationConverter {
                 hint: "remove that setting from the input", file: "sluice.yaml")
         }
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
+    }
+
+    private func reportUnpublishedPorts(of result: Setting) {
+        guard let ports = input.ports else { return }
+        let groups = (result["listeners"]?.entries.map(\.value) ?? []) + [result["dashboard"]?["listeners"] ?? .map()]
+        let hidden = groups.flatMap(\.entries).filter(\.value.isEnabled).compactMap { $0.value["bind"]?.text }
+            .filter { BindAddress($0).map(ports.hides) == true }
+        guard !hidden.isEmpty else { return }
+        context.report.report.notices.append(
+            "Compose does not publish \(hidden.joined(separator: ", ")) to other machines. If Sluice runs outside that container network, bind them to loopback."
+        )
     }
 
     /// Sluice has one zone, so `zones.default` overrides the global settings.

@@ -98,6 +98,6 @@ extension Draft {
     private static func holdsPrivateKey(_ pem: [UInt8]) -> Bool { pem.contains("PRIVATE KEY-----".utf8) }
 
     static func notFound(_ file: String, _ key: String) -> String {
-        "The file \(file) of \(key) cannot be read. Copy it beside the input and import again."
+        "The file \(file) of \(key) cannot be read. Copy it beside the input, or mount it in the Compose file, and import again."
     }
 }

@@ -20,6 +20,8 @@ struct ListenerConverter {
     /// Whether the node has an enabled authenticator.
     let authenticates: Bool
     let defaults: Defaults
+    let allowsAnonymous: Bool
+    let ports: PublishedPorts?
     /// Why no listener may open.
     let sharedBlockers: [String]
 
@@ -53,18 +55,35 @@ struct ListenerConverter {
                 result.merge(.nested([kind, name], value))
             }
         }
-        var local: [String] = []
         for kind in defaults == .unknown ? ["tcp"] : ["tcp", "ssl", "ws", "wss"] where result[kind]?["default"] == nil {
             guard let value = defaultListener(kind, &bound) else { continue }
             result.merge(.nested([kind, "default"], value))
-            if value.isEnabled, let bind = value["bind"] { local.append(bind.text) }
         }
-        if defaults == .loopback, !local.isEmpty {
+        if !allowsAnonymous { reportAnonymous(result, source: source) }
+        return result.unlessBlank
+    }
+
+    private func reportAnonymous(_ result: Setting, source: Setting?) {
+        var (open, local): ([String], [String]) = ([], [])
+        for (kind, named) in result.entries {
+            for (name, listener) in named.entries where listener.isEnabled {
+                guard let bind = listener["bind"]?.text else { continue }
+                let written = source?[kind]?[name]?["bind"].map { Self.address($0.text) }
+                if listener["allow_anonymous"]?.isTrue == true {
+                    open.append(bind)
+                } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown {
+                    local.append(bind)
+                }
+            }
+        }
+        if !local.isEmpty {
             context.report.report.notices.append(
-                "The input has no authentication, so EMQX's default listeners stay on loopback: \(local.joined(separator: ", ")). "
+                "These listeners have no authentication, so they stay on loopback: \(local.joined(separator: ", ")). "
                     + "To accept every client from the network as EMQX does, import with --allow-anonymous.")
         }
-        return result.unlessBlank
+        guard !open.isEmpty else { return }
+        context.report.report.notices.append(
+            "These listeners accept every client from the network, as in the input: \(open.joined(separator: ", ")).")
     }
 
     /// The listener `default` of a kind, which the input does not define.
@@ -101,8 +120,8 @@ struct ListenerConverter {
             return nil
         }
         var source = listener
-        let bind = Self.address(source["bind"]?.text ?? "\(port)")
-        let address = BindAddress(bind)
+        var bind = Self.address(source["bind"]?.text ?? "\(port)")
+        var address = BindAddress(bind)
         var disabled = Setting.map(["enable": .flag(false), "bind": address.map { _ in .text(bind) }])
         // A variable must not open it without its options.
         if source.keys.contains(where: { !["enable", "enabled", "bind"].contains($0) }) || !sharedBlockers.isEmpty {
@@ -113,14 +132,19 @@ struct ListenerConverter {
             draft.accept()
             return disabled
         }
-        if source.kind == .map { source["bind"] = .text(bind) }
         prepare(&source, kind: kind, draft)
         let chain = authenticators.convert(source.take("authentication"), of: (kind, name))
+        let isAnonymous =
+            !authenticates && !chain.contains(where: \.isEnabled) || source["enable_authn"]?.text == "false"
+        let isDefault = defaults == .loopback && source["bind"] == nil
+        if isAnonymous, !allowsAnonymous, let open = address, isDefault || ports?.hides(open) == true {
+            address = BindAddress(host: "127.0.0.1", port: open.port)
+            bind = "127.0.0.1:\(open.port)"
+        }
+        if source.kind == .map { source["bind"] = .text(bind) }
         var value = draft.convert(source, by: ConfigurationFields.below("listeners.\(kind)"), Self.policy)
         value["authentication"] = Setting.list(chain).unlessBlank
-        if address?.isLoopback == false,
-            !authenticates && !chain.contains(where: \.isEnabled) || value["enable_authn"]?.text == "false"
-        {
+        if address?.isLoopback == false, isAnonymous {
             value["allow_anonymous"] = .flag(true)
             draft.changes.append(
                 "It accepts every client without authentication, as the input does; allow_anonymous says so. "

@@ -53,6 +53,11 @@ final class SinkConverter {
         guard let fields = SinkRegistry.type(named: type)?.connectorFields else { return }
         var source = original
         HTTPOptions.simplify(&source, draft)
+        if let name = source["ssl"]?.take("server_name_indication"), !name.isBlank, name.text != "auto",
+            source["url"]?.text.split(whereSeparator: "/:".contains).dropFirst().first != name.text[...]
+        {
+            draft.omit("ssl.server_name_indication", "The URL's host is sent as the server's name.", at: name.place)
+        }
         // EMQX's default, in place of which Sluice adapts its concurrency.
         if source["pool_size"]?.text == "8" { source["pool_size"] = nil }
         let value = draft.convert(source, by: fields, Self.policy)

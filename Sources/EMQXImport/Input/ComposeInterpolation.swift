@@ -16,6 +16,12 @@ struct ComposeInterpolation {
                 result += try value(of: rest[..<end].dropFirst(), at: place, depth: depth)
                 rest = rest[end...].dropFirst()
             } else if case let name = Self.name(in: rest), !name.isEmpty {
+                guard variables[String(name)] != nil || result.isEmpty else {
+                    // The name may be the end of a password.
+                    throw ImportFailure(
+                        .missingInput, "a $ in this value names a variable that is not set",
+                        hint: "set it for the import, or write $$ for a dollar sign", at: place)
+                }
                 result += try value(of: name, at: place, depth: depth)
                 rest = rest.dropFirst(name.count)
             } else {

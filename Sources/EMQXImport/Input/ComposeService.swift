@@ -8,6 +8,8 @@ struct ComposeService {
     /// Later ones override earlier ones.
     private(set) var variables: [Variable] = []
     private(set) var files = ContainerFiles()
+    private(set) var ports = PublishedPorts()
+    private let name: String
     private let environment: Environment
     private let interpolation: ComposeInterpolation
     /// Relative paths begin at the first file.
@@ -27,17 +29,24 @@ struct ComposeService {
         self.folder = folder
         let beside = environment.readFile(folder + ".env").map { InputFile(path: folder + ".env", bytes: $0) }
         var known = environment.variables
+        var unused: [Variable] = []
         for file in variableFiles.isEmpty ? beside.map({ [$0] }) ?? [] : variableFiles {
             for variable in try VariableFile.read(file.text(), known: environment.variables) {
                 known[variable.name] = environment.variables[variable.name] ?? variable.value
+                guard !variableFiles.isEmpty, variable.name.firstMatch(of: /^EMQX_(AUTHENTICATION$|.+__)/) != nil,
+                    !composeFiles.contains(where: { $0.bytes.contains(variable.name.utf8) })
+                else { continue }
+                unused.append(variable)
             }
         }
         interpolation = ComposeInterpolation(variables: known)
         let roots = try composeFiles.map(Self.root)
-        let name = try Self.serviceName(in: roots, file: first, report)
+        name = try Self.serviceName(in: roots, file: first, report)
         for root in roots {
             guard let service = root["services"]?[name] else { continue }
+            try checkVersion(of: service)
             try readVariables(of: service)
+            readPorts(of: service)
             try readMounts(of: service, in: root)
             for key in ["build", "extends", "entrypoint", "command"] {
                 guard let node = service[key] else { continue }
@@ -47,7 +56,33 @@ struct ComposeService {
                     at: Place(node))
             }
         }
-        if files.hasVolume(over: Self.home + "/data/configs/cluster.hocon") {
+        for variable in unused where !variables.contains(where: { $0.name == variable.name }) {
+            report.add(
+                variable.name, .changed, "It is applied, although the Compose file does not pass it to EMQX.",
+                at: variable.place)
+            variables.append(variable)
+        }
+        for end in ["yml", "yaml"] {
+            let override = first.replacing(/\.ya?ml$/, with: ".override.\(end)")
+            guard environment.readFile(override) != nil, !composeFiles.contains(where: { override.hasSuffix($0.name) })
+            else { continue }
+            report.add(
+                override, .leftOut, "Compose reads this file too. Name it as one more input and import again.", at: nil)
+        }
+    }
+
+    /// - Parameter named: the other inputs, which stand in for what cannot be read.
+    func reportUnreadableMounts(in container: Environment, named: [InputFile], _ report: ReportBuilder) {
+        func isUnreadable(_ path: String) -> Bool {
+            files.isMounted(Self.home + path) && container.readFile(Self.home + path) == nil
+        }
+        if isUnreadable("/etc/emqx.conf"), !named.contains(where: { $0.name == "emqx.conf" }) {
+            report.add(
+                "services.\(name).volumes, etc", .leftOut,
+                "The mount with emqx.conf and acl.conf cannot be read. Copy them from the container and name them as inputs too.",
+                at: nil)
+        }
+        if isUnreadable("/data/configs/cluster.hocon") {
             report.add(
                 "services.\(name).volumes", .changed,
                 "What was set through EMQX's dashboard or API is in its data volume. To import that too, add an `emqx ctl data export`.",
@@ -57,7 +92,10 @@ struct ComposeService {
 
     private static func root(_ file: InputFile) throws -> YAMLNode {
         let parsed = YAMLParser.parse(try file.text())
-        if let problem = parsed.problems.first(where: { $0.severity == .error }) { throw ImportFailure(problem) }
+        // Compose has the tags `!override` and `!reset`, which discard what earlier files say of a key.
+        if let problem = parsed.problems.first(where: { $0.severity == .error && $0.code != .tag }) {
+            throw ImportFailure(problem)
+        }
         guard let root = parsed.documents.first, root["services"]?.entries != nil else {
             throw ImportFailure(
                 .malformedInput, "the file has no services", hint: "of YAML files, only Compose files are read",
@@ -91,9 +129,35 @@ struct ComposeService {
         return try interpolation.resolve(text, at: Place(node))
     }
 
-    private func hostPath(_ path: String) -> String { path.hasPrefix("/") ? path : folder + path }
+    private func hostPath(_ path: String) -> String {
+        if path.hasPrefix("~/"), let home = environment.variables["HOME"] { return home + path.dropFirst() }
+        return path.hasPrefix("/") ? path : folder + path
+    }
+
+    /// An unset variable is no error here: it stands for a version, or for a port of the host.
+    private func roughText(_ node: YAMLNode?) -> String? { (try? text(node)) ?? node?.text }
+
+    /// EMQX 4 has other keys for access control, which would be taken for keys without effect.
+    private func checkVersion(of service: YAMLNode) throws {
+        guard let image = service["image"], roughText(image)?.firstMatch(of: /emqx(-ee)?:[ve]?[1-4]\./) != nil else {
+            return
+        }
+        throw ImportFailure(
+            .malformedInput, "the image is older than EMQX 5",
+            hint: "convert its settings to EMQX 5's, or write sluice.yaml yourself", at: Place(image))
+    }
+
+    private mutating func readPorts(of service: YAMLNode) {
+        if service["ports"]?.tag != nil { ports = PublishedPorts() }
+        if roughText(service["network_mode"]) == "host" { ports.add("1-65535") }
+        for node in service["ports"]?.items ?? [] {
+            ports.add(
+                roughText(node) ?? [node["host_ip"], node["target"]].compactMap(roughText).joined(separator: ":"))
+        }
+    }
 
     private mutating func readVariables(of service: YAMLNode) throws {
+        if service["environment"]?.tag != nil { variables = [] }
         for node in service["env_file"].map({ $0.items ?? [$0] }) ?? [] {
             guard let path = try text(node["path"] ?? node).map(hostPath) else { continue }
             guard let bytes = environment.readFile(path) else {
@@ -123,12 +187,13 @@ struct ComposeService {
     }
 
     private mutating func readMounts(of service: YAMLNode, in root: YAMLNode) throws {
+        if service["volumes"]?.tag != nil { files = ContainerFiles() }
         for node in service["volumes"]?.items ?? [] {
             let parts =
                 try text(node)?.split(separator: ":").map(String.init)
                 ?? [text(node["source"]), text(node["target"])].compactMap { $0 }
             guard parts.count > 1 else { continue }
-            let isPath = parts[0].hasPrefix(".") || parts[0].hasPrefix("/") || node["type"]?.text == "bind"
+            let isPath = [".", "/", "~"].contains(where: parts[0].hasPrefix) || node["type"]?.text == "bind"
             files.mount(isPath ? .host(hostPath(parts[0])) : .volume, at: parts[1])
         }
         for (kind, defaultFolder) in [("configs", "/"), ("secrets", "/run/secrets/")] {

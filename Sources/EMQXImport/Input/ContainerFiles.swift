@@ -20,9 +20,7 @@ struct ContainerFiles: Sendable {
 
     mutating func mount(_ source: Source, at path: String) { mounts[Self.names(path)] = source }
 
-    func hasVolume(over path: String) -> Bool {
-        if case .volume? = mount(of: path)?.source { true } else { false }
-    }
+    func isMounted(_ path: String) -> Bool { mount(of: path) != nil }
 
     /// An environment in which the container's paths lead to the mounted files.
     func environment(over host: Environment) -> Environment {
@@ -32,7 +30,8 @@ struct ContainerFiles: Sendable {
             switch mount(of: path) {
             case (.host(let root), let rest)?: host.readFile(([root[...]] + rest).joined(separator: "/"))
             case (.content(let bytes), [])?: bytes
-            default: host.readFile(path)
+            case nil: host.readFile(path)
+            default: nil
             }
         }
     }
@@ -48,8 +47,7 @@ struct ContainerFiles: Sendable {
                 hint: "create it, or remove the mount",
                 file: file)
         }
-        return Self.configurationFiles.map { "\(ComposeService.home)/\($0)" }.filter { mount(of: $0) != nil }.compactMap
-        { path in
+        return Self.configurationFiles.map { "\(ComposeService.home)/\($0)" }.filter(isMounted).compactMap { path in
             environment.readFile(path).map { InputFile(path: path, bytes: $0) }
         }
     }

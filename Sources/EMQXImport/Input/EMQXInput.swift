@@ -11,6 +11,8 @@ struct EMQXInput {
     private(set) var tables: [String: MnesiaTable] = [:]
     /// Whether an input is a configuration, rather than an access list or objects of the REST API.
     private(set) var hasConfigurationFile = false
+    /// Nil without a Compose file.
+    private(set) var ports: PublishedPorts?
 
     init(_ inputs: [InputFile], environment host: Environment, report: ReportBuilder) throws {
         let composeFiles = inputs.filter(ComposeService.isOne)
@@ -27,19 +29,21 @@ struct EMQXInput {
             let service = try ComposeService(
                 composeFiles, variableFiles: variableFiles, environment: host, report: report)
             variables = service.variables
+            ports = service.ports
             environment = service.files.environment(over: host)
             // Files that lie beside a Compose file without being mounted are not EMQX's.
             locator = FileLocator(inputs: [ComposeService.home + "/etc/"] + files.map(\.path), environment: environment)
+            service.reportUnreadableMounts(in: environment, named: files, report)
             files = try service.files.inputs(in: environment) + files
         }
         for variable in variables { environment.variables[variable.name] = variable.value }
-        hasConfigurationFile = !composeFiles.isEmpty || variables.contains { $0.setting != nil }
+        hasConfigurationFile = try !composeFiles.isEmpty || variables.contains { try $0.setting() != nil }
         files = try files.map { try unpacked($0, report) }
         Self.reportUnnamedLayers(beside: files, environment, report)
         try merge(files, environment, report)
         // In the order of their names, `EMQX_AUTHENTICATION` comes before `EMQX_AUTHENTICATION__1__SECRET`.
         let newest = Dictionary(variables.map { ($0.name, $0) }) { $1 }
-        for setting in newest.sorted(by: { $0.key < $1.key }).compactMap(\.value.setting) {
+        for setting in try newest.sorted(by: { $0.key < $1.key }).compactMap({ try $0.value.setting() }) {
             Self.reportOverrides(of: configuration, by: setting, path: [], report)
             configuration.merge(setting)
         }

@@ -8,10 +8,11 @@ struct Variable {
     let place: Place
 }
 
-/// A `.env` file: `NAME=value` lines, with Compose's quotes, comments and references.
+/// A `.env` file: `NAME=value` or `NAME: value` lines, with Compose's quotes, comments and references.
 enum VariableFile {
     static func isOne(_ file: InputFile) -> Bool {
-        file.name.split(separator: ".").contains("env") && !file.name.hasSuffix(".conf")
+        let parts = file.name.split(separator: ".")
+        return parts.contains("env") && !["conf", "hocon", "json", "gz", "tgz"].contains(parts.last)
     }
 
     /// - Parameter known: the variables that its references may name, which win over its own.
@@ -25,7 +26,7 @@ enum VariableFile {
         while !rest.isEmpty {
             let place = Place(source: source, offset: rest.startIndex)
             let line = rest.prefix { $0 != UInt8(ascii: "\n") }
-            let head = line.prefix { $0 != UInt8(ascii: "=") }
+            let head = line.prefix { !"=:".utf8.contains($0) }
             let words = String(decoding: head, as: UTF8.self).split(whereSeparator: \.isWhitespace)
             guard head.count < line.count, let name = words.last.map(String.init), !words[0].hasPrefix("#") else {
                 rest = rest.dropFirst(line.count + 1)
@@ -73,7 +74,7 @@ enum VariableFile {
 
 extension Variable {
     /// What it sets in EMQX's configuration; nil if it is not EMQX's, or is empty.
-    var setting: Setting? {
+    func setting() throws -> Setting? {
         guard name.hasPrefix("EMQX_"), !value.allSatisfy(\.isWhitespace) else { return nil }
         let path = name.dropFirst("EMQX_".count).lowercased().split(separator: "__").map(String.init)
         guard (1...InputBudget.maxDepth).contains(path.count) else { return nil }
@@ -81,6 +82,12 @@ extension Variable {
         let isHOCON =
             value.first { !$0.isWhitespace }.map("{[\"".contains) == true || !value.contains { " #/".contains($0) }
         let parsed = isHOCON ? try? HOCONParser.value(SourceFile(name: name, text: value)) : nil
+        let isStructure = path.count == 1 || path.last == "sources" || Int(path.last ?? "") != nil
+        if parsed == nil, isStructure, value.hasPrefix("[{") || value.hasPrefix("{") {
+            throw ImportFailure(
+                .malformedInput, "the value of \(name) is not HOCON", hint: "check its brackets, commas and quotes",
+                at: place)
+        }
         return .nested(path, (parsed ?? .text(value)).placed(at: place))
     }
 }

@@ -8,7 +8,7 @@ enum AccessKeys {
     /// Parts of key names in listeners, zones and `mqtt`.
     private static let words = [
         "auth", "acl", "access", "anonymous", "mountpoint", "origin", "cert", "verify", "crl", "ssl_options",
-        "as_clientid", "clientid_override", "trusted",
+        "as_clientid", "clientid_override", "trusted", "client_attrs",
     ]
     /// The keys of `ssl_options` that have no say in which clients are accepted.
     private static let tlsTuning = [

@@ -42,10 +42,11 @@ struct EMQXVariables {
             return problems.append(problem)
         }
         // A mapping replaces the key that it names, except a root: that would drop `authorization.sources`, say.
-        if path.count > 1, variable.value.kind == .mapping, variable.current(in: root) != nil {
-            var empty = variable.value
-            empty.content = .mapping([])
-            root = Override(path: path, value: empty).applied(to: root)
+        if path.count > 1, variable.value.kind == .mapping, let current = variable.current(in: root) {
+            var rest = variable.value
+            rest.content = .mapping(
+                AccessKeys.contains(path) ? [] : Self.accessEntries(of: current, at: path, replacedBy: rest))
+            root = Override(path: path, value: rest).applied(to: root)
         }
         let leaves = variable.leaves
         keyCount += leaves.count
@@ -66,6 +67,16 @@ struct EMQXVariables {
             problems.append(warning)
         } else {
             root = changed
+        }
+    }
+
+    /// What decides access in a replaced mapping, such as a listener's authenticators. It stays.
+    private static func accessEntries(of old: YAMLNode, at path: [String], replacedBy new: YAMLNode) -> [YAMLEntry] {
+        (old.entries ?? []).compactMap { entry in
+            guard !AccessKeys.contains(path + [entry.name]) else { return entry }
+            guard var value = new[entry.name], value.kind == .mapping else { return nil }
+            value.content = .mapping(accessEntries(of: entry.value, at: path + [entry.name], replacedBy: value))
+            return YAMLEntry(key: entry.key, value: value)
         }
     }
 

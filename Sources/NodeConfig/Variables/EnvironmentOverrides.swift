@@ -16,7 +16,11 @@ package enum EnvironmentOverrides {
                 .sorted { isBefore($0.key, $1.key) }
         }
         var emqx = EMQXVariables(root)
-        for (name, text) in sorted(EMQXVariables.prefix) { emqx.apply(name, text) }
+        // EMQX's own paths begin with this variable.
+        let folder = "EMQX_ETC_DIR"
+        for (name, text) in sorted(EMQXVariables.prefix) where name != folder {
+            emqx.apply(name, text.replacing("${\(folder)}", with: variables[folder] ?? "etc"))
+        }
         problems += emqx.problems
         var root = emqx.root
         for (name, text) in sorted(prefix) where !otherVariables.contains(name) {

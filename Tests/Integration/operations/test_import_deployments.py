@@ -101,6 +101,7 @@ def test_what_a_compose_file_lacks_stops_the_import(imported, missing, text):
     "content",
     [
         b"EMQX_MQTT__MAX_INFLIGHT=9",
+        b"EMQX_MQTT__MAX_INFLIGHT: 9",
         b'\xef\xbb\xbfEMQX_MQTT__MAX_INFLIGHT="9"\r\n',
         b"N=9\n\n  # comment\nEMQX_MQTT__MAX_INFLIGHT = ${N}  \n",
         "EMQX_MQTT='{max_inflight = 9}'\r\n".encode("utf-16"),
@@ -123,7 +124,10 @@ def test_an_export_brings_its_users_and_rules_once(imported, sluice, client):
     rules = [
         (
             (1, "张三".encode()),
-            [("deny", ("subscribe", [("qos", [1])]), b"own/#"), ("allow", "all", "all", b"own/${clientid}")],
+            [
+                ("deny", ("subscribe", [("qos", [1])]), b"own/#"),
+                ("allow", "all", ("all", [("qos", [0, 1, 2]), ("retain", "all")]), b"own/${clientid}"),
+            ],
         ),
         (0, [("allow", "subscribe", ("eq", b"news/#")), ("deny", "all", b"#")]),
     ]
@@ -174,3 +178,71 @@ def test_the_report_names_each_rule_that_is_stricter(imported):
     changed = [item for item in result.report["objects"] if ".rules." in item["object"]]
     assert [item["object"] for item in changed] == ["authorization.sources.1.rules.3"]
     assert "yard/+ is refused" in changed[0]["notes"][0] and "rule 4" in changed[0]["notes"][0]
+
+
+def compose(keys, image="emqx/emqx:5.8.6"):
+    return {"compose.yml": f"services: {{broker: {{image: '{image}', {keys}}}}}"}
+
+
+def test_a_default_listener_with_an_option_stays_on_loopback(imported):
+    result = imported({"emqx.conf": "listeners.tcp.default.max_connections = 9, listeners.ws.default.bind = 8083"})
+    assert binds(result)[:2] == ["127.0.0.1:1883", "0.0.0.0:8083"]
+    assert [notice.split(": ")[1][:12] for notice in result.report["notices"]] == ["127.0.0.1:18", "0.0.0.0:8083"]
+
+
+@pytest.mark.parametrize(
+    ("ports", "host"),
+    [
+        ("ports: ['1883:1883']", "127.0.0.1"),
+        ("ports: ['127.0.0.1:11883:11883']", "127.0.0.1"),
+        ("ports: [{target: 11883, host_ip: 127.0.0.1}]", "127.0.0.1"),
+        ("ports: !override ['${UNSET}:11880-11890/tcp']", "0.0.0.0"),
+        ("network_mode: host", "0.0.0.0"),
+    ],
+)
+def test_an_anonymous_listener_opens_only_if_compose_publishes_it(imported, ports, host):
+    text = BUILT_IN + "listeners.tcp.inner {bind = 11883, enable_authn = false}"
+    result = imported({**compose(ports), "emqx.conf": text})
+    assert f"{host}:11883" in binds(result)
+    assert any("does not publish" in notice for notice in result.report["notices"]) == ports.startswith("ports")
+
+
+@pytest.mark.parametrize(
+    ("keys", "beside", "name"),
+    [
+        ("volumes: ['etc:/opt/emqx/etc']", {}, "volumes, etc"),
+        ("volumes: ['./missing:/opt/emqx/etc']", {}, "volumes, etc"),
+        ("ports: [1883]", {"compose.override.yml": "services: {}"}, "compose.override.yml"),
+    ],
+)
+def test_access_control_that_may_be_elsewhere_is_reported(imported, keys, beside, name):
+    (left_out,) = imported(compose(keys), beside=beside).left_out
+    assert left_out.endswith(name)
+
+
+def test_named_files_count_beside_a_compose_file(imported):
+    files = {"emqx.env": "EMQX_MQTT__MAX_INFLIGHT=9", "prod.env.hocon": BUILT_IN}
+    text = imported({**compose("build: ."), **files}, "--strict").read()
+    assert "max_inflight: 9" in text and "password_based" in text
+
+
+@pytest.mark.parametrize(
+    ("files", "text"),
+    [
+        (compose("ports: [1883]", "emqx/emqx:4.4.19"), "older than EMQX 5"),
+        (compose("volumes: ['~/missing.conf:/opt/emqx/etc/acl.conf']"), "is mounted at"),
+        (compose("environment: {EMQX_AUTHENTICATION: '[{secret = Secret9'}"), "not HOCON"),
+        (compose("environment: {EMQX_DASHBOARD__DEFAULT_PASSWORD: pa$Secret9}"), "not set"),
+    ],
+)
+def test_a_wrong_service_stops_the_import_and_shows_no_secret(imported, files, text):
+    (problem,) = imported(files, code=1).report
+    assert text in problem["message"] and "Secret9" not in str(problem)
+
+
+@pytest.mark.parametrize(
+    ("name", "left_out"), [("localhost", []), ("other", ["connectors.http.c.ssl.server_name_indication"])]
+)
+def test_a_server_name_costs_no_connector(imported, name, left_out):
+    text = f'connectors.http.c {{url = "https://localhost:9", ssl {{enable = true, server_name_indication = {name}}}}}'
+    assert imported({"emqx.conf": text}).left_out == left_out

@@ -81,6 +81,8 @@ def erlang(value):
         return bytes([97, value])
     if isinstance(value, bytes):
         return struct.pack(">BI", 109, len(value)) + value
+    if value and isinstance(value, list) and all(isinstance(item, int) for item in value):
+        return struct.pack(">BH", 107, len(value)) + bytes(value)
     items = b"".join(map(erlang, value))
     if isinstance(value, tuple):
         return bytes([104, len(value)]) + items
