@@ -192,6 +192,10 @@ bench-replication: build $(VENV)/ready ## measure replicated sessions on three c
 bench-api: build ## measure the REST API with 15,000 clients connected, and bulk publishing
 	python3 Benchmarks/api-bench.py $(BENCH_ARGS)
 
+.PHONY: bench-logins
+bench-logins: build $(VENV)/ready ## measure logins against PostgreSQL, also while it hangs
+	$(PYTHON) Benchmarks/login-bench.py
+
 .PHONY: bench-archive
 bench-archive: build $(VENV)/ready ## measure archiving and queries of a million rows, beside DuckDB
 	$(PYTHON) Benchmarks/archive-bench.py $(BENCH_ARGS)
