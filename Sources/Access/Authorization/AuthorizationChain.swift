@@ -23,10 +23,6 @@ package final class AuthorizationChain: Sendable {
         if let decision = client.ownRules?.decide(client, request) {
             return .decided(AccessDecision(isAllowed: decision, source: .clientInfo))
         }
-        guard settings.isConfigured || client.ownRules != nil else {
-            let isAllowed = request.action != .publish || Self.isOpenWithoutRules(request.topic)
-            return .decided(AccessDecision(isAllowed: isAllowed, source: .byDefault))
-        }
         return decide(client, request, from: 0)
     }
 
@@ -47,11 +43,15 @@ package final class AuthorizationChain: Sendable {
             links[index].counts.count(decision)
             if let decision { return .decided(AccessDecision(isAllowed: decision, source: source)) }
         }
-        return .decided(byDefault(request))
+        return .decided(byDefault(client, request))
     }
 
     /// `$SYS/…` is the broker's: only a rule lets others publish there. [MQTT-4.7.2-1]
-    private func byDefault(_ request: AccessRequest) -> AccessDecision {
+    private func byDefault(_ client: ClientAccess, _ request: AccessRequest) -> AccessDecision {
+        guard settings.isConfigured || client.ownRules != nil else {
+            let isAllowed = request.action != .publish || Self.isOpenWithoutRules(request.topic)
+            return AccessDecision(isAllowed: isAllowed, source: .byDefault)
+        }
         let isSystem = request.action == .publish && request.topic.starts(with: "$SYS/".utf8)
         return AccessDecision(isAllowed: settings.noMatch == .allow && !isSystem, source: .byDefault)
     }

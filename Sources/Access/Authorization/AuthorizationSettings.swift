@@ -5,7 +5,7 @@ package struct AuthorizationSettings: Sendable {
     package enum NoMatch: String, Sendable, CaseIterable { case allow, deny }
     package enum DenyAction: String, Sendable, CaseIterable { case ignore, disconnect }
 
-    /// Whether the configuration has the key `authorization`, or the API has made a source or settings.
+    /// Whether the configuration has the key `authorization`, or the API has set `no_match`.
     package var isConfigured: Bool
     package var noMatch: NoMatch
     package var denyAction: DenyAction
@@ -66,7 +66,9 @@ package struct AuthorizationSettings: Sendable {
         var context = ReadContext(path: ["authorization"])
         let node = try YAMLNode(definition: json.overlaid(by: changes))
         guard let values = Self.fields.read(node, &context) else { throw AccessFailure(context.problems) }
-        var changed = AuthorizationSettings(KeySection(values), isConfigured: true)
+        var changed = AuthorizationSettings(
+            KeySection(values), isConfigured: isConfigured || changes["no_match"] != nil)
+        if changes["no_match"] == nil { changed.noMatch = noMatch }
         changed.sources = sources
         return changed
     }

@@ -12,7 +12,10 @@ struct ActiveChains: Sendable {
     func authentication(on listenerID: String) -> AuthenticationChain { listeners[listenerID] ?? authentication }
 
     /// Whether anything can be denied.
-    var authorizes: Bool { authorization.settings.isConfigured || authenticators.contains(where: \.grantsRules) }
+    var authorizes: Bool {
+        authorization.settings.isConfigured || !authorization.links.isEmpty
+            || authenticators.contains(where: \.grantsRules)
+    }
 
     var statuses: [ChainEntryStatus] {
         func statuses(_ links: [ChainLink<some Any>], _ kind: ChainKind, on listener: String? = nil)
@@ -99,8 +102,6 @@ struct ChainBuilder: Sendable {
         apiAuthenticators = runningAuthenticators
         apiSources = runningSources
         var authorization = settings.authorization
-        // Disabling the last source must not allow everything.
-        if definitions.entries[.authorization]?.isEmpty == false { authorization.isConfigured = true }
         do throws(AccessFailure) {
             if let changes = definitions.settings { authorization = try authorization.applying(changes) }
         } catch {

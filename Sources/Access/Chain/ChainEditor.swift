@@ -55,13 +55,15 @@ package struct ChainEditor: Sendable {
         return (id, change)
     }
 
-    /// A masked secret keeps its stored value.
+    /// A masked secret keeps its stored value, unless it would go to another address.
     package func replace(_ id: String, with definition: JSONValue, mayReadFiles: Bool) throws(AccessFailure)
         -> ChainTable.Change
     {
         let definitions = table.definitions
         let stored = definitions.entries[kind, default: []][try index(of: id, in: definitions)].definition
-        let definition = try Self.normalized(definition).restoringSecrets(of: stored, shown: Self.shown(stored))
+        let shown = Self.shown(stored)
+        let isMoved = ["url", "server", "endpoint"].contains { ![shown[$0], stored[$0]].contains(definition[$0]) }
+        let definition = try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
         let newID = try validate(definition, mayReadFiles: mayReadFiles)
         guard newID == id else {
             throw AccessFailure("the \(noun) \(id) cannot become \(newID); create that one instead")

@@ -8,6 +8,7 @@ package struct InitialData: Sendable {
     /// Added while there is no administrator. [EMQX dashboard.default_password]
     package let administrator: Account?
     private var userNames: Set<[UInt8]> = []
+    private var seededUsers: Set<[UInt8]> = []
     private var ruleSubjects: Set<BuiltInRules.Subject> = []
 
     /// Copies the seed files that the data directory lacks.
@@ -23,20 +24,21 @@ package struct InitialData: Sendable {
             }
         }
         userNames = Set(users.map(\.id.bytes))
-        if let path = settings.seed.users {
-            let bytes = try Self.read(seed: path)
+        let usersFile = dataDirectory.map { $0 + "/" + UserStore.fileName }
+        if let path = settings.seed.users, let bytes = try Self.read(seed: path, of: usersFile) {
             do throws(AccessFailure) {
                 guard JSONValue(bytes)?["users"] != nil else {
                     throw AccessFailure("it is not what sluice ctl users export writes")
                 }
-                userNames.formUnion(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
+                seededUsers = Set(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
+                userNames.formUnion(seededUsers)
             } catch { throw AccessFailure("seed.users \(path): \(error)") }
-            try Self.copy(bytes, to: dataDirectory.map { $0 + "/" + UserStore.fileName })
+            try Self.copy(bytes, to: usersFile)
         }
-        if let path = settings.seed.rules {
-            let bytes = try Self.read(seed: path)
+        let rulesFile = dataDirectory.map { $0 + "/" + BuiltInRules.fileName }
+        if let path = settings.seed.rules, let bytes = try Self.read(seed: path, of: rulesFile) {
             ruleSubjects = Set(try BuiltInRules(path: path).list.map(\.subject))
-            try Self.copy(bytes, to: dataDirectory.map { $0 + "/" + BuiltInRules.fileName })
+            try Self.copy(bytes, to: rulesFile)
         }
     }
 
@@ -58,9 +60,16 @@ package struct InitialData: Sendable {
         !table.list(.apiKey).isEmpty || table.list(.user).contains { $0.name != administrator?.name }
     }
 
-    private static func read(seed path: String) throws(AccessFailure) -> [UInt8] {
-        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("seed: \(path) is not there") }
-        return bytes
+    /// How many names of the seed files the tables have.
+    package func seededCount(_ users: UserStore, _ rules: BuiltInRules) -> Int {
+        users.list.count { seededUsers.contains($0.id.bytes) } + rules.list.count { ruleSubjects.contains($0.subject) }
+    }
+
+    /// - Returns: nil if the file has been removed after it filled the table.
+    private static func read(seed path: String, of table: String?) throws(AccessFailure) -> [UInt8]? {
+        if let bytes = try SecretFile.read(path) { return bytes }
+        guard let table, try SecretFile.read(table) != nil else { throw AccessFailure("seed: \(path) is not there") }
+        return nil
     }
 
     private static func copy(_ bytes: [UInt8], to path: String?) throws(AccessFailure) {

@@ -49,7 +49,7 @@ final class AccessReplica: @unchecked Sendable {
         var bytes: [UInt8] { [1] + (0..<8).map { UInt8(truncatingIfNeeded: cluster >> (56 - 8 * $0)) } + digest }
     }
 
-    /// What the configuration brings is not lost with a join, and a cluster that this node has left still has its tables.
+    /// What the configuration brings stays in its files, and a cluster that this node has left still has its tables.
     /// Any thread.
     func holdings(joining cluster: UInt64?) -> String? {
         if let origin = Origin(follower.store?.state.tables[.accessRules]?.entries[[]]),
@@ -125,8 +125,14 @@ final class AccessReplica: @unchecked Sendable {
             before.map { Array($0.entries.keys) } ?? (name == .users ? access.users.list.map { Array($0.id.utf8) } : [])
         let removed = known.filter { table.entries[$0] == nil }
         rows += removed.map { AccessRow(key: $0, value: nil) }
+        let seeded = before == nil ? access.initialData.seededCount(access.users, access.rules) : 0
         do throws(AccessFailure) { try self.table(name).take(rows, replacesAll: before == nil) } catch {
             logger.error("Some of the cluster's access control could not be applied.", metadata: ["error": "\(error)"])
+        }
+        if seeded > 0, access.initialData.seededCount(access.users, access.rules) < seeded {
+            logger.warning(
+                "The cluster lacks entries of this node's seed files. Add those that it should have with sluice ctl.",
+                metadata: ["table": "\(name)"])
         }
         tables[name] = table
         if unsaved.isEmpty { follower.schedule(after: .seconds(1)) { [weak self] in self?.save() } }

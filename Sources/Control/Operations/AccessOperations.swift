@@ -33,8 +33,11 @@ package enum AccessOperations {
         package var plain: Bool?
         /// Whether existing users get the file's passwords instead of being skipped.
         package var replace: Bool?
+        /// Whether passwords are hashed for SCRAM.
+        package var scram: Bool?
 
-        package init(content: String, plain: Bool? = nil, replace: Bool? = nil) {
+        package init(content: String, plain: Bool? = nil, replace: Bool? = nil, scram: Bool? = nil) {
+            self.scram = scram
             self.content = content
             self.plain = plain
             self.replace = replace
@@ -174,8 +177,9 @@ package enum AccessOperations {
             throw ControlError(.invalid, "the content is not base64")
         }
         let access = plane.access.access
+        let algorithm = request.scram == true ? access.scramAlgorithm : access.passwordAlgorithm
         let users = try UserFile.parse(
-            bytes, content: request.plain == true ? .plain(access.passwordAlgorithm) : .hash(access.importAlgorithm))
+            bytes, content: request.plain == true ? .plain(algorithm) : .hash(access.importAlgorithm))
         guard request.replace != true else {
             let existing = users.count { access.users.find($0.id) != nil }
             try plane.access.change(users.map { .put($0.id, $0.user) })

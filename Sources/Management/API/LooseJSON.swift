@@ -26,7 +26,9 @@ enum LooseJSON {
 
     private static func text(_ value: JSONValue) -> JSONValue {
         switch value {
-        case .integer, .number, .boolean: .string(value.text)
+        case .integer, .boolean: .string(value.text)
+        // A larger number has lost digits.
+        case .number(let number) where abs(number) < 1e15: .string(value.text)
         default: value
         }
     }

@@ -45,7 +45,7 @@ enum DeliveryRoutes {
         ]
         + ["actions", "bridges"].map { root in
             .change(.put, "/\(root)/{id}/metrics/reset", "Start them at zero, except those for Prometheus") {
-                try $0.broadcast(SinkOperations.resetCounters, Target(id: $0["id"]))
+                try $0.broadcast(SinkOperations.resetCounters, sink($0))
             }
         }
 
@@ -108,8 +108,13 @@ enum DeliveryRoutes {
         SinkSummary.merging(try request.gather(SinkOperations.summaries, query).flatMap(\.value))
     }
 
+    /// EMQX before 5.3 calls the type `http` `webhook`.
+    private static func sink(_ request: APIRequest) -> Target {
+        Target(id: request["id"].replacing(/^webhook:/, with: "http:"))
+    }
+
     private static func counters(_ request: APIRequest) throws -> NodeMetrics {
-        let answers = try request.gather(SinkOperations.show, Target(id: request["id"]))
+        let answers = try request.gather(SinkOperations.show, sink(request))
         return NodeMetrics(
             id: answers[0].value.id, answers.map { .init($0.node, $0.value.emqxMetrics, $0.value.rates) }, request)
     }

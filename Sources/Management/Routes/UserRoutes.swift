@@ -64,13 +64,13 @@ enum UserRoutes {
     ]
 
     private static func importUsers(_ request: APIRequest) throws -> HTTPReply {
-        _ = try isScram(request)
+        let isScram = try isScram(request)
         let isPlain = try request.value("type", "plain or hash") { ["plain": true, "hash": false][$0] }
         let file =
             try MultipartForm.field("filename", in: request.body, contentType: request.head.contentType) ?? request.body
         let result = try request.run(
             AccessOperations.importUsers,
-            .init(content: Data(file).base64EncodedString(), plain: isPlain, replace: true))
+            .init(content: Data(file).base64EncodedString(), plain: isPlain, replace: true, scram: isScram))
         let replaced = result.replaced ?? 0
         return HTTPReply(
             body: try ControlJSON.encode(

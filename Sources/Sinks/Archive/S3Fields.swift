@@ -39,6 +39,8 @@ enum S3Fields {
         ]
     ) { values, context in
         if values[secret].isEmpty { context.report(values.problem(.badValue, "the secret is empty", at: secret)) }
+        HTTPConnectorFields.TLS.checkServerName(
+            values[transport][HTTPConnectorFields.tls], authority: values[host], &context)
     }
 
     static let connectorName = Field("connector", .nonEmptyString, .required, doc: "The name of an s3 connector.")

@@ -51,11 +51,13 @@ package enum HTTPConnectorFields {
         package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM; default the system's.")
         package static let certificate = Field("certfile", .nonEmptyString, doc: "PEM: this side's certificate.")
         package static let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
+        private static let serverName = Field(
+            "server_name_indication", .string, default: "auto", doc: "`auto`, or the server's host, which is the same.")
         static let all = FieldSet(
             "ssl",
             [
                 enable, verify, ca, certificate, key, UnsupportedField("password"),
-                UnsupportedField("server_name_indication", accepts: "auto", ""),
+                serverName,
                 IgnoredField("versions", because: "TLS 1.2 and 1.3 are used"), UnsupportedField("ciphers"),
                 UnsupportedField("depth", accepts: "10"), UnsupportedField("partial_chain", accepts: "false"),
                 UnsupportedField("verify_peer_ext_key_usage"),
@@ -70,6 +72,16 @@ package enum HTTPConnectorFields {
             if values[certificate] != nil, values[key] == nil {
                 context.report(values.problem(.missingKey, "certfile needs \"keyfile\"", at: certificate))
             }
+        }
+
+        /// - Parameter authority: the host that is connected to, with or without a port.
+        static func checkServerName(_ values: ConfigValues, authority: String, _ context: inout ReadContext) {
+            let name = values[serverName].lowercased()
+            guard !["auto", ""].contains(name), !(authority.lowercased() + ":").hasPrefix(name + ":") else { return }
+            context.report(
+                values.problem(
+                    .notSupported, "a server_name_indication other than the host is not supported", hint: "write auto",
+                    at: serverName))
         }
     }
     package static let tls = Field(group: "ssl", TLS.all, hotReload: true, doc: "TLS to the server.")
@@ -136,6 +148,7 @@ package enum HTTPConnectorFields {
             followRedirects, UnsupportedField("health_check"),
         ]
     ) { values, context in
+        TLS.checkServerName(values[tls], authority: values[url].authority, &context)
         if values[url].isSecure, values[tls][TLS.verify] == .none {
             context.report(
                 values[tls].problem(

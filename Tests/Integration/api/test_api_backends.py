@@ -117,7 +117,7 @@ def test_a_bridge_delivers_and_its_metrics_are_reset(node, client, flask_receive
 
     device.publish_all("t", ["1", "2"], qos=1)
     wait_for(lambda: counts() == (2, 2))
-    for path in ("rules/r", "actions/http:hook"):
+    for path in ("rules/r", "actions/http:hook", "bridges/webhook:hook"):
         api.put(f"{path}/metrics/reset", status=204)
     assert counts() == (0, 0)
     device.publish("t", "3")
@@ -169,3 +169,13 @@ def test_only_a_trusted_proxy_names_the_caller(sluice, trusted):
     assert ("192.0.2.2" in str(node.api.get("audit"))) == trusted
     assert [request("wrong", "192.0.2.1") for _ in range(21)][-2:] == [401, 429]
     assert request(secret("administrator"), "192.0.2.2") == (200 if trusted else 429)
+
+
+@pytest.mark.parametrize(("name", "status"), [("LocalHost", 201), ("local", 400)])
+def test_a_connector_may_name_its_host_as_the_server(node, name, status):
+    connector = {"type": "http", "name": "c", "url": "https://localhost:9", "ssl": {"server_name_indication": name}}
+    node.api.post("connectors", connector, status)
+
+
+def test_a_number_that_has_lost_digits_is_not_published(node):
+    assert node.api.error("POST", "publish", {"topic": "t", "payload": 12345678901234567890})[0] == 400

@@ -8,6 +8,7 @@ import pytest
 
 from support.access import BUILT_IN, connack, suback, token
 from support.api import API, secret, serve, serve_cluster
+from support.broker import free_port
 from support.cluster import alarms, cores
 from support.waiting import wait_for
 
@@ -233,4 +234,52 @@ def test_seed_files_fill_a_new_data_directory_once_and_block_no_join(cluster, tm
     nodes[0].ctl("users", "del", "ada")
     wait_for(lambda: connack(nodes[2].port, username="ada", password="pw") != 0)
     nodes[2].terminate()
+    (tmp_path / "users.json").unlink()
     assert connack(nodes[2].start().port, username="ada", password="pw") != 0
+
+
+def test_only_no_match_itself_changes_what_no_rule_decides(sluice, client):
+    node = serve(sluice)
+    node.api.expect(200, "POST", "authentication", JWT)
+    limited = client(node, "a", version=5, password=token({"acl": {"sub": ["mine/#"]}}))
+    other = client(node, "b", version=5, password=token({}))
+    for method, path, body in [
+        ("PUT", "settings", {"cache": {"ttl": "10s"}}),
+        ("POST", "sources", {"type": "built_in_database"}),
+        ("DELETE", "sources/built_in_database", None),
+    ]:
+        assert node.api.request(method, f"authorization/{path}", body).status < 300
+        assert [suback(device, "other") for device in (limited, other)] == [[NOT_AUTHORIZED], [0]]
+
+
+def test_a_masked_secret_does_not_follow_a_new_address(sluice, service):
+    node, first, second = serve(sluice), service(lambda _: 204), service(lambda _: 204)
+    source = {"type": "http", **http(first.url, headers={"authorization": "Bearer secret"})}
+    node.api.post("authorization/sources", source, 204)
+    shown = node.api.get("authorization/sources/http")
+    assert node.api.request("PUT", "authorization/sources/http", shown).status == 204
+    assert node.api.error("PUT", "authorization/sources/http", {**shown, "url": second.url})[0] == 400
+
+
+def test_a_subscription_of_an_operator_needs_no_right(sluice, client):
+    node = serve(sluice, config={"authorization": {"sources": [FILE]}})
+    client(node, "c", clean=False).disconnect()
+    node.api.post("clients/c/subscribe", {"topic": "cmd", "qos": 1})
+    node.terminate()
+    device = client(node.start(), "c", clean=False)
+    node.api.publish("cmd", "go", qos=1)
+    assert device.message().payload == b"go"
+
+
+def test_a_variable_with_a_whole_listener_keeps_its_authenticators(sluice, tmp_path):
+    (tmp_path / "acl.conf").write_text("{deny, all}.")
+    port = free_port()
+    variables = {
+        "EMQX_LISTENERS__TCP__INNER": f'{{bind = "127.0.0.1:{port}", max_connections = 5}}',
+        "EMQX_AUTHORIZATION__SOURCES": '[{type = file, path = "${EMQX_ETC_DIR}/acl.conf"}]',
+        "EMQX_ETC_DIR": str(tmp_path),
+    }
+    sluice(
+        config={"listeners": {"tcp": {"inner": {"bind": "127.0.0.1:1", "authentication": [BUILT_IN]}}}}, env=variables
+    )
+    assert connack(port) != 0
