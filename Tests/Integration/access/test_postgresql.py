@@ -46,7 +46,8 @@ def authenticator(database, table, **keys):
 def source(database, rows, **keys):
     table = unique("acl").replace("-", "_")
     database.sql(f"""
-        CREATE TABLE {table} (n serial, username text, permission text, action text, topic text, qos smallint, retain boolean);
+        CREATE TABLE {table} (n serial, username text, permission text, action text, topic text,
+            qos smallint, retain boolean);
         INSERT INTO {table} (username, permission, action, topic, qos, retain) VALUES {rows}""")
     query = f"SELECT permission, action, topic, qos, retain FROM {table} WHERE username = ${{username}} ORDER BY n"
     return table, {"type": "postgresql", **database.keys, "query": query, **keys}

@@ -275,7 +275,8 @@ def test_what_emqx_exporter_reads(sluice, client, faulty_receiver):
 
     (authenticator,) = get("authentication")
     assert (authenticator["backend"], authenticator["enable"]) == ("built_in_database", True)
-    assert get("authorization/sources") == {"sources": [{"type": "built_in_database", "enable": True, "origin": "configuration"}]}
+    source = {"type": "built_in_database", "enable": True, "origin": "configuration"}
+    assert get("authorization/sources") == {"sources": [source]}
     for path, allowed, denied in [
         (f"authentication/{authenticator['id']}/status", "success", "failed"),
         ("authorization/sources/built_in_database/status", "allow", "deny"),
