@@ -15,7 +15,9 @@ struct ComposeService {
     /// Relative paths begin at the first file.
     private let folder: String
 
-    static func isOne(_ file: InputFile) -> Bool { file.name.hasSuffix(".yml") || file.name.hasSuffix(".yaml") }
+    static func isOne(_ file: InputFile) -> Bool {
+        [".yml", ".yaml"].contains(where: file.name.lowercased().hasSuffix)
+    }
 
     /// - Parameters:
     ///   - composeFiles: later ones override earlier ones.

@@ -11,7 +11,7 @@ struct Variable {
 /// A `.env` file: `NAME=value` or `NAME: value` lines, with Compose's quotes, comments and references.
 enum VariableFile {
     static func isOne(_ file: InputFile) -> Bool {
-        let parts = file.name.split(separator: ".")
+        let parts = file.name.lowercased().split(separator: ".")
         return parts.contains("env") && !["conf", "hocon", "json", "gz", "tgz"].contains(parts.last)
     }
 
@@ -25,7 +25,7 @@ enum VariableFile {
         var rest = source.bytes[...]
         while !rest.isEmpty {
             let place = Place(source: source, offset: rest.startIndex)
-            let line = rest.prefix { $0 != UInt8(ascii: "\n") }
+            let line = rest.prefix(while: isInLine)
             let head = line.prefix { !"=:".utf8.contains($0) }
             let words = String(decoding: head, as: UTF8.self).split(whereSeparator: \.isWhitespace)
             guard head.count < line.count, let name = words.last.map(String.init), !words[0].hasPrefix("#") else {
@@ -43,13 +43,15 @@ enum VariableFile {
         return variables
     }
 
+    private static func isInLine(_ byte: UInt8) -> Bool { !"\r\n".utf8.contains(byte) }
+
     /// Also takes the rest of the value's last line.
     private static func value(_ rest: inout ArraySlice<UInt8>, at place: Place) throws -> (
         text: String, isLiteral: Bool
     ) {
-        defer { rest = rest.drop { $0 != UInt8(ascii: "\n") }.dropFirst() }
+        defer { rest = rest.drop(while: isInLine).dropFirst() }
         guard let quote = rest.first, "'\"".utf8.contains(quote) else {
-            let line = rest.prefix { $0 != UInt8(ascii: "\n") }
+            let line = rest.prefix(while: isInLine)
             var text = line[..<(line.firstRange(of: " #".utf8)?.lowerBound ?? line.endIndex)]
             while let last = text.last, last <= UInt8(ascii: " ") { text.removeLast() }
             return (String(decoding: text, as: UTF8.self), false)
