@@ -761,7 +761,7 @@ def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
     assert http(health, "/readyz") == (503, "not ready: the node has left its cluster\n")
     second.ctl("cluster", "discovery", "enable")
     wait_for_nodes([first, second], 2)
-    assert http(health, "/readyz")[0] == 200
+    wait_for(lambda: http(health, "/readyz")[0] == 200)
 
 
 def test_a_node_that_cannot_join_whom_it_has_found_is_not_ready(cluster):
