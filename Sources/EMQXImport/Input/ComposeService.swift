@@ -73,7 +73,7 @@ struct ComposeService {
         }
     }
 
-    /// - Parameter named: the other inputs, which stand in for what cannot be read.
+    /// - Parameter named: the other inputs, which replace what cannot be read.
     func reportUnreadableMounts(in container: Environment, named: [InputFile], _ report: ReportBuilder) {
         func isUnreadable(_ path: String) -> Bool {
             files.isMounted(Self.home + path) && container.readFile(Self.home + path) == nil
