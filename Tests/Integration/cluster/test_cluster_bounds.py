@@ -65,19 +65,26 @@ def test_returning_devices_share_a_large_message(cluster, client, topic):
 
 
 def test_a_burst_of_broadcasts_is_paced_and_other_messages_pass_it(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
+    nodes = cores(cluster, "n1", "n2", "n3", config={**UNLIMITED, "node": {"shards": 1}})
     leave_sessions(nodes, topic, size(1000, 10_000))
-    client(nodes[0], **PERSISTENT).subscribe(f"{topic}/orders", qos=1)
-    sender, bystander = client(nodes[1]), client(nodes[2], version=5)
-    sender.publish(topic, b"first", qos=1)
-    sender.send(b"".join(sender.publish_packet(topic, b"tariff", 1, identifier=number) for number in range(1, 1501)))
-    sender.reply(PUBACK, 1)
-    assert bystander.publish(f"{topic}/orders", b"x", qos=1) == 0
-    while sender.read(0):
-        pass
-    assert (PUBACK, 1500) not in sender.replies, "the bystander waited for the whole burst"
-    sender.until(lambda: (PUBACK, 1500) in sender.replies, 120, "the last PUBACK")
-    bystander.ping()
+    observer = client(nodes[0], **PERSISTENT)
+    observer.subscribe(topic, f"{topic}/orders", qos=1)
+    sender, bystander = client(nodes[1]), client(nodes[1])
+    burst = b"".join(sender.publish_packet(topic, b"tariff", 1, identifier=number) for number in range(1, 501))
+
+    def is_passed():
+        # The shard finds both at once and reads the burst first, so only pacing can change their order.
+        with nodes[1].stopped():
+            sender.send(burst)
+            bystander.send(bystander.publish_packet(f"{topic}/orders", b"order", 1, identifier=1))
+        payloads = [message.payload for message in observer.receive(501, deadline=120)]
+        for number in range(1, 501):
+            sender.reply(PUBACK, number)
+        bystander.reply(PUBACK, 1)
+        return 0 < payloads.index(b"order") < 250
+
+    # A node learns of a broadcast from the leader's next announcement.
+    wait_for(is_passed, 120, "a message to pass the burst")
 
 
 def test_a_frozen_replicant_delays_only_subscriptions(cluster, client, topic):
