@@ -104,7 +104,7 @@ def test_what_a_compose_file_lacks_stops_the_import(imported, missing, text):
         b"EMQX_MQTT__MAX_INFLIGHT: 9",
         b"N=1\rEMQX_MQTT__MAX_INFLIGHT=9\r",
         b'\xef\xbb\xbfEMQX_MQTT__MAX_INFLIGHT="9"\r\n',
-        b"N=9\n\n  # comment\nEMQX_MQTT__MAX_INFLIGHT = ${N}  \n",
+        b"INFLIGHT_WINDOW=9\n\n  # comment\nEMQX_MQTT__MAX_INFLIGHT = ${INFLIGHT_WINDOW}  \n",
         "EMQX_MQTT='{max_inflight = 9}'\r\n".encode("utf-16"),
     ],
 )
