@@ -210,15 +210,18 @@ def test_the_size_limit_counts_for_the_cluster(cluster, client, outage):
     policies = ["drop_oldest", "drop_newest", "block"]
     rules = [rule(name, outage.url, f"buffer: {{max_bytes: 64KB, on_full: {name}}}") for name in policies]
     nodes = cores(cluster, "a", "b", "c", rules=rule_file(*rules))
+    # A lease begins with all the rows that are queued, so the limit applies once a core sends.
+    for name in policies:
+        publish(client(nodes[0], "first"), [0], f"{name}/a")
+        holder(nodes, 1, f"http:{name}~1")
     for name in policies[:2]:
         for index, node in enumerate(nodes):
             with client(node, name) as publisher:
                 publish(publisher, range(40 * index, 40 * index + 40), f"{name}/a", pad=1000)
         sink = f"http:{name}~1"
-        wait_for(lambda sink=sink: total(nodes, "received", sink) == 120, 10, "all rows")
+        wait_for(lambda sink=sink: total(nodes, "received", sink) == 121, 10, "all rows")
         assert 0 < total(nodes, "queuing_bytes", sink) <= 64 * 1024
 
-    publish(client(nodes[0], "first"), [0], "block/a")
     leader = holder(nodes, 1, "http:block~1")
     publisher = client(next(node for node in nodes if node is not leader), "block")
     sent = 0
