@@ -1,7 +1,7 @@
 import Consensus
 import Synchronization
 
-/// What a newly elected leader proposes: a barrier, a new cluster's id, and its own entry in the member list. Thread-safe.
+/// What a newly elected leader proposes: a barrier, a new cluster's id and level, and its own entry in the member list. Thread-safe.
 final class LeaderRegistration: Sendable {
     private struct Terms {
         /// The last one in which this node led.
@@ -51,6 +51,10 @@ final class LeaderRegistration: Sendable {
             }
             if identity.epoch > store.state.epoch { try store.change(.raiseEpoch(identity.epoch)) }
             try putOwnEntry(identity)
+            // A new cluster has all its features before another node joins.
+            if members.others.isEmpty, let level = MembershipPlan.raisedFeatureLevel(store.state) {
+                try store.change(.raiseFeatureLevel(level))
+            }
         } catch {
             if case .conflict = error { terms.withLock { $0.refused = term } }
             context.logger.warning("Cannot add this node to the member list.", metadata: ["error": "\(error)"])
