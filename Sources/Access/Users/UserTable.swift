@@ -1,3 +1,6 @@
+import Buffers
+import ConfigSchema
+
 /// A CSV file of users, as spreadsheets save it: with commas, semicolons or tabs, a title above the header, and empty rows.
 struct UserTable {
     private typealias Column = UserFields.Column
@@ -22,10 +25,14 @@ struct UserTable {
         }
         let body = text.bytes[lines[index].bytes.endIndex...].dropFirst()
         var reader = CSVReader(body, separator: header.separator, line: lines[index].number + 1)
-        while let row = try reader.next() {
+        while let row = try Self.next(&reader) {
             // Concatenated files repeat the header, which must not become a user with the password "password".
             if !row.cells.allSatisfy(\.isBlank), Header.columns(row.cells) != header.columns { rows.append(row) }
         }
+    }
+
+    private static func next(_ reader: inout CSVReader) throws(AccessFailure) -> CSVReader.Row? {
+        do { return try reader.next() } catch { throw AccessFailure(error.reason) }
     }
 
     func fields(of row: CSVReader.Row) throws(AccessFailure) -> UserFields {
@@ -53,7 +60,7 @@ struct UserTable {
             throw AccessFailure(
                 "\"\(column.rawValue)\" begins or ends with a space; remove it, or put the value in quotes to keep it")
         }
-        if text.contains("E+"), text.wholeMatch(of: /[0-9][.,][0-9]+E\+[0-9]+/) != nil {
+        if CSVReader.isScientific(text) {
             throw AccessFailure(
                 "a spreadsheet has rounded \"\(column.rawValue)\" to scientific notation; format the column as text")
         }
@@ -71,7 +78,7 @@ struct UserTable {
 
         init?(_ line: TextFile.Line) {
             for separator in ",;\t|".utf8 {
-                let cells = Self.cells(line, separator)
+                let cells = CSVReader.cells(of: line, separator: separator)
                 let columns = Self.columns(cells)
                 guard columns.contains(where: \.isUser), columns.contains(where: \.isPassword) else { continue }
                 self.separator = separator
@@ -98,15 +105,9 @@ struct UserTable {
 
         /// Sorting a whole sheet moves users above the header. Skipping them as a title would lose them.
         func couldBeUser(_ line: TextFile.Line) -> Bool {
-            let cells = Self.cells(line, separator)
+            let cells = CSVReader.cells(of: line, separator: separator)
             let filled = zip(columns, cells).filter { !$1.isBlank }.map(\.0)
             return cells.count >= titleCount && filled.contains(where: \.isUser) && filled.contains(where: \.isPassword)
-        }
-
-        /// Empty for a line that is not CSV by itself, such as a title with a stray quote.
-        private static func cells(_ line: TextFile.Line, _ separator: UInt8) -> [CSVReader.Cell] {
-            var reader = CSVReader(line.bytes, separator: separator, line: line.number)
-            do throws(AccessFailure) { return try reader.next()?.cells ?? [] } catch { return [] }
         }
     }
 }

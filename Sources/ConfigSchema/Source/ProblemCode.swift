@@ -31,6 +31,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let skippedFile = ProblemCode("FILE001")
     /// No rule file where one is needed.
     package static let noRuleFiles = ProblemCode("FILE002")
+    /// A table's file or rows cannot be read.
+    package static let badTable = ProblemCode("FILE003")
 
     /// A required key is missing.
     package static let missingKey = ProblemCode("KEY001")
@@ -103,6 +105,7 @@ extension ProblemCode {
         (.foldedComment, "A `--` comment stands in SQL whose lines YAML joins; write a literal block instead."),
         (.skippedFile, "A file or subfolder of a rule folder is not read."),
         (.noRuleFiles, "There is no rule file to test."),
+        (.badTable, "A lookup table's file or one of its rows cannot be read."),
         (.missingKey, "A required key is missing."),
         (.unknownKey, "A key that means nothing here."),
         (.badValue, "A value that is not what the key takes."),

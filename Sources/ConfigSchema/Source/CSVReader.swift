@@ -1,18 +1,18 @@
 /// Reads the rows of a CSV text whose lines end in LF. [RFC 4180]
 ///
 /// Spaces around a quoted cell are ignored, and a quote inside an unquoted cell is an ordinary character.
-struct CSVReader {
-    struct Cell {
-        let text: String
-        let isQuoted: Bool
+package struct CSVReader {
+    package struct Cell {
+        package let text: String
+        package let isQuoted: Bool
 
-        var isBlank: Bool { text.allSatisfy(\.isWhitespace) }
+        package var isBlank: Bool { text.allSatisfy(\.isWhitespace) }
     }
 
-    struct Row {
+    package struct Row {
         /// The line on which the row begins.
-        let line: Int
-        let cells: [Cell]
+        package let line: Int
+        package let cells: [Cell]
     }
 
     private var rest: ArraySlice<UInt8>
@@ -24,14 +24,14 @@ struct CSVReader {
     private static let lineFeed = UInt8(ascii: "\n")
 
     /// - Parameter line: the number of the text's first line.
-    init(_ text: ArraySlice<UInt8>, separator: UInt8, line: Int) {
+    package init(_ text: ArraySlice<UInt8>, separator: UInt8, line: Int) {
         rest = text
         self.separator = separator
         self.line = line
     }
 
     /// - Returns: nil at the end of the text.
-    mutating func next() throws(AccessFailure) -> Row? {
+    package mutating func next() throws(TextFailure) -> Row? {
         guard !rest.isEmpty else { return nil }
         let first = line
         var cells: [Cell] = []
@@ -40,8 +40,19 @@ struct CSVReader {
         return Row(line: first, cells: cells)
     }
 
+    /// Whether a text looks like a long number that a spreadsheet has rounded, such as `8.61E+14`.
+    package static func isScientific(_ text: String) -> Bool {
+        text.utf8.contains(UInt8(ascii: "+")) && text.wholeMatch(of: /[0-9][.,][0-9]+E\+[0-9]+/) != nil
+    }
+
+    /// The cells of one line; empty if it is not CSV by itself, such as a title with a stray quote.
+    package static func cells(of line: TextFile.Line, separator: UInt8) -> [Cell] {
+        var reader = CSVReader(line.bytes, separator: separator, line: line.number)
+        do throws(TextFailure) { return try reader.next()?.cells ?? [] } catch { return [] }
+    }
+
     /// Stops before the separator or line feed that ends the cell.
-    private mutating func cell() throws(AccessFailure) -> Cell {
+    private mutating func cell() throws(TextFailure) -> Cell {
         let unpadded = rest.drop { $0 == Self.space }
         if unpadded.first == Self.quote {
             rest = unpadded.dropFirst()
@@ -52,7 +63,7 @@ struct CSVReader {
         return Cell(text: String(decoding: text, as: UTF8.self), isQuoted: false)
     }
 
-    private mutating func quotedCell() throws(AccessFailure) -> Cell {
+    private mutating func quotedCell() throws(TextFailure) -> Cell {
         var text: [UInt8] = []
         while let byte = rest.popFirst() {
             if byte != Self.quote {
@@ -66,6 +77,7 @@ struct CSVReader {
                 return Cell(text: String(decoding: text, as: UTF8.self), isQuoted: true)
             }
         }
-        throw AccessFailure("line \(line): a quote is not closed at the end of its cell; write \"\" for a quote inside")
+        throw TextFailure(
+            line: line, "line \(line): a quote is not closed at the end of its cell; write \"\" for a quote inside")
     }
 }

@@ -1,31 +1,47 @@
-/// A text file as editors and spreadsheets save it: UTF-8, or UTF-16 with a byte order mark, with any line ends.
-struct TextFile {
-    struct Line {
-        /// From 1.
-        let number: Int
-        let bytes: ArraySlice<UInt8>
+/// Why a ``TextFile`` or its CSV cannot be read.
+package struct TextFailure: Error {
+    package let line: Int
+    package let reason: String
+    /// Whether another encoding may be the cause.
+    package let isEncoding: Bool
 
-        var text: String { String(decoding: bytes, as: UTF8.self) }
+    package init(line: Int, _ reason: String, isEncoding: Bool = false) {
+        self.line = line
+        self.reason = reason
+        self.isEncoding = isEncoding
+    }
+}
+
+/// A text file as editors and spreadsheets save it: UTF-8, or UTF-16 with a byte order mark, with any line ends.
+package struct TextFile {
+    package struct Line {
+        /// From 1.
+        package let number: Int
+        package let bytes: ArraySlice<UInt8>
+
+        package var text: String { String(decoding: bytes, as: UTF8.self) }
     }
 
     /// UTF-8 without a byte order mark; lines end in LF.
-    let bytes: [UInt8]
+    package let bytes: [UInt8]
 
-    /// - Throws: for other encodings. Guessing one would give users other names or passwords.
-    init(_ file: [UInt8]) throws(AccessFailure) {
+    /// - Throws: for other encodings. Guessing one would give other names, passwords or values.
+    package init(_ file: [UInt8]) throws(TextFailure) {
         let advice = "save it as \"CSV UTF-8\""
         guard !file.starts(with: [0x50, 0x4B, 0x03, 0x04]), !file.starts(with: [0xD0, 0xCF, 0x11, 0xE0]) else {
-            throw AccessFailure("it is a spreadsheet workbook or an archive; \(advice)")
+            throw TextFailure(line: 1, "it is a spreadsheet workbook or an archive; \(advice)")
         }
         let text = Self.fromUTF16(file) ?? file
         bytes = Self.withLineFeeds(text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0))
         guard Self.isText(bytes[...]) else {
             let number = lines.first { !Self.isText($0.bytes) }?.number ?? 1
-            throw AccessFailure("line \(number) is not UTF-8 text, or contains a NUL character; \(advice)")
+            throw TextFailure(
+                line: number, "line \(number) is not UTF-8 text, or contains a NUL character; \(advice)",
+                isEncoding: true)
         }
     }
 
-    var lines: [Line] {
+    package var lines: [Line] {
         bytes.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated().map {
             Line(number: $0.offset + 1, bytes: $0.element)
         }
@@ -43,7 +59,7 @@ struct TextFile {
             let unit = UInt16(file[index]) << 8 | UInt16(file[index + 1])
             return isLittleEndian ? unit.byteSwapped : unit
         }
-        return String(validating: units, as: UTF16.self)?.bytes
+        return String(validating: units, as: UTF16.self).map { Array($0.utf8) }
     }
 
     private static func withLineFeeds(_ text: ArraySlice<UInt8>) -> [UInt8] {
