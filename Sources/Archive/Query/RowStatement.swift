@@ -68,6 +68,9 @@ final class RowStatement {
             throw ArchiveError(
                 diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
         }
+        guard !compiled.hasWindow, !compiled.hasLag else {
+            throw ArchiveError("a query has no windows or lag; use sluice rules try --from")
+        }
         // The engine knows the columns of a message, not those of the archive.
         warnings = diagnostics.filter { finding in
             let text = String(

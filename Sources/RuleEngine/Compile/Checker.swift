@@ -20,23 +20,32 @@ struct Checker {
     var dashes: Set<Int> = []
     /// What a condition over rows can name.
     private var rowMembers: Set<String>?
+    private var isStatement = false
+    private let tables: LookupTables
+
+    private init(_ tables: LookupTables) { self.tables = tables }
 
     /// - Returns: what FROM stands for, each entry once, and the findings in the order of the text.
-    static func check(_ statement: Statement) -> (topics: [RuleTopic], diagnostics: [Diagnostic]) {
-        var checker = Checker()
+    static func check(_ statement: Statement, tables: LookupTables) -> (topics: [RuleTopic], diagnostics: [Diagnostic])
+    {
+        var checker = Checker(tables)
+        checker.isStatement = true
         let topics = checker.checkTopics(statement)
         switch statement.body {
         case .select(let fields): checker.check(fields)
         case .foreach(let fields, let each, let inCase): checker.checkForeach(fields, each, inCase, statement.condition)
         }
         if case .select = statement.body, let condition = statement.condition { checker.checkWhere(condition) }
+        let keys = (statement.grouping?.keys ?? []) + statement.partitions.values.joined()
+        for key in keys { checker.check(key) }
+        if let having = statement.grouping?.having { checker.checkCondition(having) }
         return (topics, checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound })
     }
 
     /// - Parameter outputs: the members of the rule's rows; nil when they are not known.
     /// - Returns: what there is to say about a condition over a rule's rows.
-    static func check(_ condition: Expression, over outputs: Set<String>?) -> [Diagnostic] {
-        var checker = Checker()
+    static func check(_ condition: Expression, over outputs: Set<String>?, tables: LookupTables) -> [Diagnostic] {
+        var checker = Checker(tables)
         checker.rowMembers = outputs
         checker.checkCondition(condition)
         return checker.diagnostics.all.sorted { $0.span.lowerBound < $1.span.lowerBound }
@@ -56,7 +65,7 @@ struct Checker {
             let (resolved, diagnostic) = RuleTopic.resolve(topic)
             if let diagnostic { diagnostics.append(diagnostic) }
             for one in resolved where seen.insert(one).inserted { topics.append(one) }
-            if ["#", "+/#"].contains(topic.text), statement.condition == nil {
+            if ["#", "+/#"].contains(topic.text), statement.condition == nil, statement.grouping == nil {
                 diagnostics.append(
                     Diagnostic(
                         .everyMessage, topic.span, "this rule takes every message of the broker",
@@ -170,7 +179,11 @@ struct Checker {
         case .call(let name, let arguments, let span):
             let isWhole = arguments.allSatisfy { if case .invalid = $0.kind { false } else { true } }
             checkCall(name, isWhole ? arguments.count : nil, span, expression.span)
-            for argument in arguments { check(argument) }
+            if Self.functionName(name) == LookupTable.functionName, let problem = tables.problem(calling: arguments) {
+                diagnostics.append(problem)
+            }
+            // A window's unit is not a column.
+            for argument in arguments where expression.stateFunction?.isWindow != true { check(argument) }
         case .negate(let operand), .plus(let operand): check(operand)
         case .arithmetic(let operation, let left, let right):
             if operation == .subtract { checkDash(left, right) }
@@ -298,6 +311,11 @@ struct Checker {
                     .unknownFunction, nameSpan, "there is no function `\(fullName)`", hint: Self.hint(forFunction: name)
                 ))
             return
+        }
+        if entry.group == .window, !isStatement || name != fullName {
+            let problem = "\(fullName)() cannot stand here"
+            return diagnostics.append(
+                Diagnostic(.misplacedState, nameSpan, problem, hint: "select \(name)(…) with an alias, and use that"))
         }
         guard let count, !entry.takes(count) else { return }
         let parameters = entry.parameters.map { $0.isRest ? "\($0.name)…" : $0.isOptional ? "[\($0.name)]" : $0.name }

@@ -22,10 +22,20 @@ package final class CompiledRule: @unchecked Sendable {
     private let usesEvent: Bool
     /// The compiled form for people.
     package let plan: RulePlan
+    package let options: CompileOptions
+    /// See ``ExpressionHasher/fingerprint(of:_:)``.
+    private(set) var fingerprint: UInt64 = 0
+    /// Set for a statement with a window or `lag`. It then selects the values that a ``StateOperator`` takes, not rows.
+    let split: (shape: StateShape, output: CompiledRule)?
+    /// False if an evaluation gives the values of a ``StateInput`` instead.
+    package var selectsRows: Bool { split == nil && !options.marksRows }
 
     private init(
-        _ sql: String, _ id: String, _ topics: [RuleTopic], _ program: @escaping RuleProgram, _ compiler: Compiler
+        _ sql: String, _ id: String, _ topics: [RuleTopic], _ program: @escaping RuleProgram, _ compiler: Compiler,
+        _ options: CompileOptions, split: (shape: StateShape, output: CompiledRule)? = nil
     ) throws(EvaluationError) {
+        self.options = options
+        self.split = split
         self.id = id
         self.sql = sql
         self.topics = topics
@@ -46,25 +56,52 @@ package final class CompiledRule: @unchecked Sendable {
     ///   - coverage: counts the branches that evaluations take; a new one for each compilation.
     /// - Returns: the rule, unless a finding is an error; and all findings, in the order of the text.
     package static func compile(
-        sql: String, id: String, coverage: RuleCoverage? = nil
+        sql: String, id: String, options: CompileOptions = CompileOptions(), coverage: RuleCoverage? = nil
     ) -> (rule: CompiledRule?, diagnostics: [Diagnostic]) {
         let parsed = Parser.parse(sql)
         guard let statement = parsed.statement else { return (nil, parsed.diagnostics) }
-        let (topics, checked) = Checker.check(statement)
+        let (topics, checked) = Checker.check(statement, tables: options.tables)
         guard parsed.isValid else { return (nil, together(parsed.diagnostics, checked, statement, Array(sql.utf8))) }
         var diagnostics = (parsed.diagnostics + checked).sorted { $0.span.lowerBound < $1.span.lowerBound }
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
+        // The expression of the time follows the statement, so that all spans are of one text.
+        let text = options.time.map { sql + "\n" + $0 } ?? sql
+        let time = options.time.flatMap { Parser.parseCondition($0, at: sql.utf8.count + 1).condition }
+        var split: StatementSplit?
+        do throws(StatementSplit.Refusal) { split = try StatementSplit(statement, time: time) } catch {
+            return (nil, (diagnostics + error.problems).sorted { $0.span.lowerBound < $1.span.lowerBound })
+        }
         do {
-            var compiler = try Compiler(sql: sql, ruleID: id)
+            var compiler = try Compiler(sql: text, ruleID: id)
+            compiler.tables = options.tables
             compiler.coverage = coverage
-            let program = try compiler.compile(statement)
-            diagnostics += compiler.diagnostics
-            let rule = try CompiledRule(sql, id, topics, program, compiler)
+            let rule: CompiledRule
+            if let split {
+                var second = try Compiler(sql: text, ruleID: id)
+                second.tables = options.tables
+                let output = try CompiledRule(sql, id, [], try second.compile(split.output), second, options)
+                let program = try compiler.compile(split.input)
+                rule = try CompiledRule(sql, id, topics, program, compiler, options, split: (split.shape, output))
+                diagnostics += second.diagnostics
+            } else {
+                let program = try compiler.compile(statement, marksRows: options.marksRows)
+                rule = try CompiledRule(sql, id, topics, program, compiler, options)
+            }
+            rule.fingerprint = ExpressionHasher.fingerprint(of: statement, split)
+            diagnostics += compiler.diagnostics.filter { $0.span.upperBound <= sql.utf8.count }
             return (rule, diagnostics.sorted { $0.span.lowerBound < $1.span.lowerBound })
         } catch {
             let problem = Diagnostic(.badText, statement.span, "the statement's literals take too much memory")
             return (nil, diagnostics + [problem])
         }
+    }
+
+    package var hasWindow: Bool { if case .window? = split?.shape { true } else { false } }
+    package var hasLag: Bool { if case .lag? = split?.shape { true } else { false } }
+
+    /// The same statement, with its branches counted.
+    package func watched(by coverage: RuleCoverage) -> CompiledRule {
+        Self.compile(sql: sql, id: id, options: options, coverage: coverage).rule ?? self
     }
 
     /// What is said of a name or an index alone, whatever the rest of the statement is.

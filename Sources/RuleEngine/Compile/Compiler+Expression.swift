@@ -155,6 +155,10 @@ extension Compiler {
                 throw .unknownFunction(name, arity: count)
             })
         }
+        if name == LookupTable.functionName, let table = tables.table(namedBy: arguments[0]) {
+            // Not folded: the call keeps the table alive, which its rows point into.
+            return CompiledExpression(evaluate: call(table.function, compiled))
+        }
         if !entry.isPure {
             usesEvent = true
             impureFunctions.insert(name)

@@ -130,12 +130,12 @@ extension Compiler {
         case .reference(let reference), .rangeOf(let reference, _, _):
             return Target(name: reference.name, steps: reference.steps)
         case .literal(.string(let bytes)): return Target(name: String(decoding: bytes, as: UTF8.self), steps: [])
-        default: return Target(name: generatedName(index, aliases), steps: [])
+        default: return Target(name: Self.generatedName(index, aliases), steps: [])
         }
     }
 
     /// Differs from EMQX: the same for every event, not from the clock.
-    private func generatedName(_ index: Int, _ aliases: Set<String>) -> String {
+    static func generatedName(_ index: Int, _ aliases: Set<String>) -> String {
         var name = "_v_\(index + 1)"
         while aliases.contains(name) { name += "_" }
         return name

@@ -34,6 +34,7 @@ struct Compiler {
     var trialContext: EvaluationContext?
     /// Whether WHERE or INCASE is being compiled.
     var isInClause = false
+    var tables = LookupTables()
 
     init(sql: String, ruleID: String) throws(EvaluationError) {
         self.sql = sql
@@ -42,12 +43,16 @@ struct Compiler {
         metadata = try pool.arena.object([Member(key: try pool.bytes("rule_id"), value: id)])
     }
 
-    mutating func compile(_ statement: Statement) throws(EvaluationError) -> RuleProgram {
+    /// - Parameter marksRows: see ``CompileOptions/marksRows``.
+    mutating func compile(_ statement: Statement, marksRows: Bool = false) throws(EvaluationError) -> RuleProgram {
         switch statement.body {
+        case .select(let fields) where marksRows:
+            return try compile(InputStatement(fields: fields, condition: statement.condition, row: .marked))
         case .select(let fields):
             return watched(try compileSelect(fields, where: statement.condition).program)
         case .foreach(let fields, let each, let inCase):
-            return watched(try compileForeach(fields, each, inCase, where: statement.condition).program)
+            let program = try compileForeach(fields, each, inCase, where: statement.condition)
+            return watched(marksRows ? program.markingProgram : program.program)
         }
     }
 

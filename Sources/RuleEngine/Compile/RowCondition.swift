@@ -6,6 +6,8 @@ import Buffers
 // Immutable after `compile`; the unchecked part is the literal pool's memory.
 package final class RowCondition: @unchecked Sendable {
     package let text: String
+    /// Whether it calls a message accessor, such as `topic()`.
+    package let readsMessage: Bool
     private let test: Test
     private let pool: LiteralPool
     private let slotCount: Int
@@ -16,6 +18,7 @@ package final class RowCondition: @unchecked Sendable {
     private init(_ text: String, _ test: @escaping Test, _ compiler: Compiler, _ names: [String]) {
         self.text = text
         self.test = test
+        readsMessage = compiler.impureFunctions.contains { FunctionTable.entry(named: $0)?.group == .message }
         pool = compiler.pool
         slotCount = compiler.slotCount
         usesEvent = compiler.usesEvent
@@ -27,17 +30,18 @@ package final class RowCondition: @unchecked Sendable {
     ///   - outputs: the members of the rule's rows; nil when they are not known.
     /// - Returns: the condition, unless a finding is an error; and all findings, in the order of the text.
     package static func compile(
-        _ text: String, ruleID: String, outputs: Set<String>?
+        _ text: String, ruleID: String, outputs: Set<String>?, tables: LookupTables = LookupTables()
     ) -> (condition: RowCondition?, diagnostics: [Diagnostic]) {
         let (expression, found) = Parser.parseCondition(text)
         guard let expression else { return (nil, found) }
-        let diagnostics = found + Checker.check(expression, over: outputs)
+        let diagnostics = found + Checker.check(expression, over: outputs, tables: tables)
         guard !diagnostics.contains(where: { $0.severity == .error }) else { return (nil, diagnostics) }
         do {
             // Compiled over columns first, to learn the names; then each of them is a slot that the row fills.
             var names = try Compiler(sql: text, ruleID: ruleID)
             _ = try names.compileTest(expression, Scope(), inCase: false)
             var compiler = try Compiler(sql: text, ruleID: ruleID)
+            compiler.tables = tables
             var scope = Scope(hidesPayload: true)
             let columns = names.columns.sorted()
             for name in columns { scope.overlay[name] = compiler.newSlot() }

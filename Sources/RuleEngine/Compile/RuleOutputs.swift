@@ -16,6 +16,11 @@ extension CompiledRule {
         }
     }
 
+    /// The event's columns and the statement's aliases.
+    package static func inputNames(ofSQL sql: String) -> Set<String> {
+        (Parser.parse(sql).statement.flatMap(columns) ?? []).union(outputs(ofSQL: sql) ?? [])
+    }
+
     /// Of outputs that are put together from paths alone, as `payload` is by `SELECT payload.temp`: the names of their members.
     package static func outputMembers(ofSQL sql: String) -> [String: Set<String>] {
         let parsed = Parser.parse(sql)
@@ -63,7 +68,7 @@ extension CompiledRule {
     }
 
     /// What `*` copies, over all events that FROM names.
-    private static func columns(_ statement: Statement) -> Set<String>? {
+    static func columns(_ statement: Statement) -> Set<String>? {
         let topics = statement.topics.flatMap { RuleTopic.resolve($0).topics }
         guard !topics.isEmpty else { return nil }
         var names: Set<String> = ["metadata"]

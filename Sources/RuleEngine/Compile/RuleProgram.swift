@@ -86,18 +86,8 @@ struct ForeachProgram {
     let row: RowBuilder
 
     var program: RuleProgram {
-        var each = sequence(each)
-        if !changed.isEmpty, let steps = each {
-            // Nothing of one element gets into the row of the next.
-            let changed = changed
-            each = Step { frame throws(EvaluationError) in
-                for slot in changed { frame.slots[slot] = .undefined }
-                try steps.run(frame)
-            }
-        }
-        // Bad JSON raises before WHERE is looked at.
-        let scan = Step { frame throws(EvaluationError) in try frame.payload.scan(frame) }
-        let fields = sequence(elements == nil ? fields : fields.dropLast() + [scan])
+        let each = elementSteps
+        let fields = eventSteps
         let values = values
         let (condition, row) = (condition, row)
         // No optionals: looking into one counts an owner, for each element.
@@ -125,6 +115,44 @@ struct ForeachProgram {
 }
 
 extension ForeachProgram {
+    /// See ``CompileOptions/marksRows``.
+    var markingProgram: RuleProgram {
+        { [self, each = elementSteps, fields = eventSteps, values] frame, rows throws(EvaluationError) in
+            try fields?.run(frame)
+            let isSelected = try condition?.holds(frame) ?? true
+            let before = rows.count
+            for value in try values(frame).elements {
+                try frame.takeSteps(1)
+                guard rows.count - before < 2 * EvaluationLimits.rows else { throw .rowLimit }
+                frame.slots[element] = value
+                let holds = if isSelected, let inCase { try inCase.holds(frame) } else { isSelected }
+                do throws(EvaluationError) { try each?.run(frame) } catch {
+                    // INCASE may be there to keep this element from the fields.
+                    guard holds || error.isBound else { continue }
+                    throw error
+                }
+                rows.append(try row.build(frame))
+                rows.append(.boolean(holds))
+            }
+            return rows.count - before
+        }
+    }
+
+    private var eventSteps: Step? {
+        // Bad JSON raises before WHERE is evaluated.
+        let scan = Step { frame throws(EvaluationError) in try frame.payload.scan(frame) }
+        return sequence(elements == nil ? fields : fields.dropLast() + [scan])
+    }
+
+    private var elementSteps: Step? {
+        guard !changed.isEmpty, let steps = sequence(each) else { return sequence(each) }
+        // Nothing of one element gets into the row of the next.
+        return Step { [changed] frame throws(EvaluationError) in
+            for slot in changed { frame.slots[slot] = .undefined }
+            try steps.run(frame)
+        }
+    }
+
     /// Gives the array.
     private var values: Evaluator {
         if decodesPayload { return { frame throws(EvaluationError) in try frame.payload.root(frame) } }
@@ -140,7 +168,7 @@ extension ForeachProgram {
 
 /// Steps one after the other, as one: going through an array of closures costs a retain for each. Halved again and
 /// again, so that many fields do not nest deep.
-private func sequence(_ steps: [Step]) -> Step? {
+func sequence(_ steps: [Step]) -> Step? {
     guard steps.count > 1 else { return steps.first }
     let middle = steps.count / 2
     guard let first = sequence(Array(steps[..<middle])), let second = sequence(Array(steps[middle...])) else {

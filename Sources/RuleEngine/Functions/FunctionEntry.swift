@@ -2,7 +2,8 @@
 /// reference page and the example tests read this entry.
 package struct FunctionEntry: Sendable {
     package enum Group: String, Sendable, CaseIterable {
-        case message, null, math, bits, conversion, string, array, map, codec, hash, compression, date, state, jq
+        case message, null, math, bits, conversion, string, array, map, codec, hash, compression, date, state, window,
+            jq
     }
 
     /// What a parameter takes; for the checker and the reference page. The body still looks at what it gets.
@@ -83,6 +84,7 @@ package enum FunctionTable {
         array,
         map,
         state,
+        window,
         codec,
         hash,
         string,

@@ -19,6 +19,11 @@ package enum FunctionReference {
         for group in FunctionEntry.Group.allCases {
             let entries = FunctionTable.all.filter { $0.group == group }
             page += "\n## \(group.title)\n"
+            if group == .window {
+                page +=
+                    "\nThe examples list each row's value for three messages, 10 s apart from 2026-01-01T00:00:00Z, whose\n"
+                page += "`payload.temp` is 20, 25 and 21. See [stateful rules](rule-state.md).\n"
+            }
             for entry in entries { page += "\n" + section(entry) }
         }
         return page
@@ -64,6 +69,7 @@ extension FunctionEntry.Group {
     package var title: String {
         switch self {
         case .message: "Message"
+        case .window: "Windows and earlier messages"
         case .null: "Null and types"
         case .math: "Mathematics"
         case .bits: "Bits and bytes"

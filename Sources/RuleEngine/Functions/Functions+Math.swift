@@ -42,8 +42,21 @@ extension FunctionTable {
     private static let roundingMath: [FunctionEntry] = [
         rounding("ceil", "The least integer that is not below `x`.", ("ceil(-1.2)", "-1"), .up),
         rounding("floor", "The greatest integer that is not above `x`.", ("floor(1.8)", "1"), .down),
-        rounding(
-            "round", "The nearest integer, halves away from zero.", ("round(-2.5)", "-3"), .toNearestOrAwayFromZero),
+        FunctionEntry(
+            "round", .math, [.init("x", .number), .init("digits", .integer, optional: true)], returns: .number,
+            doc: "The nearest integer, or with `digits` from -18 to 18 the nearest number with so many decimal places. "
+                + "Halves go away from zero.",
+            examples: [
+                .init("round(-2.5)", "-3"), .init("round(2.675, 2)", "2.68"), .init("round(1250, -2)", "1300"),
+                .init("round('1')", nil),
+            ],
+            body: { arguments, context throws(EvaluationError) in
+                guard arguments.count > 1 else {
+                    return try integer("round", arguments[0], .toNearestOrAwayFromZero, context.arena)
+                }
+                return try DecimalRounding.round(
+                    arguments[0], digits: try arguments.integer(1, of: "round"), in: context.arena)
+            }),
     ]
 
     private static let floatMath: [FunctionEntry] = [
@@ -111,13 +124,17 @@ extension FunctionTable {
         FunctionEntry(
             name, .math, [.init("x", .number)], returns: .integer, doc: doc,
             examples: [.init(example.0, example.1), .init("\(name)('1')", nil)],
-            body: { arguments, context throws(EvaluationError) in
-                let value = arguments[0]
-                if value.isInteger { return value }
-                let whole = try Operators.double(name, value).rounded(rule)
-                if let small = Int(exactly: whole) { return .integer(small) }
-                // Floats are finite, see ``Value/Kind/float``.
-                return try context.arena.integer(BigInteger(truncating: whole))
-            })
+            body: { arguments, context throws(EvaluationError) in try integer(name, arguments[0], rule, context.arena) }
+        )
+    }
+
+    private static func integer(
+        _ name: String, _ value: Value, _ rule: FloatingPointRoundingRule, _ arena: Arena
+    ) throws(EvaluationError) -> Value {
+        if value.isInteger { return value }
+        let whole = try Operators.double(name, value).rounded(rule)
+        if let small = Int(exactly: whole) { return .integer(small) }
+        // Floats are finite, see ``Value/Kind/float``.
+        return try arena.integer(BigInteger(truncating: whole))
     }
 }

@@ -2,7 +2,7 @@ internal import Buffers
 
 // What outlives an evaluation, or comes from outside of it. [EMQX rule-sql: state]
 extension FunctionTable {
-    static let state: [FunctionEntry] = chance + store + dictionary + [environment]
+    static let state: [FunctionEntry] = chance + store + dictionary + [environment, lookup]
 
     private static let chance: [FunctionEntry] = [
         FunctionEntry(
@@ -84,6 +84,15 @@ extension FunctionTable {
                 return try stored(try context.withProcessDictionary { $0.remove(key) }, context)
             }),
     ]
+
+    /// The compiler replaces it with ``LookupTable/function``; it remains for a table that is gone.
+    private static let lookup = FunctionEntry(
+        LookupTable.functionName, .state,
+        [.init("table", .string), .init("key", .any), .init("column", .string, optional: true)], returns: .any,
+        doc: "The row of a table of `tables` whose key has that text, or one column of it; undefined if there is none. "
+            + "The examples have a table `sites` with the row `{id: north, city: Oslo}`.",
+        examples: [.init("lookup('sites', 'north', 'city')", "'Oslo'"), .init("lookup('sites', 'west')", "null()")],
+        body: { _, _ in .undefined })
 
     private static let environment = FunctionEntry(
         "getenv", .state, [.init("name", .string)], returns: .string, pure: false,

@@ -70,7 +70,7 @@ extension Diagnostic.Code {
         case .foreignClause:
             Reference(
                 "Clause of another SQL",
-                "A rule looks at one message at a time: it neither sorts, groups, limits nor joins.",
+                "A rule does not sort, limit or join.",
                 "Leave the clause out and do it where the rows end up.", example: "group-by-limit")
         case .clauseOrder:
             Reference(
@@ -111,6 +111,29 @@ extension Diagnostic.Code {
                 "Condition that is a value", "A number or a text is neither true nor false.",
                 "Compare it with something.",
                 example: "literal-condition")
+        case .missingWindow:
+            Reference(
+                "Aggregate without a window", "Messages never end, so an aggregate needs a window of time.",
+                "Add GROUP BY with the keys and a window.", example: "aggregate-without-window")
+        case .badWindow:
+            Reference(
+                "Invalid window", "GROUP BY takes keys and one window, whose unit and lengths are constants.",
+                "Write tumblingwindow(mi, 1) or hoppingwindow(mi, 5, 1).", example: "window-unit")
+        case .notGrouped:
+            Reference(
+                "Neither a key nor an aggregate",
+                "A window gives one row for many messages, so fields and HAVING cannot read a single message.",
+                "Add the value to GROUP BY, or aggregate it.", example: "field-not-grouped")
+        case .misplacedState:
+            Reference(
+                "Aggregate or lag in the wrong place",
+                "They do not nest, and a statement has either a window or lag with one partition.",
+                "Follow the hint, or republish the rows to a second rule.", example: "aggregate-in-where")
+        case .unknownTable:
+            Reference(
+                "Unknown table or column",
+                "lookup names a table that `tables` does not define, or a column that it lacks.",
+                "Define the table in a rule file, and write its name in single quotes.", example: "table-unknown")
         case .unknownColumn:
             Reference(
                 "Unknown column",

@@ -9,6 +9,7 @@ extension Parser {
         }
         var topics: [Topic] = []
         if takeKeyword(.from) {
+            isAfterFrom = true
             topics = parseTopics()
         } else {
             reportMissingFrom()
@@ -25,7 +26,7 @@ extension Parser {
         parseRest(&topics, &condition)
         return Statement(
             body: body, topics: topics, condition: condition, span: start..<current.span.upperBound,
-            hasAllNames: hasAllNames)
+            hasAllNames: hasAllNames, grouping: grouping, partitions: partitions)
     }
 
     private mutating func parseBody() -> Statement.Body {
@@ -221,6 +222,11 @@ extension Parser {
     mutating func parseCondition(_ keyword: Keyword) -> Expression? {
         guard takeKeyword(keyword) else { return nil }
         if keyword == .where { hasWhere = true }
+        return parseClauseCondition(keyword)
+    }
+
+    /// A condition up to the next clause.
+    mutating func parseClauseCondition(_ keyword: Keyword) -> Expression? {
         let condition = attemptCondition()
         while !isAtClause {
             let before = index
@@ -290,6 +296,10 @@ extension Parser {
         while !isAtEnd {
             let before = index
             switch current.kind {
+            case _ where isAtGrouping: parseGrouping()
+            case .keyword(.where) where !hasWhere && grouping != nil:
+                report(.clauseOrder, "WHERE stands after GROUP BY", hint: Self.groupingOrder)
+                condition = parseCondition(.where)
             case .keyword(.where) where !hasWhere: condition = parseCondition(.where)
             case .keyword(.where):
                 report(.clauseOrder, "WHERE stands here a second time", hint: "conditions are joined with AND")

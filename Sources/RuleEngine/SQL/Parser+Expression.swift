@@ -186,8 +186,7 @@ extension Parser {
         case (.symbol(.comma)?, .symbol(.closeParenthesis)), (.symbol(.comma)?, .symbol(.comma)):
             "leave the comma before it out"
         case (.symbol(.openParenthesis)?, .symbol(.comma)): "leave this comma out"
-        case (.symbol(.openParenthesis)?, .symbol(.times)):
-            "a rule looks at one message at a time; there is no COUNT(*)"
+        case (.symbol(.openParenthesis)?, .symbol(.times)): "only count(*) takes `*`"
         case (_, .symbol(.dot)) where isDigit(following): "a number with a point has digits on both sides: 0.5"
         case (.symbol?, .end), (.keyword?, .end): "the statement ends in the middle of an expression"
         default: hintForWord
@@ -301,8 +300,11 @@ extension Parser {
         case .symbol(.openParenthesis):
             let keys = reference.steps.map { if case .key(let key) = $0 { key } else { "[]" } }
             let name = ([reference.name] + keys).joined(separator: ".")
+            let stateful = StateFunction(rawValue: name.lowercased())
+            if stateful == .count, following.kind == .symbol(.times) { tokens.remove(at: index + 1) }
             let arguments = try parseArguments()
-            return make(.call(name, arguments, nameSpan: reference.span), from: start, .plain)
+            if let stateful { try parsePartition(of: stateful, at: start) }
+            return make(.call(stateful?.rawValue ?? name, arguments, nameSpan: reference.span), from: start, .plain)
         case .range(let first, let last):
             advance()
             return make(.rangeOf(reference, first, last), from: start, .plain)

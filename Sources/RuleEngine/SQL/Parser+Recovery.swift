@@ -183,16 +183,19 @@ extension Parser {
 
 /// Words that mean something in other SQL dialects.
 enum ForeignWords {
-    private static let oneMessage = "a rule looks at one message at a time; count and sort where the rows end up"
+    private static let oneMessage = "sort and limit the rows where they end up"
+    private static let join = "lookup('table', key) reads a row of a table, and lag(value) an earlier message"
 
     static let clauses: [String: (what: String, hint: String)] = [
-        "ORDER": ("ORDER BY", oneMessage), "GROUP": ("GROUP BY", oneMessage), "HAVING": ("HAVING", oneMessage),
-        "LIMIT": ("LIMIT", oneMessage), "OFFSET": ("OFFSET", oneMessage), "WINDOW": ("WINDOW", oneMessage),
+        "ORDER": ("ORDER BY", oneMessage), "LIMIT": ("LIMIT", oneMessage), "OFFSET": ("OFFSET", oneMessage),
+        "GROUP": ("GROUP at this place", Parser.groupingOrder),
+        "HAVING": ("HAVING at this place", Parser.groupingOrder),
+        "WINDOW": ("WINDOW", "write GROUP BY clientid, tumblingwindow(mi, 1)"),
         "UNION": ("UNION", "write one rule for each statement"),
-        "JOIN": ("JOIN", "a rule sees one message; keep a value for others with kv_store_put(key, value)"),
-        "INNER": ("JOIN", "a rule sees one message; keep a value for others with kv_store_put(key, value)"),
-        "LEFT": ("JOIN", "a rule sees one message; keep a value for others with kv_store_put(key, value)"),
-        "OUTER": ("JOIN", "a rule sees one message; keep a value for others with kv_store_put(key, value)"),
+        "JOIN": ("JOIN", join),
+        "INNER": ("JOIN", join),
+        "LEFT": ("JOIN", join),
+        "OUTER": ("JOIN", join),
         "INTO": ("INTO", "the rule's actions say where its rows go"),
         "VALUES": ("VALUES", "the rule's actions say where its rows go"),
     ]
@@ -201,7 +204,8 @@ enum ForeignWords {
         "LIKE": "use regex_match(text, pattern), or `=~` for topics",
         "ILIKE": "use regex_match(lower(text), pattern)", "RLIKE": "use regex_match(text, pattern)",
         "REGEXP": "use regex_match(text, pattern)", "BETWEEN": "write x >= a AND x <= b",
-        "IS": "use is_null(x) or is_not_null(x)", "ISNULL": "use is_null(x)", "XOR": "use (a OR b) AND NOT (a AND b)",
+        "IS": "use is_null_var(x) or is_not_null_var(x); is_null(x) is false for JSON's null",
+        "ISNULL": "use is_null_var(x)", "XOR": "use (a OR b) AND NOT (a AND b)",
         "DIV": "`div` is written in lower case", "MOD": "`mod` is written in lower case",
         "CONTAINS": "use contains(x, array), or regex_match(text, pattern)",
         "MATCHES": "use regex_match(text, pattern)",
@@ -219,7 +223,8 @@ enum ForeignWords {
 
     /// Functions of other dialects.
     static let functions: [String: String] = [
-        "count": aggregate, "sum": aggregate, "avg": aggregate, "min": aggregate, "max": aggregate,
+        "slidingwindow": windows, "sessionwindow": windows, "countwindow": windows, "tumble": windows, "hop": windows,
+        "mean": "use avg(x)", "stddev_pop": "use stddev(x)",
         "first": "use first(array) with an array", "length": "use strlen(text) or length(array)",
         "len": "use strlen(text) or length(array)", "char_length": "use strlen(text)",
         "substring": "use substr(text, start, length); start counts from 0",
@@ -227,7 +232,7 @@ enum ForeignWords {
         "current_timestamp": "use now_timestamp()", "to_char": "use str(x) or format_date(…)",
         "to_number": "use int(x) or float(x)", "cast": "use int(x), float(x), str(x) or bool(x)",
         "convert": "use int(x), float(x), str(x) or bool(x)", "ifnull": "use coalesce(x, y)",
-        "isnull": "use is_null(x)", "nvl": "use coalesce(x, y)", "if": "use CASE WHEN … THEN … ELSE … END",
+        "isnull": "use is_null_var(x)", "nvl": "use coalesce(x, y)", "if": "use CASE WHEN … THEN … ELSE … END",
         "iif": "use CASE WHEN … THEN … ELSE … END", "json_extract": "a path reads JSON: payload.a.b",
         "json_value": "a path reads JSON: payload.a.b", "get_json_object": "a path reads JSON: payload.a.b",
         "json_parse": "use json_decode(text)", "json_stringify": "use json_encode(x)",
@@ -238,5 +243,5 @@ enum ForeignWords {
         "md5sum": "use md5(x)", "sha": "use sha256(x)",
     ]
 
-    private static let aggregate = "a rule looks at one message at a time; there is no aggregation over messages"
+    private static let windows = "the windows are tumblingwindow(mi, 1) and hoppingwindow(mi, 5, 1)"
 }

@@ -25,6 +25,9 @@ struct Parser {
     var hasGivenUp = false
     var hasWhere = false
     var toldSubquery = false
+    var isAfterFrom = false
+    var grouping: Grouping?
+    var partitions: [Int: [Expression]] = [:]
 
     /// Thrown to the nearest point of recovery after the problem has been recorded.
     struct Recover: Error {}
@@ -77,10 +80,13 @@ struct Parser {
     }
 
     /// Reads a condition that stands alone, such as an action's `when`.
-    static func parseCondition(_ text: String) -> (condition: Expression?, diagnostics: [Diagnostic]) {
-        let bytes = Array(text.utf8)
-        guard bytes.count <= maximumLength, bytes.contains(where: { $0 > 32 }) else {
-            let problem = bytes.count > maximumLength ? "the condition is too long" : "the condition is blank"
+    /// - Parameter offset: added to all spans.
+    static func parseCondition(_ text: String, at offset: Int = 0) -> (
+        condition: Expression?, diagnostics: [Diagnostic]
+    ) {
+        let bytes = [UInt8](repeating: UInt8(ascii: " "), count: offset) + text.utf8
+        guard text.utf8.count <= maximumLength, bytes.contains(where: { $0 > 32 }) else {
+            let problem = text.utf8.count > maximumLength ? "the condition is too long" : "the condition is blank"
             return (nil, [Diagnostic(.badText, 0..<min(1, bytes.count), problem)])
         }
         var lexer = Lexer(bytes, takesOpenComment: false)
@@ -153,7 +159,7 @@ struct Parser {
         switch current.kind {
         case .end: true
         case .keyword(let word): [.select, .foreach, .do, .incase, .from, .where].contains(word)
-        default: false
+        default: isAtGrouping
         }
     }
 }

@@ -12,6 +12,18 @@ struct Statement: Sendable {
     var span: Range<Int>
     /// Whether fields and topics were read whole, so that it is known what a name can mean.
     var hasAllNames: Bool
+    var grouping: Grouping?
+    /// The keys of each `OVER (PARTITION BY …)`, by the offset of its `lag`.
+    var partitions: [Int: [Expression]] = [:]
+}
+
+/// GROUP BY and HAVING.
+struct Grouping: Sendable {
+    /// With the window.
+    var keys: [Expression] = []
+    var having: Expression?
+    /// Of the first keyword.
+    let span: Range<Int>
 }
 
 struct Topic: Sendable {
@@ -87,6 +99,56 @@ struct Expression: Sendable {
     let kind: Kind
     let span: Range<Int>
     let form: Form
+}
+
+extension Expression {
+    /// A copy with each direct operand replaced.
+    func mappingOperands(_ change: (Expression) -> Expression) -> Expression {
+        let mapped: Kind =
+            switch kind {
+            case .literal, .reference, .rangeOf, .range, .invalid: kind
+            case .list(let elements): .list(elements.map(change))
+            case .call(let name, let arguments, let span): .call(name, arguments.map(change), nameSpan: span)
+            case .negate(let operand): .negate(change(operand))
+            case .plus(let operand): .plus(change(operand))
+            case .not(let operand): .not(change(operand))
+            case .arithmetic(let operation, let left, let right): .arithmetic(operation, change(left), change(right))
+            case .comparison(let operation, let left, let right): .comparison(operation, change(left), change(right))
+            case .and(let left, let right): .and(change(left), change(right))
+            case .or(let left, let right): .or(change(left), change(right))
+            case .isIn(let value, let list, let negated): .isIn(change(value), list.map(change), negated: negated)
+            case .choice(let operand, let branches, let otherwise):
+                .choice(
+                    operand: operand.map(change),
+                    branches: branches.map { Branch(when: change($0.when), then: change($0.then)) },
+                    otherwise: otherwise.map(change))
+            }
+        return Expression(kind: mapped, span: span, form: form)
+    }
+
+    var operands: [Expression] {
+        var found: [Expression] = []
+        _ = mappingOperands { operand in
+            found.append(operand)
+            return operand
+        }
+        return found
+    }
+
+    /// The outermost and leftmost part that passes the test.
+    func first(where test: (Expression) -> Bool) -> Expression? {
+        if test(self) { return self }
+        for operand in operands { if let found = operand.first(where: test) { return found } }
+        return nil
+    }
+
+    /// The path that it reads, if it is one or a range of one.
+    var reference: Reference? {
+        switch kind {
+        case .reference(let reference), .rangeOf(let reference, _, _): reference
+        default: nil
+        }
+    }
 }
 
 enum ArithmeticOperator: String, Sendable {

@@ -19,6 +19,14 @@ struct DigestSeed: Sendable {
         k1 = random.next()
     }
 
+    init(bytes: Bytes) {
+        var input = StoredReader(bytes)
+        k0 = input.integer()
+        k1 = input.integer()
+    }
+
+    var bytes: [UInt8] { OutputBuffer.encode { for word in [k0, k1] { $0.append(littleEndian: word) } } }
+
     func digest(_ bytes: Bytes) -> KeyDigest {
         var state = State(k0, k1)
         var offset = 0

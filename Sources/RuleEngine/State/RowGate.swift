@@ -8,57 +8,20 @@ package import Buffers
 package final class RowGate: Sendable {
     package let settings: RowGateSettings
     private let seed: DigestSeed
-    private let fields: [ChangeField]
-    private let changes: Table?
-    private let windows: Table?
-    private let tokens: Table?
-    private let sampleBound: UInt64
-    /// Nanoseconds that one row of a throttle takes, and how far ahead of the clock its rows may be.
-    private let interval: Int64
-    private let tolerance: Int64
-
-    private struct Table: Sendable {
-        let keys: KeyTable
-        let key: Template?
-    }
-
-    private enum ChangeField: Sendable {
-        case member([UInt8])
-        case path(Template)
-    }
-
-    /// What the gate knows of a row: digests of its keys and of the fields that may change.
-    package struct Keys: BitwiseCopyable {
-        fileprivate var change = KeyDigest.zero
-        fileprivate var values = KeyDigest.zero
-        fileprivate var window = KeyDigest.zero
-        fileprivate var token = KeyDigest.zero
-    }
+    private let digests: GateDigests
+    /// A key's state is the digest of the values that last passed, and when they did.
+    private let changes: KeyTable?
+    private let windows: KeyTable?
+    private let tokens: KeyTable?
 
     package init(_ settings: RowGateSettings, random: RandomSource = .system) {
         self.settings = settings
         var random = random
         seed = DigestSeed(&random)
-        func table(_ key: String?, _ limit: Int) -> Table {
-            Table(
-                keys: KeyTable(limit: limit), key: key.map { Template.compile($0, extensions: settings.extensions) })
-        }
-        fields = (settings.onChange?.fields ?? []).map { name in
-            name.contains(".") ? .path(Template.compile("${\(name)}")) : .member(Array(name.utf8))
-        }
-        changes = settings.onChange.map { table($0.key, $0.maximumKeys) }
-        windows = settings.suppress.map { table($0.key, $0.maximumKeys) }
-        tokens = settings.throttle.map { table($0.key, $0.maximumKeys) }
-        sampleBound = UInt64(max(0, min(1, settings.sample)) * 0x1p53)
-        let count = Int64(max(1, settings.throttle?.count ?? 1))
-        interval = max(1, (settings.throttle?.per ?? 0) / count)
-        tolerance = interval.multipliedReportingOverflow(by: count - 1).partialValue
-    }
-
-    /// Whether `sample` takes a match. Draws one number unless all or none are taken.
-    package func takesSample(_ random: inout RandomSource) -> Bool {
-        if sampleBound == 1 << 53 { return true }
-        return random.next() >> 11 < sampleBound
+        digests = GateDigests(settings)
+        changes = settings.onChange.map { KeyTable(limit: $0.maximumKeys) }
+        windows = settings.suppress.map { KeyTable(limit: $0.maximumKeys) }
+        tokens = settings.throttle.map { KeyTable(limit: $0.maximumKeys) }
     }
 
     /// What the gate needs to know of a row.
@@ -66,96 +29,68 @@ package final class RowGate: Sendable {
     /// - Parameters:
     ///   - topic: of the event; empty where it has none.
     ///   - clientID: of the event.
-    /// - Throws: what rendering a key raises, and ``EvaluationError/badArgument(function:reason:)`` for a bit string
-    ///   among the fields of `on_change`.
-    package func keys(
-        row: Value, topic: Bytes, clientID: Bytes, context: TemplateContext
-    ) throws(EvaluationError) -> Keys {
-        var keys = Keys()
-        if let changes {
-            keys.change =
-                try changes.key == nil
-                ? seed.digest(topic.isEmpty ? clientID : topic) : digest(changes, row, context)
-            keys.values = try valuesDigest(row, context)
-        }
-        if let windows { keys.window = try digest(windows, row, context) }
-        if let tokens { keys.token = try digest(tokens, row, context) }
-        return keys
-    }
-
-    private func digest(_ table: Table, _ row: Value, _ context: TemplateContext) throws(EvaluationError) -> KeyDigest {
-        guard let key = table.key else { return .zero }
-        return seed.digest(try key.bytes(row: row, context: context))
-    }
-
-    private func valuesDigest(_ row: Value, _ context: TemplateContext) throws(EvaluationError) -> KeyDigest {
-        let output = context.scratch
-        output.removeAll()
-        for field in fields {
-            let value: Value
-            switch field {
-            case .member(let name): value = name.withUnsafeBytes { row.member($0) }
-            case .path(let template): value = try template.value(row: row, context: context)
-            }
-            // `undefined` and the text of that name are two values.
-            try JSON.append(value, to: output, undefinedAs: .text)
-            output.append(value.isUndefined ? UInt8(ascii: ";") : UInt8(ascii: ","))
-        }
-        return seed.digest(output.bytes)
+    package func keys(row: Value, topic: Bytes, clientID: Bytes, context: TemplateContext) throws(EvaluationError)
+        -> GateKeys
+    {
+        try digests.keys(row: row, defaultKey: topic.isEmpty ? clientID : topic, seed: seed, context: context)
     }
 
     // MARK: decision
 
     /// Whether a row passes now, which is remembered. Any thread.
-    /// - Parameter now: nanoseconds of a clock that never goes back.
-    package func admit(_ keys: Keys, now: Int64) -> GateVerdict {
-        guard let table = changes?.keys else { return admitAfterChange(keys, now) }
+    /// - Parameters:
+    ///   - now: nanoseconds of a clock that never goes back.
+    ///   - presentSince: since when all of the sender's events have come to this node. Values that were seen earlier may
+    ///     have changed on another node.
+    package func admit(_ keys: GateKeys, now: Int64, presentSince: Int64 = .min) -> GateVerdict {
+        guard let table = changes else { return admitAfterChange(keys, now) }
         return table.withEntry(keys.change) { entries, known in
-            if let known, entries[known] == keys.values {
+            if let known, entries[known].first == keys.values, Int64(bitPattern: entries[known].second) >= presentSince
+            {
                 entries.touch(known)
                 return .unchanged
             }
             let verdict = admitAfterChange(keys, now)
-            if verdict == .passes { table.set(keys.values, of: keys.change, known: known, in: &entries) }
-            return verdict
+            guard verdict == .passes else { return verdict }
+            let seenAt = presentSince == .max ? now : max(now, presentSince)
+            table.set(
+                KeyDigest(first: keys.values, second: UInt64(bitPattern: seenAt)), of: keys.change, known: known,
+                in: &entries)
+            return .passes
         }
     }
 
-    private func admitAfterChange(_ keys: Keys, _ now: Int64) -> GateVerdict {
-        guard let table = windows?.keys, let window = settings.suppress?.window else { return takeToken(keys, now) }
+    private func admitAfterChange(_ keys: GateKeys, _ now: Int64) -> GateVerdict {
+        guard let table = windows, let window = settings.suppress?.window else { return takeToken(keys, now) }
         return table.withEntry(keys.window) { entries, known in
             if let known, Int64(bitPattern: entries[known].first) > now { return .suppressed }
             let verdict = takeToken(keys, now)
             if verdict == .passes {
-                table.set(Self.state(now, plus: window), of: keys.window, known: known, in: &entries)
+                table.set(Self.state(now.saturatingSum(window)), of: keys.window, known: known, in: &entries)
             }
             return verdict
         }
     }
 
-    /// The key's state is the time at which its rows would be due if they came evenly; it may run ahead of the clock by
-    /// what makes up one burst. (The generic cell rate algorithm.)
-    private func takeToken(_ keys: Keys, _ now: Int64) -> GateVerdict {
-        guard let table = tokens?.keys else { return .passes }
+    private func takeToken(_ keys: GateKeys, _ now: Int64) -> GateVerdict {
+        guard let table = tokens, let throttle = settings.throttle else { return .passes }
         return table.withEntry(keys.token) { entries, known in
-            let due = max(now, known.map { Int64(bitPattern: entries[$0].first) } ?? now)
-            guard due - now <= tolerance else { return .throttled }
-            table.set(Self.state(due, plus: interval), of: keys.token, known: known, in: &entries)
+            guard let due = throttle.nextDue(after: known.map { Int64(bitPattern: entries[$0].first) }, now: now) else {
+                return .throttled
+            }
+            table.set(Self.state(due), of: keys.token, known: known, in: &entries)
             return .passes
         }
     }
 
-    private static func state(_ time: Int64, plus span: Int64) -> KeyDigest {
-        let (sum, overflow) = time.addingReportingOverflow(span)
-        return KeyDigest(first: UInt64(bitPattern: overflow ? .max : sum), second: 0)
-    }
+    private static func state(_ time: Int64) -> KeyDigest { KeyDigest(first: UInt64(bitPattern: time), second: 0) }
 
     // MARK: figures
 
     /// For each option that remembers keys, how many there are and how many were forgotten for others. Any thread.
     package var figures: [(option: String, keys: Int, forgotten: Int)] {
         [("on_change", changes), ("suppress", windows), ("throttle", tokens)].compactMap { option, table in
-            table.map { (option, $0.keys.figures.keys, $0.keys.figures.forgotten) }
+            table.map { (option, $0.figures.keys, $0.figures.forgotten) }
         }
     }
 }

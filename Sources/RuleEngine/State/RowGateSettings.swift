@@ -1,3 +1,5 @@
+internal import Buffers
+
 /// What holds rows back between a rule and its actions. Differs from EMQX, which has nothing of the kind.
 package struct RowGateSettings: Sendable, Equatable {
     /// How many keys an option remembers unless it says otherwise; about 60 bytes each.
@@ -45,6 +47,16 @@ package struct RowGateSettings: Sendable, Equatable {
             self.count = count
             self.per = per
         }
+
+        /// A key's state is the time at which its next row would be due if they came evenly. It may run ahead of the clock
+        /// by one burst. (The generic cell rate algorithm.)
+        /// - Returns: the state after one more row; nil if the row does not pass.
+        func nextDue(after known: Int64?, now: Int64) -> Int64? {
+            let count = Int64(max(1, count))
+            let interval = max(1, per / count)
+            let due = max(now, known ?? now)
+            return due - now <= interval &* (count - 1) ? due.saturatingSum(interval) : nil
+        }
     }
 
     /// The fraction of matches whose rows go on, 0 to 1.
@@ -59,6 +71,16 @@ package struct RowGateSettings: Sendable, Equatable {
 
     /// Whether every row passes.
     package var isOpen: Bool { sample >= 1 && onChange == nil && suppress == nil && throttle == nil }
+
+    /// Whether `sample` takes a match. Draws one number unless it takes all.
+    package func takesSample(_ random: inout RandomSource) -> Bool {
+        sample >= 1 || random.next() >> 11 < UInt64(max(0, sample) * 0x1p53)
+    }
+}
+
+extension Int64 {
+    /// - Parameter span: not negative.
+    func saturatingSum(_ span: Int64) -> Int64 { self > .max - span ? .max : self + span }
 }
 
 extension RowGateSettings {
@@ -79,7 +101,8 @@ extension RowGateSettings {
         return lines
     }
 
-    private static func text(_ nanoseconds: Int64) -> String {
+    static func text(_ nanoseconds: Int64) -> String {
+        guard nanoseconds > 0 else { return "0s" }
         for (unit, length) in [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)] as [(String, Int64)]
         where nanoseconds % (length * 1_000_000) == 0 {
             return "\(nanoseconds / (length * 1_000_000))\(unit)"

@@ -20,6 +20,8 @@ package enum EvaluationError: Error, Equatable {
     case regexLimit
     /// `kv_store_put` or `proc_dict_put` found no room; the text says which bound it hit.
     case storeFull(String)
+    /// A rule's state has not taken an input, or has made no row of it.
+    case rejected(name: String, reason: String)
 
     /// The class that `expect: {error: …}` in a rule's test names, and the metric's reason label.
     package var name: String {
@@ -36,6 +38,7 @@ package enum EvaluationError: Error, Equatable {
         case .timeLimit: "time_limit"
         case .regexLimit: "regex_limit"
         case .storeFull: "store_full"
+        case .rejected(let name, _): name
         }
     }
 
@@ -61,6 +64,7 @@ package enum EvaluationError: Error, Equatable {
         case .depthLimit: "values are nested deeper than the 128 levels that are allowed"
         case .timeLimit: "the evaluation takes more than the 50 ms of processor time that are allowed"
         case .storeFull(let bound): "the table of kv_store_put or proc_dict_put is full: \(bound)"
+        case .rejected(_, let reason): reason
         case .regexLimit: "matching the regular expression takes more steps than allowed"
         }
     }

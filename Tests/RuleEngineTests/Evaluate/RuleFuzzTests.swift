@@ -50,6 +50,27 @@ import Testing
         #expect(compiled > rounds / 50, "FUZZ_SEED=\(seed): the damage leaves nothing to evaluate")
     }
 
+    @Test func `damaged statements with state`() throws {
+        var random = RandomSource(seed: seed)
+        var outputs = 0
+        for _ in 0..<rounds {
+            let text = String(decoding: damage(`State operator`.statements, &random), as: UTF8.self)
+            guard let rule = CompiledRule.compile(sql: text, id: "r").rule.flatMap({ StatefulRule($0) }) else {
+                continue
+            }
+            let bench = StateBench(rule)
+            for time in 0..<3 {
+                bench.feed(
+                    String(decoding: damage([#"{"v":1.5}"#, #"{"v":9223372036854775807}"#], &random), as: UTF8.self),
+                    at: time)
+            }
+            bench.run.restart()
+            bench.advance(to: 60_000)
+            outputs += bench.times.count
+        }
+        #expect(outputs > rounds / 50, "FUZZ_SEED=\(seed): the damage leaves nothing to evaluate")
+    }
+
     @Test func `damaged templates`() throws {
         var random = RandomSource(seed: seed)
         let bench = RuleBench(clock: .manual(step: 1_000_000))

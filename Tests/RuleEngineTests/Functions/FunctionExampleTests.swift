@@ -16,7 +16,8 @@ import Testing
     @Test(arguments: entries.map(\.name)) func `an example gives its result`(name: String) throws {
         let entry = try #require(FunctionTable.entry(named: name))
         for example in entry.examples {
-            let value = try Self.evaluate(example.expression)
+            let value =
+                try entry.group == .window ? Self.values(of: example.expression) : Self.evaluate(example.expression)
             if let result = example.result {
                 let wanted = try #require(try Self.evaluate(result), "the result \(result) raises")
                 #expect(value == wanted, "\(example.expression) is \(result)")
@@ -34,9 +35,21 @@ import Testing
         }
     }
 
+    /// The one field of each row, for the three messages that the page names.
+    private static func values(of statement: String) throws -> StoredValue? {
+        let bench = try StateBench(statement)
+        for (index, temp) in [20, 25, 21].enumerated() { bench.feed("{\"temp\":\(temp)}", at: index * 10_000) }
+        bench.advance(to: 120_000)
+        return .array(bench.rows.map { if case .object(let members) = $0 { members[0].value } else { $0 } })
+    }
+
     /// - Returns: nil when the evaluation raises.
     private static func evaluate(_ expression: String) throws -> StoredValue? {
-        let (rule, diagnostics) = CompiledRule.compile(sql: "SELECT \(expression) as r FROM \"t/#\"", id: "r1")
+        let sites = LookupTable.Builder(columns: ["id", "city"])
+        _ = try sites.add(key: "north", cells: [.text("north"), .text("Oslo")])
+        let (rule, diagnostics) = CompiledRule.compile(
+            sql: "SELECT \(expression) as r FROM \"t/#\"", id: "r1",
+            options: CompileOptions(tables: LookupTables(["sites": sites.finish()])))
         let compiled = try #require(rule, "\(expression): \(diagnostics.map(\.message))")
         let context = EvaluationContext(node: "n1", random: RandomSource(seed: 1))
         context.nowNanoseconds = 1_700_000_000_123_456_789

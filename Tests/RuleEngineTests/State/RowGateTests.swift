@@ -136,7 +136,7 @@ import Testing
         func taken(_ fraction: Double) -> Int {
             let gate = gate { $0.sample = fraction }
             var random = RandomSource(seed: 3)
-            return (0..<10_000).count { _ in gate.takesSample(&random) }
+            return (0..<10_000).count { _ in gate.settings.takesSample(&random) }
         }
         #expect(taken(1) == 10_000)
         #expect(taken(0) == 0)
@@ -144,7 +144,7 @@ import Testing
         #expect((4850...5150).contains(taken(0.5)))
         var random = RandomSource(seed: 3)
         let before = random
-        _ = gate { $0.sample = 1 }.takesSample(&random)
+        _ = gate { $0.sample = 1 }.settings.takesSample(&random)
         var untouched = before
         #expect(random.next() == untouched.next())
     }

@@ -1,0 +1,155 @@
+package import Buffers
+
+/// The message that an input stems from. The bytes are borrowed.
+package struct InputSource {
+    package var clientID = Bytes(start: nil, count: 0)
+    package var topic = Bytes(start: nil, count: 0)
+    /// How many rules have republished it.
+    package var hops: UInt8 = 0
+    /// Whether the rule that takes it has republished it.
+    package var isOwn = false
+    /// The columns `flags` and `pub_props` as ``ValueCodec`` writes them; empty unless an action needs them.
+    var properties = Bytes(start: nil, count: 0)
+
+    package init() {}
+
+    init(_ bytes: Bytes) {
+        guard !bytes.isEmpty else { return }
+        var input = StoredReader(bytes)
+        hops = input.byte()
+        isOwn = input.flag()
+        clientID = ValueCodec.text(&input)
+        topic = ValueCodec.text(&input)
+        properties = input.rest
+    }
+
+    /// The properties follow.
+    @inline(__always)
+    func append(to output: OutputBuffer) {
+        output.append(hops)
+        output.append(flag: isOwn)
+        ValueCodec.append(text: clientID, to: output)
+        ValueCodec.append(text: topic, to: output)
+    }
+}
+
+/// What a ``StateOperator`` is fed. The bytes are borrowed. Records are stored: their layout never changes.
+package struct StateInput {
+    package enum Kind: UInt8, Sendable {
+        case event
+        /// Time has passed.
+        case tick
+        /// A tick, and the time since the previous record was an outage.
+        case resume
+        /// The rule has ended: open windows are emitted, and all keys are forgotten.
+        case close
+    }
+
+    package static let maxBytes = 64 * 1024
+
+    package let kind: Kind
+    /// Milliseconds since 1970, by the clock of the node that wrote it.
+    package let time: Int64
+    /// An ``InputSource``.
+    var source = Bytes(start: nil, count: 0)
+    /// As ``ValueCodec`` writes values, like the next.
+    var key = Bytes(start: nil, count: 0)
+    var values = Bytes(start: nil, count: 0)
+
+    package init(_ kind: Kind, at time: Int64) {
+        self.kind = kind
+        self.time = time
+    }
+
+    /// Nil for bytes that are not a record.
+    package init?(_ input: inout StoredReader) {
+        guard let kind = Kind(rawValue: input.byte()) else { return nil }
+        self.init(kind, at: input.integer())
+        if kind == .event {
+            source = input.counted()
+            key = input.counted()
+            values = input.counted()
+        }
+        guard !input.hasFailed, (0...StateClock.maxTime).contains(time) else { return nil }
+    }
+
+    /// An event's source, key and values follow, each counted.
+    package func appendHead(to output: OutputBuffer) {
+        output.append(kind.rawValue)
+        output.append(littleEndian: time)
+    }
+}
+
+/// A row that a ``StateOperator`` has made, or an input that it has rejected. The bytes are borrowed. Results are stored:
+/// their layout never changes.
+package struct StateResult {
+    /// Milliseconds since 1970, by the rule's clock.
+    package let time: Int64
+    package let source: InputSource
+    /// Equal for the results of one key.
+    package let key: Bytes
+    /// The row, or the values of the rejected input.
+    let values: Bytes
+    package let error: EvaluationError?
+
+    /// Nil for bytes that are not a result.
+    package init?(_ input: inout StoredReader) {
+        time = input.integer()
+        source = InputSource(ValueCodec.text(&input))
+        key = ValueCodec.text(&input)
+        values = input.counted()
+        error = input.flag() ? .rejected(name: input.text(), reason: input.text()) : nil
+        guard !input.hasFailed else { return nil }
+    }
+
+    static func append(
+        at time: Int64, source: Bytes, key: Bytes, error: EvaluationError?, to output: OutputBuffer, values: () -> Void
+    ) {
+        output.append(littleEndian: time)
+        ValueCodec.append(text: source, to: output)
+        ValueCodec.append(text: key, to: output)
+        output.appendCounted(values)
+        output.append(flag: error != nil)
+        guard let error else { return }
+        output.append(counted: error.name)
+        output.append(counted: error.explanation)
+    }
+
+    package func row(in arena: Arena) throws(EvaluationError) -> Value { try ValueCodec.value(values, in: arena) }
+}
+
+/// The event that a result's actions and `on_error` see. Confined to one thread.
+package final class ResultEvent: EventColumns {
+    private static let keyColumn = Column("key")
+    private static let valuesColumn = Column("values")
+
+    package var result: StateResult?
+
+    package init() {}
+
+    package var present: [Column] { [.timestamp, .clientid, .topic, Self.keyColumn, Self.valuesColumn] }
+
+    package func value(of column: Column, in context: EvaluationContext) throws(EvaluationError) -> Value {
+        guard let result else { return .undefined }
+        let arena = context.arena
+        switch column {
+        case .timestamp: return .integer(Int(result.time))
+        case .clientid: return result.source.clientID.isEmpty ? .undefined : .string(result.source.clientID)
+        case .topic: return result.source.topic.isEmpty ? .undefined : .string(result.source.topic)
+        case .flags, .pubProps:
+            var input = StoredReader(result.source.properties)
+            guard !input.isAtEnd else { return .undefined }
+            let flags = try ValueCodec.read(&input, in: arena)
+            return column == .flags ? flags : try ValueCodec.read(&input, in: arena)
+        case Self.keyColumn: return try Self.key(result.key, in: arena)
+        case Self.valuesColumn: return try arena.array(try ValueCodec.values(result.values, in: arena))
+        default: return .undefined
+        }
+    }
+
+    /// A key of several values is an array.
+    static func key(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
+        let values = try ValueCodec.values(bytes, in: arena)
+        return values.count == 1 ? values[0] : try arena.array(values)
+    }
+}

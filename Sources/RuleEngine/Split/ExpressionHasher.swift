@@ -1,0 +1,73 @@
+/// Hashes what an expression computes, whatever its spacing and aliases. The hashes name stored state, so they never change.
+struct ExpressionHasher {
+    private var aliases: [String: UInt64] = [:]
+
+    /// From here on, the field's alias hashes like its value.
+    mutating func define(_ field: Field) {
+        guard case .expression(let value) = field.value, let alias = field.alias, alias.steps.isEmpty else { return }
+        aliases[alias.name] = hash(value)
+    }
+
+    func hash(_ expression: Expression) -> UInt64 {
+        let label: String
+        switch expression.kind {
+        case .reference(let reference): return prefixes(of: reference).last ?? 0
+        case .rangeOf(let reference, let first, let last):
+            return Self.mix(prefixes(of: reference).last ?? 0, "[\(first)..\(last)]")
+        case .literal(.string(let bytes)): return Self.mix(Self.mix(0, "text"), bytes)
+        case .literal(.float(let bits)): label = "float \(bits)"
+        case .literal(.boolean(let value)): label = "\(value)"
+        case .literal(let value): label = "integer \(value.integerText)"
+        case .range(let first, let last): label = "[\(first)..\(last)]"
+        case .list: label = "list"
+        case .call(let name, _, _): label = Checker.functionName(name) + "()"
+        case .negate: label = "negate"
+        case .plus: label = "plus"
+        case .arithmetic(let operation, _, _): label = operation.rawValue
+        case .comparison(let operation, _, _): label = "\(operation)"
+        case .and: label = "and"
+        case .or: label = "or"
+        case .not: label = "not"
+        case .isIn(_, _, let negated): label = negated ? "not in" : "in"
+        case .choice(let operand, _, _): label = operand == nil ? "case" : "case of"
+        case .invalid: label = "invalid"
+        }
+        return Self.mix(Self.mix(0, label), hashes: expression.operands.map(hash))
+    }
+
+    /// The hashes of the path's root, of the root with the first step, and so on.
+    func prefixes(of reference: Reference) -> [UInt64] {
+        var hashes = [aliases[reference.name] ?? Self.mix(1, reference.name)]
+        for step in reference.steps { hashes.append(Self.mix(hashes[hashes.count - 1], step.description)) }
+        return hashes
+    }
+
+    static func mix(_ hash: UInt64, _ text: String) -> UInt64 { mix(hash, text.utf8) }
+
+    static func mix(_ hash: UInt64, hashes: [UInt64]) -> UInt64 {
+        hashes.reduce(mix(hash, "(")) { mix($0, String($1, radix: 16)) }
+    }
+
+    /// [FNV-1a]
+    private static func mix(_ hash: UInt64, _ bytes: some Sequence<UInt8>) -> UInt64 {
+        (bytes.reduce(hash ^ 0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 } ^ 0x100) &* 0x100_0000_01B3
+    }
+
+    /// Changes with all that decides which inputs a statement's state gets.
+    static func fingerprint(of statement: Statement, _ split: StatementSplit?) -> UInt64 {
+        var hasher = ExpressionHasher()
+        var parts = Set(statement.topics.map(\.text)).sorted().map { mix(0, $0) }
+        switch statement.body {
+        case .select(let fields):
+            for field in split?.input.fields ?? fields { hasher.define(field) }
+            parts += (split?.input.values ?? []).map(hasher.hash)
+        case .foreach(let fields, _, let inCase):
+            for field in fields { hasher.define(field) }
+            if case .expression(let array)? = fields.last?.value { parts.append(ExpressionHasher().hash(array)) }
+            parts += inCase.map { [hasher.hash($0)] } ?? []
+        }
+        // The condition of `lag` is about results, like HAVING.
+        let condition = split == nil ? statement.condition : split?.input.condition
+        return mix(0, hashes: parts + (condition.map { [hasher.hash($0)] } ?? []))
+    }
+}

@@ -1,0 +1,66 @@
+internal import Buffers
+
+/// What filters know of a row: digests of its keys, and of the fields that may change.
+package struct GateKeys: BitwiseCopyable {
+    var change = KeyDigest.zero
+    var values: UInt64 = 0
+    var window = KeyDigest.zero
+    var token = KeyDigest.zero
+}
+
+/// Makes ``GateKeys``.
+struct GateDigests: Sendable {
+    private enum ChangeField: Sendable {
+        case member([UInt8])
+        case path(Template)
+    }
+
+    /// Nil without `on_change`.
+    private let fields: [ChangeField]?
+    private let changeKey: Template?
+    private let windowKey: Template?
+    private let tokenKey: Template?
+
+    init(_ settings: RowGateSettings) {
+        func template(_ key: String?) -> Template? { key.map { Template.compile($0, extensions: settings.extensions) } }
+        fields = settings.onChange?.fields.map { name in
+            name.contains(".") ? .path(Template.compile("${\(name)}")) : .member(Array(name.utf8))
+        }
+        changeKey = template(settings.onChange?.key)
+        windowKey = template(settings.suppress?.key)
+        tokenKey = template(settings.throttle?.key)
+    }
+
+    /// - Parameter defaultKey: for an `on_change` without a key.
+    /// - Throws: what rendering a key raises, and for a bit string among the fields of `on_change`.
+    func keys(row: Value, defaultKey: Bytes, seed: DigestSeed, context: TemplateContext) throws(EvaluationError)
+        -> GateKeys
+    {
+        var keys = GateKeys()
+        if let fields {
+            keys.change = seed.digest(try changeKey?.bytes(row: row, context: context) ?? defaultKey)
+            keys.values = seed.digest(try text(of: fields, row, context)).first
+        }
+        if let windowKey { keys.window = seed.digest(try windowKey.bytes(row: row, context: context)) }
+        if let tokenKey { keys.token = seed.digest(try tokenKey.bytes(row: row, context: context)) }
+        return keys
+    }
+
+    private func text(of fields: [ChangeField], _ row: Value, _ context: TemplateContext) throws(EvaluationError)
+        -> Bytes
+    {
+        let output = context.scratch
+        output.removeAll()
+        for field in fields {
+            let value: Value
+            switch field {
+            case .member(let name): value = name.withUnsafeBytes { row.member($0) }
+            case .path(let template): value = try template.value(row: row, context: context)
+            }
+            // `undefined` and the text of that name are two values.
+            try JSON.append(value, to: output, undefinedAs: .text)
+            output.append(value.isUndefined ? UInt8(ascii: ";") : UInt8(ascii: ","))
+        }
+        return output.bytes
+    }
+}

@@ -1,0 +1,75 @@
+import RuleEngine
+import Testing
+
+@Suite struct `State operator` {
+    static let mean =
+        "SELECT clientid, avg(payload.v) AS v FROM t WHERE qos = 1 GROUP BY clientid, tumblingwindow(ss, 10)"
+    static let statements = [
+        mean,
+        "SELECT clientid, count(*) AS n, min(payload.v) AS low, stddev(payload.v) AS spread, first_value(payload) AS first, "
+            + "window_end() AS last FROM t GROUP BY clientid, hoppingwindow(ss, 12, 3) HAVING n > 1",
+        "SELECT payload.v AS v, lag(v, 3, -1) OVER (PARTITION BY clientid) AS earlier FROM t WHERE v > earlier",
+    ]
+
+    private static func alarm(isSilence: Bool) -> StateSettings {
+        var settings = StateSettings()
+        settings.alarm = .init(isSilence: isSilence, key: nil, duration: 4000, resolves: true)
+        return settings
+    }
+
+    @Test(arguments: 0..<20) func `a restart changes no result`(seed: UInt64) throws {
+        let warm = "SELECT clientid, payload.v AS v FROM t WHERE v > 2"
+        let rules =
+            try Self.statements.map { try StateBench.rule($0) }
+            + [true, false].map { try StateBench.rule(warm, Self.alarm(isSilence: $0)) }
+        for rule in rules {
+            var random = RandomSource(seed: seed)
+            let (steady, restarted) = (StateBench(rule), StateBench(rule))
+            var time = 0
+            for _ in 0..<200 {
+                time += Int.random(in: 0..<2000, using: &random)
+                let (value, client) = (Int.random(in: 0..<10, using: &random), Int.random(in: 0..<4, using: &random))
+                for bench in [steady, restarted] { bench.feed("{\"v\":\(value)}", from: "c\(client)", at: time) }
+                if Int.random(in: 0..<5, using: &random) == 0 { restarted.run.restart() }
+            }
+            for bench in [steady, restarted] { bench.advance(to: time + 60_000) }
+            #expect(steady.rows.count > 10 && steady.failures.isEmpty)
+            #expect(steady.times == restarted.times)
+            #expect(Set(steady.rows.map { "\($0)" }) == Set(restarted.rows.map { "\($0)" }))
+        }
+    }
+
+    @Test func `a key beyond the bound is rejected, and the others go on`() throws {
+        var settings = StateSettings()
+        settings.maxKeys = 2
+        let bench = try StateBench(Self.mean, settings)
+        for client in ["a", "b", "c", "a"] { bench.feed(#"{"v":1}"#, from: client, at: 1000) }
+        bench.feed(#"{"v":1}"#, from: "c", at: 13_000)
+        bench.advance(to: 30_000)
+        #expect(bench.failures == ["state_limit"])
+        #expect(bench.times == [1000, 12_000, 12_000, 22_000])
+    }
+
+    @Test(arguments: [
+        ("avg(payload.v) AS v", "avg(payload.v) AS mean", true), ("(ss, 10)", "(ss, 10) HAVING v > 1", true),
+        ("avg(payload.v) AS v", "round(avg(payload.v), 1) AS v", true), ("SELECT ", "select\n  ", true),
+        ("avg(", "max(", false), ("payload.v", "payload.w", false), ("qos = 1", "qos = 2", false),
+        ("FROM t", "FROM u", false), ("(ss, 10)", "(ss, 20)", false), ("BY clientid", "BY clientid, topic", false),
+    ])
+    func `an edit keeps the state unless it changes the inputs`(old: String, new: String, keeps: Bool) throws {
+        let edited = try StateBench.rule(Self.mean.replacing(old, with: new))
+        #expect(try (edited.fingerprint == StateBench.rule(Self.mean).fingerprint) == keeps)
+    }
+
+    /// A fingerprint names the stored state, so a release that changes it would restart every rule's state.
+    @Test func `fingerprints are stable`() throws {
+        let rules =
+            try Self.statements.map { try StateBench.rule($0) }
+            + [StateBench.rule("SELECT clientid FROM t", Self.alarm(isSilence: true))]
+        #expect(
+            rules.map(\.fingerprint) == [
+                6_331_046_556_016_290_261, 10_824_082_550_899_534_798, 13_514_603_724_495_608_229,
+                691_255_142_915_048_583,
+            ])
+    }
+}
