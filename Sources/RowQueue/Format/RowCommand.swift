@@ -13,6 +13,10 @@ package enum RowCommand {
     case delete(key: Bytes)
     /// Drops a queue unless something has been appended at `end` or later. Needs feature level 7.
     case dropIfUnchanged(queueID: UInt64, end: UInt64)
+    /// Applies the commands, all or none: only if the queue exists and ends at `end`. Needs feature level 7, like the next.
+    case ifUnchanged(queueID: UInt64, end: UInt64, commands: Bytes)
+    /// Removes entries whose effects are in the same batch. It is void with them if its node is fenced first.
+    case take(queueID: UInt64, Range<UInt64>)
 
     /// The first byte, which tells it from the session log's other commands.
     package static let kind: UInt8 = 18
@@ -20,9 +24,11 @@ package enum RowCommand {
     package static let queuePrefix = UInt8(ascii: "q")
     package static let table: UInt32 = 8
 
-    /// Whether it appends a row that is void if its node is fenced first; see ``RowHeader/Flags/isExactlyOnce``.
+    /// Whether it is void if its node is fenced first; see ``RowHeader/Flags/isExactlyOnce``.
     package var isExactlyOnce: Bool {
-        guard case .append(let queue, _, let body) = self, queue.count > 1 else { return false }
+        if case .take = self { return true }
+        guard case .append(let queue, let note, let body) = self, queue.count > 1 else { return false }
+        if let part = StateName.Part(rawValue: queue[0]) { return part == .inputs && note == StateName.exactlyOnceNote }
         return RowFrame(checking: body)?.header.flags.contains(.isExactlyOnce) == true
     }
 
@@ -56,11 +62,22 @@ package enum RowCommand {
             buffer.append(7 as UInt8)
             buffer.append(littleEndian: queueID)
             buffer.append(littleEndian: end)
+        case .ifUnchanged(let queueID, let end, let commands):
+            buffer.append(8 as UInt8)
+            buffer.append(littleEndian: queueID)
+            buffer.append(littleEndian: end)
+            buffer.append(counted: commands)
+        case .take(let queueID, let positions):
+            buffer.append(9 as UInt8)
+            buffer.append(littleEndian: queueID)
+            buffer.append(range: positions)
         }
     }
 
     /// - Parameter input: after ``kind``.
-    package init?(_ input: inout StoredReader) {
+    package init?(_ input: inout StoredReader) { self.init(&input, isNested: false) }
+
+    private init?(_ input: inout StoredReader, isNested: Bool) {
         switch input.byte() {
         case 1: self = .append(queue: input.counted(), note: input.integer(), body: input.counted())
         case 2: self = .setMetadata(queue: input.counted(), input.counted())
@@ -69,7 +86,27 @@ package enum RowCommand {
         case 5: self = .put(key: input.counted(), value: input.counted())
         case 6: self = .delete(key: input.counted())
         case 7: self = .dropIfUnchanged(queueID: input.integer(), end: input.integer())
+        case 8 where !isNested:
+            self = .ifUnchanged(queueID: input.integer(), end: input.integer(), commands: input.counted())
+            guard case .ifUnchanged(_, _, let commands) = self, Self.list(commands, isNested: true) != nil else {
+                return nil
+            }
+        case 9: self = .take(queueID: input.integer(), input.range())
         default: return nil
         }
+    }
+
+    /// Nil if one is unknown.
+    /// - Parameter isNested: they are those of ``ifUnchanged(queueID:end:commands:)``, which does not nest.
+    static func list(_ commands: Bytes, isNested: Bool = false) -> [RowCommand]? {
+        var input = StoredReader(commands)
+        var found: [RowCommand] = []
+        while !input.isAtEnd {
+            guard input.byte() == kind, let command = RowCommand(&input, isNested: isNested), !input.hasFailed else {
+                return nil
+            }
+            found.append(command)
+        }
+        return found
     }
 }

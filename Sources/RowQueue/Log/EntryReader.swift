@@ -1,4 +1,4 @@
-import Storage
+package import Storage
 
 package enum ReadResult: Sendable, Equatable {
     case complete
@@ -10,16 +10,16 @@ package enum ReadResult: Sendable, Equatable {
 
 /// Reads a log's entries by position. It blocks for the disk, so it never runs on a shard or on a sink's thread.
 /// Confined to one thread.
-final class EntryReader {
+package final class EntryReader {
     private let log: any RowLog
     private var reader: (store: ObjectIdentifier, reader: StoreReader)?
     /// The damaged entries that have no other copy, by queue and position. The caller removes them.
     private(set) var lost: [(queue: UInt64, position: UInt64)] = []
 
-    init(_ log: any RowLog) { self.log = log }
+    package init(_ log: any RowLog) { self.log = log }
 
     /// Calls `body` with the entries that exist, in order.
-    func read(_ positions: Range<UInt64>, of id: UInt64, _ body: (StoredMessage) -> Void) -> ReadResult {
+    package func read(_ positions: Range<UInt64>, of id: UInt64, _ body: (StoredMessage) -> Void) -> ReadResult {
         let result = log.store.withStore { store -> ReadResult in
             guard let queue = store.queue(id) else { return .complete }
             let reader = self.reader(for: store)
@@ -53,13 +53,17 @@ final class EntryReader {
     /// Counts an intact entry of an unknown form as damaged.
     func noteLost(_ position: UInt64, of queue: UInt64) { lost.append((queue, position)) }
 
+    /// For a caller that removes them with their neighbours.
+    /// - Returns: how many there were.
+    package func forgetLost() -> Int { exchange(&lost, with: []).count }
+
     /// - Returns: how many there were.
     @discardableResult
     func removeLost() -> Int {
         let batch = RowLogBatch()
         for (queue, position) in lost { batch.remove(position..<position + 1, from: queue) }
         log.submit(batch)
-        return exchange(&lost, with: []).count
+        return forgetLost()
     }
 
     private func reader(for store: DurableStore) -> StoreReader {

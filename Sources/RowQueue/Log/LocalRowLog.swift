@@ -65,7 +65,7 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
                 try batch.putState(key, in: RowCommand.table) { $0.append(value) }
                 hasPut = true
             case .delete(let key): batch.delete(key, in: RowCommand.table)
-            case .setMetadata, .drop: assertionFailure("Only version 0.2 submits these.")
+            case .setMetadata, .drop, .ifUnchanged, .take: assertionFailure("Only the shared log gets these.")
             }
         }
         return hasPut

@@ -78,13 +78,25 @@ package struct RowLogBatch {
 
     package var isEmpty: Bool { commands.isEmpty }
 
-    func append(_ body: Bytes, note: UInt32 = 0, to queue: [UInt8]) {
+    package func append(_ body: Bytes, note: UInt32 = 0, to queue: [UInt8]) {
         queue.withUnsafeBytes { RowCommand.append(queue: $0, note: note, body: body).append(to: commands) }
     }
 
-    func remove(_ positions: Range<UInt64>, from queue: UInt64) {
+    package func remove(_ positions: Range<UInt64>, from queue: UInt64) {
         RowCommand.remove(queueID: queue, positions).append(to: commands)
     }
+
+    package func setMetadata(_ metadata: [UInt8], of queue: [UInt8]) {
+        queue.withUnsafeBytes { queue in
+            metadata.withUnsafeBytes { RowCommand.setMetadata(queue: queue, $0).append(to: commands) }
+        }
+    }
+
+    package func add(_ batch: RowLogBatch, if queue: UInt64, endsAt end: UInt64) {
+        RowCommand.ifUnchanged(queueID: queue, end: end, commands: batch.commands.bytes).append(to: commands)
+    }
+
+    package func drop(_ queue: UInt64) { RowCommand.drop(queueID: queue).append(to: commands) }
 
     func drop(_ queue: UInt64, ifItEndsAt end: UInt64) {
         RowCommand.dropIfUnchanged(queueID: queue, end: end).append(to: commands)

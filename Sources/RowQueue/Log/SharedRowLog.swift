@@ -45,6 +45,10 @@ package final class SharedRowLog: RowLog {
         var transport: (any RowTransport)?
         var events = Events()
         var openings = 0
+        var leaderships = 0
+        weak var observer: (any StateLogObserver)?
+        /// By id. Those that have been dropped since the store was opened may be among them.
+        var stateQueues: [UInt64: StateQueue] = [:]
         var named: [[UInt8]: UInt64] = [:]
         /// By queue id and position, the openings in which the entry was damaged.
         var damage: [[UInt64]: Set<Int>] = [:]
@@ -53,6 +57,8 @@ package final class SharedRowLog: RowLog {
     /// Copies of the store with the same damage, after which no core is taken to have the entry.
     private static let maxDamagedCopies = 3
     private static let maxReports = 1024
+    /// Begins a report on the rules' state. No report of the queues begins with it.
+    private static let stateReportMark: UInt8 = 0x80
 
     package let isShared = true
     package let store = StoreHandle()
@@ -64,7 +70,7 @@ package final class SharedRowLog: RowLog {
     init(signal: WorkSignal) { self.signal = signal }
 
     package var conditions: Conditions { Conditions(rawValue: flags.load(ordering: .acquiring)) }
-    var clusterID: UInt64 { cluster.load(ordering: .acquiring) }
+    package var clusterID: UInt64 { cluster.load(ordering: .acquiring) }
     var isConnected: Bool { state.withLock { $0.transport != nil } }
     /// Whether this node answers for the dead letters of replicated rows.
     package var isLeading: Bool { state.withLock { $0.events.isLeading } }
@@ -99,6 +105,32 @@ package final class SharedRowLog: RowLog {
         state.withLock { if $0.named[name] == id { $0.named[name] = nil } }
     }
 
+    // MARK: For the rules' state
+
+    package func observe(_ observer: any StateLogObserver) { state.withLock { $0.observer = observer } }
+
+    /// Another number for each period in which this node leads with one store; nil while it does not lead.
+    package var leadership: Int? {
+        state.withLock { state in state.events.isLeading ? state.events.opening.map { $0 + state.leaderships } : nil }
+    }
+
+    /// Those that exist, in the order of their creation.
+    package var stateQueues: [StateQueue] {
+        let known = state.withLock { $0.stateQueues }
+        let dropped = store.withStore { store in known.keys.filter { store.queue($0) == nil } } ?? []
+        return state.withLock { state in
+            for id in dropped { state.stateQueues[id] = nil }
+            return state.stateQueues.values.sorted { $0.id < $1.id }
+        }
+    }
+
+    package func broadcast(stateReport: [UInt8]) { broadcast(report: [Self.stateReportMark] + stateReport) }
+
+    private func noteChange() {
+        signal.noteChange()
+        state.withLock { $0.observer }?.logChanged()
+    }
+
     // MARK: For the session log
 
     /// Before the node starts. Nil ends it.
@@ -107,7 +139,7 @@ package final class SharedRowLog: RowLog {
     package func update(_ conditions: Conditions, clusterID: UInt64) {
         let isNewCluster = cluster.exchange(clusterID, ordering: .acquiringAndReleasing) != clusterID
         let isChanged = flags.exchange(conditions.rawValue, ordering: .acquiringAndReleasing) != conditions.rawValue
-        if isChanged || isNewCluster { signal.noteChange() }
+        if isChanged || isNewCluster { noteChange() }
     }
 
     /// The log continues this store. On the thread that writes to it, between commits, like the next three.
@@ -118,18 +150,26 @@ package final class SharedRowLog: RowLog {
             state.events.opening = state.openings
             state.events.grown = [:]
             state.named = [:]
-            for queue in queues { Self.noteGrowth(of: queue, in: &state) }
+            state.stateQueues = [:]
+            for queue in queues { _ = Self.noteGrowth(of: queue, in: &state) }
         }
-        signal.noteChange()
+        noteChange()
     }
 
     package func appended(to queues: [StoredQueue]) {
-        state.withLock { for queue in queues { Self.noteGrowth(of: queue, in: &$0) } }
-        signal.wake()
+        let (ofState, observer) = state.withLock { state in
+            (queues.compactMap { Self.noteGrowth(of: $0, in: &state) }, state.observer)
+        }
+        if ofState.count < queues.count { signal.wake() }
+        if !ofState.isEmpty { observer?.queuesGrew(ofState) }
     }
 
     package func setLeading(_ isLeading: Bool) {
-        if state.withLock({ exchange(&$0.events.isLeading, with: isLeading) }) != isLeading { signal.noteChange() }
+        let isChanged = state.withLock { state in
+            if isLeading, !state.events.isLeading { state.leaderships += 1 }
+            return exchange(&state.events.isLeading, with: isLeading) != isLeading
+        }
+        if isChanged { noteChange() }
     }
 
     /// Waits for the store's readers.
@@ -139,10 +179,13 @@ package final class SharedRowLog: RowLog {
             state.named = [:]
         }
         store.close()
-        signal.noteChange()
+        noteChange()
     }
 
     package func received(report: Bytes) {
+        guard report.first != Self.stateReportMark else {
+            return state.withLock { $0.observer }?.received(stateReport: Bytes(rebasing: report.dropFirst())) ?? ()
+        }
         state.withLock { state in
             if state.events.reports.count == Self.maxReports { state.events.reports.removeFirst() }
             state.events.reports.append(Array(report))
@@ -150,9 +193,16 @@ package final class SharedRowLog: RowLog {
         signal.wake()
     }
 
-    private static func noteGrowth(of queue: StoredQueue, in state: inout State) {
+    /// - Returns: nil for a queue of rows, which is left to the queues' thread.
+    private static func noteGrowth(of queue: StoredQueue, in state: inout State) -> StateQueue? {
+        if let known = state.stateQueues[queue.id] { return known }
+        if let (name, part) = StateName.parse(queue.name.dropFirst()) {
+            state.stateQueues[queue.id] = StateQueue(state: name, part: part, id: queue.id)
+            return state.stateQueues[queue.id]
+        }
         let name = state.events.grown[queue.id]?.name ?? Array(queue.name.dropFirst())
         state.events.grown[queue.id] = (name, queue.nextPosition)
         state.named[name] = queue.id
+        return nil
     }
 }

@@ -25,14 +25,27 @@ package enum SessionExport {
             }
         }
         // The sinks' table names rows by their positions, which change, so only the rows are taken along.
+        var definitions: [(name: [UInt8], metadata: [UInt8])] = []
         for (_, queue) in machine.sinks.byID.sorted(by: { $0.key < $1.key })
         where !queue.name.dropFirst().elementsEqual(ReservedQueue.control) {
-            try withBytes(Array(queue.name.dropFirst()), store.metadata(of: queue)) {
-                name, metadata throws(StorageError) in
+            var name = Array(queue.name.dropFirst())
+            var metadata = try store.metadata(of: queue)
+            // A rule's state must not mix with that of the cluster's rule. It is not read until it has its definition.
+            if var state = StateName.parse(name[...]) {
+                state.name.origin = (state.name.origin &+ machine.position.lineage) | 1
+                name = state.name.queue(state.part)
+                if state.part == .inputs { definitions.append((name, exchange(&metadata, with: []))) }
+            }
+            try withBytes(name, metadata) { name, metadata throws(StorageError) in
                 if !metadata.isEmpty { try emit(.sink(.setMetadata(queue: name, metadata))) }
                 try forEachMessage(in: queue, of: store) { row throws(StorageError) in
                     try emit(.sink(.append(queue: name, note: row.note, body: row.body)))
                 }
+            }
+        }
+        for (name, metadata) in definitions {
+            try withBytes(name, metadata) { name, metadata throws(StorageError) in
+                try emit(.sink(.setMetadata(queue: name, metadata)))
             }
         }
     }

@@ -1,4 +1,5 @@
 package import Buffers
+import RowQueue
 package import Storage
 
 /// The sessions of a cluster, their queues, delayed messages and the sinks' backlogs: a deterministic state machine over
@@ -21,7 +22,7 @@ package final class SessionMachine {
     package var mergeRetained: (Bytes) -> Void = { _ in }
 
     let state: MachineState
-    let sinks: SinkQueues
+    let sinks: SharedQueueTable
     private let queues: MessageQueues
 
     /// Reads the state from the store. Blocks.
@@ -31,7 +32,7 @@ package final class SessionMachine {
         state = MachineState(store: store, lineage: lineage)
         try StateLoader.load(state)
         queues = MessageQueues(state)
-        sinks = SinkQueues(state)
+        sinks = SharedQueueTable(store)
     }
 
     // MARK: Reading
@@ -94,9 +95,7 @@ package final class SessionMachine {
     package var rowQueues: [StoredQueue] { Array(sinks.byID.values) }
 
     /// Those of them that have got entries since the last call.
-    package func takeGrownRowQueues() -> [StoredQueue] {
-        sinks.grown.isEmpty ? [] : Array(exchange(&sinks.grown, with: [:]).values)
-    }
+    package func takeGrownRowQueues() -> [StoredQueue] { sinks.takeGrown() }
 
     // MARK: Applying
 
@@ -218,7 +217,10 @@ package final class SessionMachine {
         case .delay(let key, let value):
             try state.setDelayed(Array(key), to: DelayedState(run: run, epoch: 0, value: Array(value)))
         case .undelay(let key): if state.delayed[Array(key)]?.run == run { try state.setDelayed(Array(key), to: nil) }
-        case .sink(let command): try sinks.apply(command)
+        case .sink(let command):
+            try sinks.apply(command, to: state.batch) { name throws(StorageError) in
+                try state.makeQueue(id: state.nextID(), name: name)
+            }
         case .importStep: break
         case .importEnd(let source): try imports.end(source)
         case .importSession(let image, let origin): try imports.add(image, origin: origin, source: source, from: run)
