@@ -145,8 +145,12 @@ package struct RuleDefinition: Sendable {
     /// Whether messages that it listens to need no subscriber.
     package let consumes: Bool
     package let onError: RuleErrorHandling
-    /// What holds rows back; nil when all pass.
+    /// What holds rows back on each node; nil when all pass, and for a stateful rule.
     package let gate: RowGateSettings?
+    /// Nil for a rule without state in the session log.
+    package let state: StatefulRule?
+    /// The members of its rows, where they are known.
+    let outputs: Set<String>?
     /// Whether its templates may hold what EMQX does not know.
     package let extensions: Bool
     /// Its own scalars that hold templates, and those that name members of its rows.
@@ -166,12 +170,16 @@ package struct RuleSetDefinition: Sendable {
     package private(set) var rules: [RuleDefinition] = []
     package private(set) var connectors: [ConnectorDefinition] = []
     package private(set) var actions: [ActionDefinition] = []
+    /// By name.
+    package internal(set) var tables: [String: TableDefinition] = [:]
     /// By id, the index of the first object that has it.
     private var ruleIndex: [String: Int] = [:]
     private var connectorIndex: [String: Int] = [:]
     private var actionIndex: [String: Int] = [:]
 
     package init() {}
+
+    package var lookupTables: LookupTables { LookupTables(tables.mapValues(\.table)) }
 
     package func rule(_ id: String) -> RuleDefinition? { ruleIndex[id].map { rules[$0] } }
     package func action(_ id: String) -> ActionDefinition? { actionIndex[id].map { actions[$0] } }
@@ -194,7 +202,7 @@ package struct RuleSetDefinition: Sendable {
     package var hash: String {
         let lines =
             connectors.map { "c \($0.id) \($0.content.hash)" } + actions.map { "a \($0.id) \($0.content.hash)" }
-            + rules.map { "r \($0.id) \($0.content.hash)" }
+            + rules.map { "r \($0.id) \($0.content.hash)" } + tables.map { "t \($0) \($1.content.hash)" }
         return DefinitionContent(lines.sorted().joined(separator: "\n")).hash
     }
 }

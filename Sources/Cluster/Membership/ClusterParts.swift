@@ -105,6 +105,8 @@ package enum ClusterFeatures {
     package static let rowLeases: UInt32 = 7
     /// The state has the authenticators and authorization sources of the API.
     static let accessChains: UInt32 = 7
+    /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.
+    static let tables: UInt32 = 7
 }
 
 /// What a node is started with.

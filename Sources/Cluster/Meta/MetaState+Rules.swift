@@ -132,7 +132,21 @@ extension MetaState {
             if history.count > MetaLimits.history { history.removeFirst(history.count - MetaLimits.history) }
         }
         rules = next
+        // Members of version 0.2 apply this entry too, and keep their history.
+        if members.isEmpty || featureLevel >= ClusterFeatures.tables { trimHistory() }
         collect()
+    }
+
+    /// Forgets the oldest generations until there is room for the next version of a large table.
+    private mutating func trimHistory() {
+        var used = rules.blobs
+        for (index, generation) in history.enumerated().reversed() {
+            let more = used.union(generation.blobs)
+            guard more == used || more.reduce(0, { $0 + (blobs[$1]?.count ?? 0) }) <= MetaLimits.blobs / 2 else {
+                return history.removeFirst(index + 1)
+            }
+            used = more
+        }
     }
 
     private func changedMeanwhile(_ expected: UInt64) -> MetaAnswer {

@@ -5,7 +5,7 @@ import Sinks
 /// Finds `${…}` that a rule's statement does not produce, and text that looks like a placeholder and is none.
 enum TemplateCheck {
     static func problems(_ rule: RuleDefinition, _ actions: [String: ActionDefinition]) -> [ConfigProblem] {
-        guard let outputs = CompiledRule.outputs(ofSQL: rule.sql) else { return [] }
+        guard let outputs = rule.outputs else { return [] }
         var check = Check(
             outputs: outputs, members: CompiledRule.outputMembers(ofSQL: rule.sql), extensions: rule.extensions)
         for node in rule.references.templates { check.read(node) }

@@ -44,14 +44,14 @@ extension RuleCost {
         let bench = Bench(rule: rule, event: event, context: context, undefinedAs: undefinedAs)
         let outcome = bench.evaluate()
         let arenaBytes = context.arena.used
-        let rowBytes = try bench.writeRows()
+        let (rows, rowBytes) = rule.selectsRows ? (bench.rows.count, try bench.writeRows()) : (0, 0)
         let count = bench.calibrate(roundLength)
         let plain = (0..<rounds).map { _ in bench.round(count, writes: false) }.sorted()
-        let written = (0..<rounds).map { _ in bench.round(count, writes: true) }.sorted()
+        let written = (0..<rounds).map { _ in bench.round(count, writes: rule.selectsRows) }.sorted()
         return RuleCost(
             nanoseconds: plain[rounds / 2], nanosecondsWithJSON: written[rounds / 2], fastest: plain[0],
             slowest: plain[rounds - 1], rounds: rounds, evaluationsPerRound: count, outcome: Self.name(outcome),
-            rows: bench.rows.count, rowBytes: rowBytes, payloadBytes: sample.payloadBytes, arenaBytes: arenaBytes,
+            rows: rows, rowBytes: rowBytes, payloadBytes: sample.payloadBytes, arenaBytes: arenaBytes,
             sample: sample.origin, isListenedTo: sample.isListenedTo(by: rule), isDebugBuild: Self.isDebug)
     }
 

@@ -76,7 +76,7 @@ package struct RuleExplanation: Sendable, Encodable {
         sql = rule.sql
         isEnabled = true
         plan = rule.plan
-        state = Self.state(rule.plan)
+        state = (StatefulRule(rule)?.lines ?? []) + Self.state(rule.plan)
         actions = []
     }
 
@@ -86,7 +86,9 @@ package struct RuleExplanation: Sendable, Encodable {
         sql = rule.writtenSQL ?? rule.sql
         isEnabled = rule.isEnabled
         plan = rule.compiled.plan
-        state = (rule.gate?.lines ?? []).map { "holds back by \($0)" } + Self.state(rule.compiled.plan)
+        state =
+            (rule.state?.lines ?? []) + (rule.gate?.lines ?? []).map { "holds back by \($0)" }
+            + Self.state(rule.compiled.plan)
         actions = rule.actions.map { use in
             var action = Self.action(use, definition)
             action.when = use.when?.text

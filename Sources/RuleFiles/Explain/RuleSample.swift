@@ -17,7 +17,7 @@ package struct RuleSample: Sendable {
             guard let test = RuleTestFields.read(node, number: index + 1, defaults: defaults, &context) else {
                 continue
             }
-            for input in test.inputs {
+            for input in test.inputs where !input.isRestart {
                 let sample = RuleSample(
                     columns: input.columns, event: input.event, now: test.now + input.at,
                     origin: "the input of its inline test \"\(test.name)\"")

@@ -45,13 +45,16 @@ struct RuleDocuments {
     private(set) var variables: [YAMLEntry] = []
     /// `connectors.<type>`, `actions.<type>` and `rules` to what is merged under each of these.
     private(set) var defaults: [String: YAMLNode] = [:]
+    private(set) var tables: [YAMLEntry] = []
+    /// By table, the parts of its file; see ``TableData``.
+    private(set) var tableData: [String: [YAMLNode]] = [:]
     private(set) var testDefaults: YAMLNode?
     private(set) var problems: [ConfigProblem] = []
     private var taken: [String: YAMLNode] = [:]
 
     private static let roots = [
         "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
-        "test_defaults",
+        "test_defaults", "tables",
     ]
 
     init(_ sources: [SourceFile]) {
@@ -94,6 +97,8 @@ struct RuleDocuments {
         case "rule_engine": addRuleEngine(entry.value, extensions)
         case "webhooks": addNamed(.webhook, entry.value, extensions)
         case "archive": addNamed(.archive, entry.value, extensions)
+        case "tables": addTables(entry.value)
+        case TableData.root: tableData[entry.value["table"]?.text ?? "", default: []].append(entry.value)
         case "compat":
             problems.append(entry.key.problem(.notSupported, "compat is not supported yet", hint: "leave it out"))
         case "bridges":
@@ -119,7 +124,7 @@ struct RuleDocuments {
     }
 
     /// What only one file may define: objects, variables, defaults.
-    var definitions: Set<String> { Set(taken.keys) }
+    var definitions: Set<String> { Set(taken.keys).union(tableData.keys.map { "tables.\($0)" }) }
 
     /// False after a report that the name is taken.
     private mutating func take(_ id: String, _ key: YAMLNode, _ what: String) -> Bool {
@@ -144,6 +149,13 @@ struct RuleDocuments {
                 problems.append(
                     entry.value.problem(.wrongType, "a variable is a text or a number, not \(entry.value.kindInWords)"))
             }
+        }
+    }
+
+    private mutating func addTables(_ node: YAMLNode) {
+        for entry in entries(node, "tables")
+        where take("tables.\(entry.name)", entry.key, "the table \"\(entry.name)\"") {
+            if checkName(entry) { tables.append(entry) }
         }
     }
 
@@ -226,19 +238,20 @@ struct RuleDocuments {
             kind: kind, type: type, name: entry.name, key: entry.key, node: entry.value, extensions: extensions,
             owner: nil)
         let what = "the \(kind.rawValue) \"\(type.isEmpty ? "" : type + ":")\(entry.name)\""
-        guard take("\(kind.rawValue).\(type).\(entry.name)", entry.key, what) else {
-            refused.append(object)
-            return
-        }
-        guard Self.isName(entry.name) else {
-            problems.append(
-                entry.key.problem(
-                    .badValue, "\"\(entry.name)\" is no name", hint: "letters, digits, - and _, a letter or digit first"
-                ))
+        guard take("\(kind.rawValue).\(type).\(entry.name)", entry.key, what), checkName(entry) else {
             refused.append(object)
             return
         }
         objects.append(object)
+    }
+
+    /// False after a report.
+    private mutating func checkName(_ entry: YAMLEntry) -> Bool {
+        if Self.isName(entry.name) { return true }
+        problems.append(
+            entry.key.problem(
+                .badValue, "\"\(entry.name)\" is no name", hint: "letters, digits, - and _, a letter or digit first"))
+        return false
     }
 
     /// `^[A-Za-z0-9][A-Za-z0-9-_]*$`, as in EMQX.

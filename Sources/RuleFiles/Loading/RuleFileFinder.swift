@@ -3,11 +3,30 @@ import Glibc
 
 /// Finds and reads rule files. Blocks on the file system.
 package enum RuleFileFinder {
-    /// The files that `paths` name, directories' in name order, read. What cannot be read is an error; skipped files that
+    /// The files that `paths` name, directories' in name order, read, and after them the data of their tables. What cannot be read is an error; skipped files that
     /// may be meant as rule files are named.
     ///
     /// - Parameter missingIsError: false lets a path that is not there pass in silence: the default directory.
     package static func sources(_ paths: [String], missingIsError: Bool = true) -> (
+        sources: [SourceFile], problems: [ConfigProblem]
+    ) {
+        let (found, problems) = ruleFiles(paths, missingIsError: missingIsError)
+        let (sources, tables) = TableData.attach(to: found)
+        return (
+            sources,
+            problems.filter { problem in
+                problem.code != .skippedFile
+                    || !tables.contains { $0 == problem.file || $0.hasPrefix(problem.file + "/") }
+            }
+        )
+    }
+
+    /// The files that the tables of the rule files name.
+    package static func tableFiles(_ paths: [String]) -> [String] {
+        TableData.files(of: ruleFiles(paths, missingIsError: false).sources).map(\.path)
+    }
+
+    private static func ruleFiles(_ paths: [String], missingIsError: Bool) -> (
         sources: [SourceFile], problems: [ConfigProblem]
     ) {
         var sources: [SourceFile] = []

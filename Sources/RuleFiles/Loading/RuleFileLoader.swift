@@ -10,6 +10,7 @@ package struct RuleFileLoader {
     private var result = LoadedRules()
     private var problems: [ConfigProblem] = []
     private var documents: RuleDocuments
+    private let tables: RuleTables
     /// What could be read of rules that have errors: all that is wrong with them is told at once.
     private var incomplete: [RuleDefinition] = []
     /// The ids that some `dead_letter` names.
@@ -28,6 +29,8 @@ package struct RuleFileLoader {
         package var actionsElsewhere: [String: String] = [:]
         /// Ids of actions that other files define and these rules may use.
         package var externalActions: Set<String> = []
+        /// Tables that other files define. They take the place of these files' tables of the same name.
+        package var tables: [String: TableDefinition] = [:]
         /// For text from the API: it may not read the host's files or environment, and writes only below `files/`.
         package var isRestricted = false
 
@@ -55,8 +58,11 @@ package struct RuleFileLoader {
         interpolator.secrets = secrets
         interpolator.refusesHostReferences = options.isRestricted
         documents = RuleDocuments(sources)
-        problems = documents.problems
-        result.files = sources.map(\.name)
+        tables = RuleTables(documents, given: options.tables)
+        problems = documents.problems + tables.problems
+        result.definition.tables = tables.definitions
+        for (name, errors) in tables.broken { result.broken["table:\(name)"] = errors }
+        result.files = sources.filter { !TableData.isPart($0) }.map(\.name)
         result.testDefaults = documents.testDefaults
     }
 
@@ -254,10 +260,12 @@ package struct RuleFileLoader {
 
     private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
         var reader = RuleReader(
-            rule, declared: declared, external: options.externalActions, elsewhere: options.actionsElsewhere)
+            rule, declared: declared, tables: tables, external: options.externalActions,
+            elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
-        let errors = (reader.context.problems + rule.problems).filter { $0.severity == .error }
+        let errors =
+            (reader.context.problems + rule.problems).filter { $0.severity == .error } + tables.errors(of: rule)
         if let definition, errors.isEmpty {
             result.definition.add(definition)
         } else {
@@ -272,7 +280,7 @@ package struct RuleFileLoader {
         switch object.kind {
         case .rule:
             let rule = PreparedRule(object, &problems, interpolator, interpolated: interpolated)
-            var reader = RuleReader(rule, declared: declared)
+            var reader = RuleReader(rule, declared: declared, tables: tables)
             _ = reader.read()
             problems += reader.context.problems
         case .connector:

@@ -3,7 +3,7 @@ package import ConfigSchema
 /// What an object of rule files is called and hashes to, before references to variables and secrets are looked up: the same on
 /// every node that has the same files.
 package struct RuleIndexEntry: Sendable, Equatable {
-    /// `rule:alert`, `action:http:alerts`, `connector:http:hooks`.
+    /// `rule:alert`, `action:http:alerts`, `connector:http:hooks`, `table:devices`.
     package var id: String
     /// Over what it says with its defaults, without its tests. [FNV-1a]
     package var hash: UInt64
@@ -17,15 +17,22 @@ package enum RuleIndex {
         let documents = RuleDocuments(sources)
         let variables = documents.variables.map { "\($0.name)=\($0.value.canonicalJSON)" }.sorted().joined(
             separator: "\n")
-        return documents.objects.map { object in
-            let (rest, _) = object.node.merged(over: documents.defaults[defaultsKey(object)]).removing("tests")
-            let says = rest.canonicalJSON
-            var text = "\(object.kind.rawValue)\n\(object.extensions)\n\(says)"
-            if says.contains("${var:") { text += "\n\(variables)" }
-            return RuleIndexEntry(
-                id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: fnv(text),
-                file: object.key.source.name, line: object.key.start.line)
+        let tables = documents.tables.map { entry in
+            RuleIndexEntry(
+                id: "table:\(entry.name)",
+                hash: RuleTables.content(of: entry, documents.tableData[entry.name] ?? []).number,
+                file: entry.key.source.name, line: entry.key.start.line)
         }
+        return tables
+            + documents.objects.map { object in
+                let (rest, _) = object.node.merged(over: documents.defaults[defaultsKey(object)]).removing("tests")
+                let says = rest.canonicalJSON
+                var text = "\(object.kind.rawValue)\n\(object.extensions)\n\(says)"
+                if says.contains("${var:") { text += "\n\(variables)" }
+                return RuleIndexEntry(
+                    id: RuleObjectDocument(object.kind, type: object.type, name: object.name).id, hash: fnv(text),
+                    file: object.key.source.name, line: object.key.start.line)
+            }
     }
 
     /// What files define and no other file may define again: objects, variables, defaults.
@@ -74,7 +81,7 @@ package struct RuleFileSet: Sendable {
     }
 
     fileprivate func accepts(broken id: String) -> Bool {
-        if id.hasPrefix("rule:") { return accepted.contains(id) }
+        if id.hasPrefix("rule:") || id.hasPrefix("table:") { return accepted.contains(id) }
         let name = String(id.split(separator: ":").last ?? "")
         return accepts(name: name, otherwise: id.hasPrefix("connector:") ? id : "action:\(id)")
     }
@@ -85,8 +92,14 @@ extension RuleFileLoader {
     /// can run.
     package static func load(_ sets: [RuleFileSet], _ options: LoadOptions) -> LoadedRules {
         var result = LoadedRules()
+        // A rule reads the table that is active, whichever set it is from.
+        for set in sets where set.accepted.contains(where: { $0.hasPrefix("table:") }) {
+            let own = RuleTables(RuleDocuments(set.sources), given: [:]).definitions
+            result.definition.tables.merge(own.filter { set.accepted.contains("table:\($0.key)") }) { $1 }
+        }
         for set in sets {
             var options = options
+            options.tables = result.definition.tables
             if set.isFromAPI {
                 options.isRestricted = true
                 options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)

@@ -7,11 +7,16 @@ struct RuleReader {
     private let declared: DeclaredNames
     private let external: Set<String>
     private let elsewhere: [String: String]
+    private let tables: RuleTables
     private(set) var context: ReadContext
     /// The members of the rule's rows, where they are known.
     private var outputs: Set<String>?
 
-    init(_ rule: PreparedRule, declared: DeclaredNames, external: Set<String> = [], elsewhere: [String: String] = [:]) {
+    init(
+        _ rule: PreparedRule, declared: DeclaredNames, tables: RuleTables, external: Set<String> = [],
+        elsewhere: [String: String] = [:]
+    ) {
+        self.tables = tables
         self.rule = rule
         self.declared = declared
         self.external = external
@@ -23,11 +28,14 @@ struct RuleReader {
     mutating func read() -> RuleDefinition? {
         let (written, tests) = rule.node.removing("tests")
         let node = written.changing("sql") { sql in
-            FoldedComments.ended(in: sql, &context) { CompiledRule.compile(sql: $0, id: "").diagnostics }
+            FoldedComments.ended(in: sql, &context) { [options = CompileOptions(tables: tables.lookupTables)] in
+                CompiledRule.compile(sql: $0, id: "", options: options).diagnostics
+            }
         }
         let values = RuleFields.all.read(node, &context)
-        let compiled = (node["sql"]).flatMap { compile($0) }
+        let compiled = (node["sql"]).flatMap { compile($0, StateReader.options(of: node, tables: tables.lookupTables)) }
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
+        if StateReader.hasAlarm(node) { outputs?.formUnion(StateReader.alarmOutputs) }
         let uses = rule.items.compactMap { use($0) }
         let cases = self.tests(tests)
         if let values, case .deadLetter(let id) = values[RuleFields.onError], !declared.contains(id) {
@@ -43,6 +51,8 @@ struct RuleReader {
             }
         }
         guard let values, let compiled else { return nil }
+        let filters = RuleStateFields.filters(values, extensions: rule.object.extensions)
+        let state = StateReader(values: values, compiled: compiled, uses: uses, filters: filters).read(&context)
         return RuleDefinition(
             id: rule.object.name, name: node["name"]?.textBeforeSecrets ?? values[RuleFields.name],
             description: node["description"]?.textBeforeSecrets ?? values[RuleFields.description],
@@ -51,17 +61,19 @@ struct RuleReader {
             compiled: compiled, actions: uses, undefinedAs: values[RuleFields.undefinedAs] == .null ? .null : .text,
             payloadEncoding: values[RuleFields.payloadEncoding], maximumHops: values[RuleFields.maximumHops],
             consumes: values[RuleFields.consume], onError: values[RuleFields.onError],
-            gate: RuleStateFields.gate(values, extensions: rule.object.extensions), extensions: rule.object.extensions,
+            gate: state != nil || filters.isOpen ? nil : filters, state: state, outputs: outputs,
+            extensions: rule.object.extensions,
             references: RuleStateFields.references(values), tests: cases, origin: DefinitionOrigin(rule.object.key),
             content: DefinitionContent(
                 // As resolved: a variable or file that they name may have changed.
-                node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))", "\(rule.object.extensions)"),
+                node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))",
+                "\(rule.object.extensions)" + tables.used(by: rule).map { " \($0.content.hash)" }.joined()),
             takesOnlyDenials: rule.object.takesOnlyDenials)
     }
 
-    private mutating func compile(_ node: YAMLNode) -> CompiledRule? {
+    private mutating func compile(_ node: YAMLNode, _ options: CompileOptions) -> CompiledRule? {
         guard let sql = node.text, !sql.isEmpty else { return nil }
-        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: rule.object.name)
+        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: rule.object.name, options: options)
         for diagnostic in diagnostics { context.report(diagnostic.problem(in: node)) }
         return compiled
     }
@@ -131,14 +143,15 @@ struct RuleReader {
 
     /// Nil after a report.
     private mutating func condition(_ written: YAMLNode) -> RowCondition? {
-        let node = FoldedComments.ended(in: written, &context) { [outputs] in
-            RowCondition.compile($0, ruleID: "", outputs: outputs).diagnostics
+        let node = FoldedComments.ended(in: written, &context) { [outputs, tables] in
+            RowCondition.compile($0, ruleID: "", outputs: outputs, tables: tables.lookupTables).diagnostics
         }
         guard let text = node.text else {
             context.reportWrongType(node, "a condition such as \"temp > 40\"")
             return nil
         }
-        let (condition, diagnostics) = RowCondition.compile(text, ruleID: rule.object.name, outputs: outputs)
+        let (condition, diagnostics) = RowCondition.compile(
+            text, ruleID: rule.object.name, outputs: outputs, tables: tables.lookupTables)
         for diagnostic in diagnostics { context.report(diagnostic.problem(in: node)) }
         return condition
     }

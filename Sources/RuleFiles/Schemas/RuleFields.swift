@@ -47,6 +47,17 @@ enum RuleFields {
         doc: "After a row has passed, others of its key do not for a while.")
     static let throttle = Field(
         "throttle", .object(RuleStateFields.Throttle.all), hotReload: true, doc: "So many rows of a key in a time.")
+    static let window = Field(
+        "window", .object(StatefulFields.window), hotReload: true,
+        doc: "The time and the grace of the statement's window.")
+    static let silent = Field(
+        "silent", .object(StatefulFields.silent), hotReload: true,
+        doc: "Gives a row when a key has had none for a while.")
+    static let sustained = Field(
+        "sustained", .object(StatefulFields.sustained), hotReload: true,
+        doc: "Gives a row when WHERE has been true for a key for a while.")
+    static let state = Field(
+        "state", .object(StatefulFields.state), hotReload: true, doc: "Where the rule's state is, and its bounds.")
     static let metadata = Field(
         "metadata", .any, hotReload: true, doc: "Kept for EMQX's files; the dashboard writes it.")
 
@@ -54,7 +65,7 @@ enum RuleFields {
         "rules",
         [
             sql, actions, enable, name, description, tags, undefinedAs, maximumHops, metadata, consume, onError,
-            payloadEncoding, onChange, suppress, throttle, sample,
+            payloadEncoding, onChange, suppress, throttle, sample, window, silent, sustained, state,
         ])
 }
 

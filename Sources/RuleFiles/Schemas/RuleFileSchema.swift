@@ -19,6 +19,7 @@ package enum RuleFileSchema {
                 key("rule_engine", .object(named: "rule_engine", [rules]), "EMQX's place for `rules`."),
                 key("webhooks", .map(rootWebhook), "The short form of a rule with one webhook."),
                 key("archive", .map(rootArchive), "The short form of a rule that archives messages."),
+                key("tables", .map(.object(TableFields.all)), "Tables for `lookup`, by name."),
                 rules,
             ] + sinks { .map($0) })
     }

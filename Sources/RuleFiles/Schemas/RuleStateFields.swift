@@ -33,8 +33,7 @@ enum RuleStateFields {
         static let all = FieldSet("throttle", [key, rate, maximumKeys])
     }
 
-    /// The rule's gate as its keys say it; nil when every row passes.
-    static func gate(_ values: ConfigValues, extensions: Bool) -> RowGateSettings? {
+    static func filters(_ values: ConfigValues, extensions: Bool) -> RowGateSettings {
         var settings = RowGateSettings()
         settings.extensions = extensions
         settings.sample = values[RuleFields.sample]
@@ -58,13 +57,14 @@ enum RuleStateFields {
             option.maximumKeys = object[maximumKeys]
             settings.throttle = option
         }
-        return settings.isOpen ? nil : settings
+        return settings
     }
 
     /// The scalars that hold templates, and those that name members of the row.
     static func references(_ values: ConfigValues) -> (templates: [YAMLNode], members: [YAMLNode]) {
         var templates: [YAMLNode?] = [
             values[RuleFields.suppress]?.node(Suppress.key), values[RuleFields.throttle]?.node(Throttle.key),
+            values[RuleFields.silent]?.node(StatefulFields.key), values[RuleFields.sustained]?.node(StatefulFields.key),
         ]
         var members: YAMLNode?
         switch values[RuleFields.onChange] {
@@ -75,11 +75,5 @@ enum RuleStateFields {
         case nil: break
         }
         return (templates.compactMap { $0 }, members.map { $0.items ?? [$0] } ?? [])
-    }
-}
-
-extension Duration {
-    fileprivate var wholeNanoseconds: Int64 {
-        components.seconds * 1_000_000_000 + components.attoseconds / 1_000_000_000
     }
 }

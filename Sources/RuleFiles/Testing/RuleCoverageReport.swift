@@ -48,8 +48,7 @@ struct CoverageCollector {
         let key = "\(definition.id)\u{0}\(definition.sql)"
         if let known = compiled[key] { return known }
         let coverage = RuleCoverage()
-        let rule = CompiledRule.compile(sql: definition.sql, id: definition.id, coverage: coverage).rule
-        let made = Instrumented(rule: rule ?? definition.compiled, coverage: coverage)
+        let made = Instrumented(rule: definition.compiled.watched(by: coverage), coverage: coverage)
         compiled[key] = made
         return made
     }

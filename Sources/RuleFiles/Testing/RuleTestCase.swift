@@ -8,6 +8,8 @@ struct RuleTestCase {
         var at: Int64
         var event: EventName
         var columns: [(name: String, value: StoredValue)]
+        /// It is no event: the broker restarts.
+        var isRestart = false
     }
 
     var name: String
@@ -15,6 +17,8 @@ struct RuleTestCase {
     /// Nanoseconds since 1970.
     var now: Int64
     var inputs: [Input]
+    /// Nanoseconds since `now` to which the clock moves after the last input.
+    var until: Int64?
     var expect: RuleExpectation
 }
 
@@ -40,8 +44,11 @@ enum RuleTestFields {
         "env", .map(.string), default: [], doc: "What `${env:…}` finds; the process's environment is not seen.")
     static let input = Field("input", .any, doc: "The event's columns.")
     static let inputs = Field("inputs", .any, doc: "A sequence of events; `at` moves the clock.")
+    static let until = Field(
+        "until", .duration(.zero...RuleTestInput.longestOffset),
+        doc: "Moves the clock after the last input, so that windows close and alarms fire.")
     static let expect = Field("expect", .any, .required, doc: "What must come of it.")
-    static let all = FieldSet("tests", [name, now, env, input, inputs, expect])
+    static let all = FieldSet("tests", [name, now, env, input, inputs, until, expect])
 
     private static let any: [any ConfigField] = [
         "matched", "output", "output_contains", "error", "requests", "published", "lines", "passes",
@@ -72,8 +79,14 @@ enum RuleTestFields {
         }
         let events = read.compactMap { $0 }
         guard events.count == read.count, let expect = expectation(values[expect], &context) else { return nil }
+        let end = values[until]?.wholeNanoseconds
+        if let end, events.contains(where: { $0.at > end }) {
+            context.report(
+                values.problem(.badTest, "until is before an input's at; both count from the start", at: until))
+            return nil
+        }
         return RuleTestCase(
-            name: values[name] ?? "\(number)", environment: environment, now: values[now], inputs: events,
+            name: values[name] ?? "\(number)", environment: environment, now: values[now], inputs: events, until: end,
             expect: expect)
     }
 

@@ -25,9 +25,13 @@ struct RuleTestCheck {
         if let node = expect.passes { checkPasses(node) }
         if let node = expect.output { checkOutput(node, ValueMatcher(allowsMore: false)) }
         if let node = expect.outputContains { checkOutput(node, ValueMatcher(allowsMore: true)) }
-        if let node = expect.requests { check(node, "request", seen.requests.map(Self.value)) }
-        if let node = expect.published { check(node, "message", seen.messages.map(Self.value)) }
-        if let node = expect.lines { check(node, "line", seen.lines.map(Self.value)) }
+        if let node = expect.requests {
+            check(node, "request", seen.requests.map(Self.value), at: seen.requests.map(\.time))
+        }
+        if let node = expect.published {
+            check(node, "message", seen.messages.map(Self.value), at: seen.messages.map(\.time))
+        }
+        if let node = expect.lines { check(node, "line", seen.lines.map(Self.value), at: seen.lines.map(\.time)) }
     }
 
     private mutating func fail(_ node: YAMLNode, _ text: String) { found.append(node.problem(.failedTest, text)) }
@@ -49,7 +53,7 @@ struct RuleTestCheck {
 
     private mutating func checkMatched(_ node: YAMLNode) {
         guard let wanted = boolean(node, "matched") else { return }
-        let matched = seen.passes.contains(true)
+        let matched = !seen.rows.isEmpty
         if matched != wanted { fail(node, matched ? "it matched: \(rows)" : "it did not match") }
     }
 
@@ -83,7 +87,7 @@ struct RuleTestCheck {
 
     // MARK: Effects
 
-    private mutating func check(_ node: YAMLNode, _ what: String, _ effects: [StoredValue]) {
+    private mutating func check(_ node: YAMLNode, _ what: String, _ effects: [StoredValue], at times: [Int64]) {
         let wanted = node.items ?? [node]
         guard wanted.count == effects.count else {
             let hidden = effects.count < wanted.count ? seen.unrendered : []
@@ -95,8 +99,16 @@ struct RuleTestCheck {
                 fail(pair.0, "a \(what) is a mapping")
                 continue
             }
-            for entry in entries { check(entry, "\(what) \(index + 1)", pair.1) }
+            for entry in entries where entry.name != "at" { check(entry, "\(what) \(index + 1)", pair.1) }
+            if let at = pair.0["at"] { check(at: at, "\(what) \(index + 1)", .nanoseconds(times[index] - seen.start)) }
         }
+    }
+
+    private mutating func check(at node: YAMLNode, _ what: String, _ actual: Duration) {
+        guard let wanted = node.text.flatMap(Units.duration) else {
+            return fail(node, "at takes a duration such as 60s, not \(node.kindInWords)")
+        }
+        if wanted != actual { fail(node, "\(what) came at \(Units.show(actual)), expected \(Units.show(wanted))") }
     }
 
     /// Values that are JSON text compare as JSON when the test wants a mapping or a list.

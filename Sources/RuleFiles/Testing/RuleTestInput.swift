@@ -4,7 +4,7 @@ import RuleEngine
 /// Makes an event of a test's input: what is not given has a fixed value, so that a test's result never changes.
 enum RuleTestInput {
     /// Short forms that are no columns.
-    private static let extras = ["event", "at", "retain", "dup", "user_properties"]
+    private static let extras = ["event", "at", "restart", "retain", "dup", "user_properties"]
 
     /// - Parameter defaults: columns that the event has are taken from them.
     static func read(
@@ -16,6 +16,15 @@ enum RuleTestInput {
             return nil
         }
         guard let event = event(node["event"], &context), let at = offset(node["at"], &context) else { return nil }
+        if let restart = own["restart"] {
+            guard restart.scalar == .bool(true),
+                own.entries?.allSatisfy({ ["at", "restart"].contains($0.name) }) == true
+            else {
+                context.report(restart.problem(.badTest, "a restart is an entry of its own: {at: 30s, restart: true}"))
+                return nil
+            }
+            return RuleTestCase.Input(at: at, event: event, columns: [], isRestart: true)
+        }
         let before = context.errorCount
         var columns = fixedColumns(of: event, now + at)
         for entry in entries where !extras.contains(entry.name) && !entry.name.hasPrefix("x-") {
@@ -63,7 +72,7 @@ enum RuleTestInput {
     }
 
     /// A test's time and this are together no time that can't be.
-    private static let longestOffset = Duration.seconds(10_000 * 86_400)
+    static let longestOffset = Duration.seconds(10_000 * 86_400)
 
     private static func offset(_ node: YAMLNode?, _ context: inout ReadContext) -> Int64? {
         guard let node else { return 0 }
@@ -72,8 +81,7 @@ enum RuleTestInput {
                 node.problem(.badValue, "at takes a duration such as 60s, up to 10000d, not \(node.kindInWords)"))
             return nil
         }
-        let (seconds, attoseconds) = duration.components
-        return seconds * 1_000_000_000 + attoseconds / 1_000_000_000
+        return duration.wholeNanoseconds
     }
 
     // MARK: Columns

@@ -10,8 +10,7 @@ struct RuleTrialRenderer {
     let definition: RuleDefinition
     let rules: LoadedRules
     let context: EvaluationContext
-    let input: RuleTestCase.Input
-    let event: DictionaryEvent
+    let event: any EventColumns
     var masksSecrets = false
 
     func render(_ row: Value, _ seen: inout RuleTrialResult) {
@@ -96,10 +95,11 @@ struct RuleTrialRenderer {
             seen.requests.append(
                 RuleTrialResult.Request(
                     action: action.id, method: request.method, url: request.url, headers: request.headers,
-                    body: request.body))
+                    body: request.body, time: context.nowNanoseconds))
         case .line(let path, let text):
             let shown = path.hasPrefix(directory) ? String(path.dropFirst(directory.count)) : path
-            seen.lines.append(RuleTrialResult.Line(action: action.id, path: shown, text: text))
+            seen.lines.append(
+                RuleTrialResult.Line(action: action.id, path: shown, text: text, time: context.nowNanoseconds))
         case nil: break
         }
     }
@@ -107,16 +107,15 @@ struct RuleTrialRenderer {
     private func republish(_ action: RepublishAction, _ row: Value, _ seen: inout RuleTrialResult)
         throws(EvaluationError)
     {
-        var event = RepublishEvent()
-        for (name, value) in input.columns {
-            if name == "flags" { event.flags = try value.value(in: context.arena) }
-            if name == "pub_props" { event.publishProperties = try value.value(in: context.arena) }
-        }
-        guard let message = try action.message(row: row, event: event, context: templates) else { return }
+        var origin = RepublishEvent()
+        origin.flags = try event.value(of: .flags, in: context)
+        origin.publishProperties = try event.value(of: .pubProps, in: context)
+        guard let message = try action.message(row: row, event: origin, context: templates) else { return }
         seen.messages.append(
             RuleTrialResult.Message(
                 topic: Array(message.topic), payload: Array(message.payload), qos: Int(message.qos),
                 retain: message.retain,
-                userProperties: message.userProperties.map { (Array($0.name), Array($0.value)) }))
+                userProperties: message.userProperties.map { (Array($0.name), Array($0.value)) },
+                time: context.nowNanoseconds))
     }
 }

@@ -15,9 +15,11 @@ package struct ArchiveRun {
         package fileprivate(set) var messages = 0
         /// Those that FROM takes.
         package fileprivate(set) var matched = 0
-        /// Those that gave a row.
+        /// Those that gave a row, or that a stateful rule's statement selected.
         package fileprivate(set) var passed = 0
         package fileprivate(set) var rows = 0
+        /// Rows of `silent` and `sustained` that say `firing`.
+        package fileprivate(set) var fired = 0
         package fileprivate(set) var failed = 0
         package fileprivate(set) var firstFailure: Failure?
         package fileprivate(set) var badLines = 0
@@ -31,10 +33,10 @@ package struct ArchiveRun {
     }
 
     private let tried: TriedRule
-    private let context: EvaluationContext
+    private let offline: OfflineRun
     private let now: Int64
     private let event = ArchivedEvent()
-    private let rows = RowList()
+    private let arena = Arena()
     private let output = OutputBuffer(capacity: 128 * 1024)
     private var file = ""
     private var line = 0
@@ -45,7 +47,7 @@ package struct ArchiveRun {
     /// - Parameter nowNanoseconds: the clock for lines without a timestamp; others are evaluated as of theirs.
     package init(_ tried: TriedRule, nowNanoseconds: Int64) {
         self.tried = tried
-        context = tried.makeContext(nowNanoseconds)
+        offline = tried.start(in: tried.makeContext(nowNanoseconds))
         now = nowNanoseconds
     }
 
@@ -61,69 +63,90 @@ package struct ArchiveRun {
     ) throws(LineReader.Failure) {
         let start = ContinuousClock.now - summary.duration
         (file, line) = (reader.name, 0)
-        defer {
-            summary.duration = ContinuousClock.now - start
-            write(output.bytes)
-            output.removeAll()
-        }
+        defer { flush(start, write) }
         while let next = try reader.next() {
             line += 1
-            switch next {
-            case .tooLong: report("it is too long", bad)
-            case .text(let text) where text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }): continue
-            case .text(let text): evaluate(text, bad)
-            }
-            if output.count >= Self.flushSize {
-                write(output.bytes)
-                output.removeAll()
-            }
-            if line % 1024 == 0 {
-                summary.duration = ContinuousClock.now - start
-                progress(summary, reader.progress)
-            }
+            take(next) { _, line, reason in bad(line, reason) }
+            guard output.count >= Self.flushSize || line % 1024 == 0 else { continue }
+            flush(start, write)
+            progress(summary, reader.progress)
         }
     }
 
-    private mutating func report(_ reason: String, _ bad: (Int, String) -> Void) {
-        summary.badLines += 1
-        bad(line, reason)
+    /// Reads all files in the order of time, and then emits the windows that are still open.
+    /// - Parameter bad: is also told the line's file.
+    package mutating func run(
+        _ lines: MergedLines, write: (Bytes) -> Void, bad: (String, Int, String) -> Void,
+        progress: (Summary, Double?) -> Void
+    ) {
+        let start = ContinuousClock.now - summary.duration
+        while let next = lines.next() {
+            (file, line) = (next.file, next.number)
+            take(next.line, bad)
+            guard output.count >= Self.flushSize || line % 1024 == 0 else { continue }
+            flush(start, write)
+            progress(summary, lines.progress)
+        }
+        let offline = offline
+        offline.finish { output, _ in receive(output) }
+        flush(start, write)
     }
 
-    private mutating func evaluate(_ text: Bytes, _ bad: (Int, String) -> Void) {
-        context.arena.reset()
-        rows.removeAll()
-        do throws(ArchivedEvent.BadLine) { try event.read(text, in: context.arena) } catch {
-            return report(error.reason, bad)
+    private mutating func flush(_ start: ContinuousClock.Instant, _ write: (Bytes) -> Void) {
+        summary.duration = ContinuousClock.now - start
+        write(output.bytes)
+        output.removeAll()
+    }
+
+    private mutating func take(_ next: LineReader.Line, _ bad: (String, Int, String) -> Void) {
+        do throws(ArchivedEvent.BadLine) {
+            guard case .text(let text) = next else { throw ArchivedEvent.BadLine(reason: "it is too long") }
+            guard !text.allSatisfy({ $0 == 0x20 || $0 == 0x09 }) else { return }
+            arena.reset()
+            try event.read(text, in: arena)
+            evaluate()
+        } catch {
+            summary.badLines += 1
+            bad(file, line, error.reason)
         }
+    }
+
+    private mutating func evaluate() {
+        let offline = offline
         summary.messages += 1
+        // Every line shows that the broker ran, whatever its topic. One without a time must not move a state's clock.
+        let isTimed = event.timestamp != nil || !offline.isStateful || summary.messages == 1
+        if isTimed {
+            offline.advance(to: event.timestamp.map { Int64($0) * 1_000_000 } ?? now) { output, _ in receive(output) }
+        }
         guard tried.rule.listens(to: event.kind, topic: event.topic) else { return }
         summary.matched += 1
-        context.nowNanoseconds = event.timestamp.map { Int64($0) * 1_000_000 } ?? now
-        switch tried.rule.evaluate(event, in: context, rows: rows) {
-        case .noResult: break
-        case .failed(let error): fail(error)
-        case .passed(let count): write(count)
+        let before = (summary: summary, bytes: output.count)
+        let isSelected = offline.feed(event) { output, _ in receive(output) }
+        if summary.failed == before.summary.failed {
+            if offline.isStateful ? isSelected : summary.rows > before.summary.rows { summary.passed += 1 }
+        } else {
+            // A message gives all of its rows or none.
+            output.truncate(to: before.bytes)
+            summary.rows = before.summary.rows
+            summary.failed = before.summary.failed + 1
         }
     }
 
-    private mutating func write(_ count: Int) {
+    private mutating func receive(_ result: OfflineRun.Output) {
         let before = output.count
         do throws(EvaluationError) {
-            for index in 0..<count {
-                try JSON.append(rows[index], to: output)
-                output.append(UInt8(ascii: "\n"))
+            let row = try result.row
+            try JSON.append(row, to: output)
+            output.append(UInt8(ascii: "\n"))
+            summary.rows += 1
+            if tried.hasAlarm, row.member(Value.string("alert").bytes).bytes.elementsEqual("firing".utf8) {
+                summary.fired += 1
             }
-            summary.passed += 1
-            summary.rows += count
         } catch {
             output.truncate(to: before)
-            fail(error)
-        }
-    }
-
-    private mutating func fail(_ error: EvaluationError) {
-        summary.failed += 1
-        if summary.firstFailure == nil {
+            summary.failed += 1
+            guard summary.firstFailure == nil else { return }
             summary.firstFailure = Failure(file: file, line: line, text: "\(error.name): \(error.explanation)")
         }
     }

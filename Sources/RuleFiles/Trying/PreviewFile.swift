@@ -49,9 +49,21 @@ package enum PreviewFile {
         var expectations: [JSONValue] = [["matched": true], ["matched": false]]
         if !rows.isEmpty { expectations.insert(["output": rows.count == 1 ? rows[0] : .array(rows)], at: 0) }
         if let error = preview.errorName { expectations.insert(["error": .string(error)], at: 0) }
-        let input = EventExample.testInput(preview.input, nowNanoseconds: preview.now)
-        let now = Timestamp.rfc3339(milliseconds: preview.now / 1_000_000)
-        return expectations.map { ["now": .string(now), "input": input, "expect": $0] }
+        let start = preview.inputs[0].time
+        func offset(_ time: Int64) -> JSONValue { .string(Units.show(.nanoseconds(time - start))) }
+        let inputs = preview.inputs.map { time, event in
+            var input = EventExample.testInput(event, nowNanoseconds: time)
+            if time > start { input["at"] = offset(time) }
+            return input
+        }
+        return expectations.map { expectation in
+            var test: JSONValue = [
+                "now": .string(Timestamp.rfc3339(milliseconds: start / 1_000_000)), "expect": expectation,
+            ]
+            test[inputs.count == 1 ? "input" : "inputs"] = inputs.count == 1 ? inputs[0] : .array(inputs)
+            test["until"] = preview.until.map(offset)
+            return test
+        }
     }
 
     private static func text(_ document: RuleObjectDocument, test: JSONValue?) -> String {

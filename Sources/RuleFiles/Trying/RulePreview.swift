@@ -4,7 +4,7 @@ import JSONTree
 import RuleEngine
 import Sinks
 
-/// What a draft of a rule or webhook would do with one event. Nothing is sent, and randomness has the seed of inline tests.
+/// What a draft of a rule or webhook would do with one event or a sequence of them. Nothing is sent, and randomness has the seed of inline tests.
 package struct RulePreview {
     package struct Request {
         package let action: String
@@ -18,6 +18,8 @@ package struct RulePreview {
 
     /// One JSON text per row.
     package private(set) var rows: [String] = []
+    /// For each row, the milliseconds since the first event.
+    package private(set) var rowTimes: [Int] = []
     /// Why there is no row: a ``TriedRule/Reason``, or `error`.
     package private(set) var reason: String?
     package private(set) var message: String?
@@ -28,8 +30,10 @@ package struct RulePreview {
     package private(set) var unrendered: [(action: String, reason: String)] = []
     /// The name of the error that the statement raised.
     private(set) var errorName: String?
-    let input: TryRequest.Resolved
-    let now: Int64
+    /// With nanoseconds since 1970, like the next.
+    let inputs: [(time: Int64, event: TryRequest.Resolved)]
+    /// When the last window has closed or the last alarm has fired; nil for a rule without timers.
+    let until: Int64?
 
     /// A draft that has been loaded, with the actions that it may name.
     package struct Draft {
@@ -48,50 +52,56 @@ package struct RulePreview {
         package var statement: TriedRule { TriedRule(rule) }
     }
 
-    /// - Parameter draft: nil evaluates only the statement.
-    package init(_ statement: TriedRule, draft: Draft?, _ request: TryRequest) throws(TryRequest.Mistake) {
-        (input, now) = (try request.resolved(for: statement.rule), request.nowNanoseconds)
-        var seen = RuleTrialResult()
-        if input.topic.withUnsafeBytes({ statement.rule.listens(to: input.event, topic: $0) }) {
-            evaluate(statement.rule, draft, &seen)
+    /// - Parameters:
+    ///   - draft: nil evaluates only the statement.
+    ///   - requests: at least one, in the order of their times. Filters apply only to several.
+    package init(_ statement: TriedRule, draft: Draft?, _ requests: [TryRequest]) throws(TryRequest.Mistake) {
+        inputs = try requests.map { request throws(TryRequest.Mistake) in
+            (request.nowNanoseconds, try request.resolved(for: statement.rule))
         }
+        let context = EvaluationContext(node: "sluice@127.0.0.1", random: RandomSource(seed: 1))
+        let offline = statement.start(in: context, hasFilters: requests.count > 1)
+        until = offline.horizon > 0 ? inputs[inputs.count - 1].time + offline.horizon : nil
+        var seen = RuleTrialResult()
+        for (time, input) in inputs {
+            offline.advance(to: time) { take($0, $1, draft, context, &seen) }
+            guard input.topic.withUnsafeBytes({ statement.rule.listens(to: input.event, topic: $0) }) else { continue }
+            offline.feed(DictionaryEvent(input.columns.map { ($0.key, $0.value) })) {
+                take($0, $1, draft, context, &seen)
+            }
+        }
+        if let until { offline.advance(to: until) { take($0, $1, draft, context, &seen) } }
         if let draft { collect(seen, draft) }
         guard rows.isEmpty, reason == nil else { return }
-        if case .noRow(let why, let text) = try statement.run(request) {
+        if case .noRow(let why, let text) = try statement.run(requests[0]), requests.count == 1 || why == .from {
             (reason, message) = (why.rawValue, text)
+        } else if requests.count > 1 {
+            (reason, message) = (TriedRule.Reason.state.rawValue, "none of the messages gives a row")
         } else {
             // A condition that depends on chance.
             (reason, message) = (TriedRule.Reason.condition.rawValue, "WHERE is false")
         }
     }
 
-    private mutating func evaluate(_ rule: CompiledRule, _ draft: Draft?, _ seen: inout RuleTrialResult) {
-        let context = EvaluationContext(node: "sluice@127.0.0.1", random: RandomSource(seed: 1))
-        (context.nowNanoseconds, context.uptimeNanoseconds) = (now, now)
-        let given = RuleTestCase.Input(at: 0, event: input.event, columns: input.columns.map { ($0.key, $0.value) })
-        let (event, selected) = (DictionaryEvent(given.columns), RowList())
-        // Rows lie in the context's memory and in the rule's.
-        defer { withExtendedLifetime((context, rule)) {} }
+    private mutating func take(
+        _ output: OfflineRun.Output, _ event: any EventColumns, _ draft: Draft?, _ context: EvaluationContext,
+        _ seen: inout RuleTrialResult
+    ) {
         let renderer = draft.map {
-            RuleTrialRenderer(
-                definition: $0.rule, rules: $0.rules, context: context, input: given, event: event, masksSecrets: true)
+            RuleTrialRenderer(definition: $0.rule, rules: $0.rules, context: context, event: event, masksSecrets: true)
         }
         do throws(EvaluationError) {
-            switch rule.evaluate(event, in: context, rows: selected) {
-            case .noResult: return
-            case .failed(let error): throw error
-            case .passed(let count):
-                if let draft, draft.isWebhook, let when = draft.rule.actions.first?.when,
-                    try !when.holds(for: selected[0], event: event, in: context)
-                {
-                    (reason, message) = (TriedRule.Reason.condition.rawValue, "the condition is false: \(when.text)")
-                    return
-                }
-                rows = try selected.texts(min(count, Self.maxItems), in: context.arena)
-                for index in rows.indices where seen.itemCount < 3 * Self.maxItems {
-                    renderer?.render(selected[index], &seen)
-                }
+            let row = try output.row
+            if let draft, draft.isWebhook, let when = draft.rule.actions.first?.when,
+                try !when.holds(for: row, event: event, in: context)
+            {
+                (reason, message) = (TriedRule.Reason.condition.rawValue, "the condition is false: \(when.text)")
+                return
             }
+            guard rows.count < Self.maxItems else { return }
+            rows.append(try row.json(in: context.arena))
+            rowTimes.append(Int((context.nowNanoseconds - inputs[0].time) / 1_000_000))
+            if seen.itemCount < 3 * Self.maxItems { renderer?.render(row, &seen) }
         } catch {
             (reason, message, errorName) = ("error", "\(error.name): \(error.explanation)", error.name)
             renderer?.renderError(error, &seen)

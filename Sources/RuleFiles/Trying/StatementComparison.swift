@@ -17,11 +17,14 @@ package final class StatementComparison {
     /// What either FROM takes: topic filters of publishes, and the names of other events.
     package private(set) var filters: [String] = []
     package private(set) var events: [String] = []
-    private let statements: [(rule: CompiledRule, context: EvaluationContext)]
-    private let (event, arena, rows) = (ArchivedEvent(), Arena(), RowList())
+    /// Whether the events have to come oldest first, and ``finish()`` has to follow.
+    package let isStateful: Bool
+    private let statements: [(rule: CompiledRule, run: OfflineRun)]
+    private let (event, arena) = (ArchivedEvent(), Arena())
 
     package init(_ statement: TriedRule, previous: TriedRule?) {
-        statements = [statement, previous].compactMap { $0 }.map { ($0.rule, $0.makeContext(0)) }
+        statements = [statement, previous].compactMap { $0 }.map { ($0.rule, $0.start(in: $0.makeContext(0))) }
+        isStateful = statements.contains(where: \.run.isStateful)
         for topic in Set(statements.flatMap(\.rule.topics)) {
             switch topic {
             case .invalid: break
@@ -38,43 +41,45 @@ package final class StatementComparison {
             do throws(ArchivedEvent.BadLine) { try event.read(line, in: arena) } catch { return nil }
             // The same seed for both, so that a random value does not count as a change.
             let seed = UInt64.random(in: .min ... .max)
-            let results = statements.map { evaluate($0.rule, $0.context, seed: seed) }
-            return Outcome(
-                id: event.text(of: .id), topic: event.text(of: .topic), rows: results[0].rows, error: results[0].error,
-                previousRows: results.dropFirst().first?.rows)
+            return compare(id: event.text(of: .id), topic: event.text(of: .topic)) { rule, run, receive in
+                run.context.random = RandomSource(seed: seed)
+                run.advance(to: Int64(event.timestamp ?? 0) * 1_000_000, receive)
+                if rule.listens(to: event.kind, topic: event.topic) { run.feed(event, receive) }
+            }
         }
     }
 
-    private func evaluate(_ rule: CompiledRule, _ context: EvaluationContext, seed: UInt64) -> (
-        rows: [String], error: String?
-    ) {
-        guard rule.listens(to: event.kind, topic: event.topic) else { return ([], nil) }
-        context.arena.reset()
-        rows.removeAll()
-        context.random = RandomSource(seed: seed)
-        context.nowNanoseconds = Int64(event.timestamp ?? 0) * 1_000_000
-        do throws(EvaluationError) {
-            switch rule.evaluate(event, in: context, rows: rows) {
-            case .noResult: return ([], nil)
-            case .failed(let error): throw error
-            case .passed(let count): return (try rows.texts(count, in: context.arena), nil)
+    /// The rows of the windows that are still open.
+    package func finish() -> Outcome { compare(id: "", topic: "") { $1.finish($2) } }
+
+    private func compare(id: String, topic: String, _ step: (CompiledRule, OfflineRun, OfflineRun.Receiver) -> Void)
+        -> Outcome
+    {
+        let results = statements.map { rule, run in
+            var result: (rows: [String], error: String?) = ([], nil)
+            step(rule, run) { output, _ in
+                do throws(EvaluationError) { result.rows.append(try output.row.json(in: run.context.arena)) } catch {
+                    result.error = result.error ?? "\(error.name): \(error.explanation)"
+                }
             }
-        } catch { return ([], "\(error.name): \(error.explanation)") }
+            return result
+        }
+        return Outcome(
+            id: id, topic: topic, rows: results[0].rows, error: results[0].error,
+            previousRows: results.dropFirst().first?.rows)
     }
 }
 
-extension RowList {
-    /// The first rows as JSON. A binary payload is written in Base64.
-    func texts(_ count: Int, in arena: Arena) throws(EvaluationError) -> [String] {
-        let (output, templates) = (OutputBuffer(), TemplateContext(arena: arena))
-        templates.payloadEncoding = .auto
-        return try (0..<count).map { index throws(EvaluationError) in
+extension Value {
+    /// A row as JSON. A binary payload is written in Base64.
+    func json(in arena: Arena) throws(EvaluationError) -> String {
+        let output = OutputBuffer()
+        do throws(EvaluationError) { try JSON.append(self, to: output) } catch {
+            let templates = TemplateContext(arena: arena)
+            templates.payloadEncoding = .auto
             output.removeAll()
-            do throws(EvaluationError) { try JSON.append(self[index], to: output) } catch {
-                output.removeAll()
-                try templates.appendRow(self[index], to: output)
-            }
-            return output.description
+            try templates.appendRow(self, to: output)
         }
+        return output.description
     }
 }

@@ -1,11 +1,21 @@
 import Buffers
-import RuleEngine
+package import RuleEngine
 
 /// A statement from the command line, to be tried without a broker.
 package struct TriedRule {
     let rule: CompiledRule
     /// What `getenv` sees; the names carry no prefix.
     private let environment: [String: String]
+    /// Set for a rule of a file.
+    private var definition: RuleDefinition?
+
+    /// Whether its rows depend on the order of the events.
+    package var isStateful: Bool {
+        rule.hasWindow || rule.hasLag || definition?.state != nil || definition?.gate != nil
+    }
+
+    /// Whether it has `silent` or `sustained`.
+    package var hasAlarm: Bool { definition?.state?.settings.alarm != nil }
 
     /// Whether the statement is a FOREACH, which can give several rows.
     package var isForeach: Bool { rule.plan.steps.contains { $0.kind == .element } }
@@ -31,9 +41,9 @@ package struct TriedRule {
 
     /// - Returns: nil in place of the rule when a finding is an error.
     package static func compile(
-        _ sql: String, environment: [String: String] = [:]
+        _ sql: String, environment: [String: String] = [:], tables: LookupTables = LookupTables()
     ) -> (rule: TriedRule?, findings: [Finding]) {
-        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "try")
+        let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "try", options: CompileOptions(tables: tables))
         func offset(_ bytes: Int) -> Int { String(decoding: sql.utf8.prefix(bytes), as: UTF8.self).utf16.count }
         let findings = diagnostics.map { diagnostic in
             let (line, column) = Diagnostic.position(of: diagnostic.span.lowerBound, in: sql)
@@ -57,9 +67,11 @@ package struct TriedRule {
     /// Why an event gave no row.
     package enum Reason: String, Sendable {
         case from, condition = "where", inCase = "incase", foreach
+        /// The rule's state has taken it.
+        case state
     }
 
-    /// Evaluates the statement for one event.
+    /// Evaluates the statement for one event. The clock then runs on, until its window closes or its alarm fires.
     package func run(_ request: TryRequest) throws(TryRequest.Mistake) -> Outcome {
         let input = try request.resolved(for: rule)
         guard input.topic.withUnsafeBytes({ rule.listens(to: input.event, topic: $0) }) else {
@@ -67,17 +79,30 @@ package struct TriedRule {
         }
         // Compiled anew so that it counts its branches: they tell why there is no row.
         let coverage = RuleCoverage()
-        let watched = CompiledRule.compile(sql: rule.sql, id: rule.id, coverage: coverage).rule ?? rule
-        let context = makeContext(request.nowNanoseconds)
-        let rows = RowList()
-        // Rows lie in the context's memory and in the rule's.
-        return withExtendedLifetime((context, watched)) {
-            switch watched.evaluate(event(input), in: context, rows: rows) {
-            case .passed(let count): encoded(rows, count, input)
-            case .noResult: noRow(coverage)
-            case .failed(let error): failed(error, input, coverage.failure)
-            }
+        let offline = start(rule.watched(by: coverage), in: makeContext(request.nowNanoseconds), hasFilters: false)
+        let text = OutputBuffer()
+        var rows: [String] = []
+        var failure: Outcome?
+        func receive(_ output: OfflineRun.Output, _: any EventColumns) {
+            do throws(EvaluationError) {
+                text.removeAll()
+                try JSON.append(try output.row, to: text)
+                rows.append(text.description)
+            } catch { failure = failure ?? failed(error, input, coverage.failure) }
         }
+        offline.advance(to: request.nowNanoseconds, receive)
+        let isSelected = offline.feed(event(input), receive)
+        offline.advance(to: request.nowNanoseconds + offline.horizon, receive)
+        if let failure { return failure }
+        guard rows.isEmpty else { return .rows(rows) }
+        return isSelected
+            ? .noRow(.state, "the rule's state has taken the message, and gives no row for it alone") : noRow(coverage)
+    }
+
+    /// - Parameter hasFilters: false leaves out those of a rule without state.
+    func start(_ compiled: CompiledRule? = nil, in context: EvaluationContext, hasFilters: Bool = true) -> OfflineRun {
+        OfflineRun(
+            compiled ?? rule, state: definition?.state, filters: hasFilters ? definition?.gate : nil, in: context)
     }
 
     /// Evaluates the statement for a line of an archive. The rows themselves are left out.
@@ -96,19 +121,6 @@ package struct TriedRule {
             case .failed(let error): .failed(name: error.name, explanation: error.explanation, picture: nil)
             }
         }
-    }
-
-    private func encoded(_ rows: RowList, _ count: Int, _ input: TryRequest.Resolved) -> Outcome {
-        let output = OutputBuffer()
-        var texts: [String] = []
-        for index in 0..<count {
-            output.removeAll()
-            do throws(EvaluationError) { try JSON.append(rows[index], to: output) } catch {
-                return failed(error, input)
-            }
-            texts.append(output.description)
-        }
-        return .rows(texts)
     }
 
     /// The median time of one evaluation, its rows' JSON included; measured for 20 ms at most, with state of its own.
@@ -173,7 +185,7 @@ package struct TriedRule {
     }
 
     /// - Parameter span: of the part of the statement that raised.
-    private func failed(_ error: EvaluationError, _ input: TryRequest.Resolved, _ span: Range<Int>? = nil) -> Outcome {
+    private func failed(_ error: EvaluationError, _ input: TryRequest.Resolved, _ span: Range<Int>?) -> Outcome {
         var picture = span.map { Diagnostic.picture(of: $0, in: rule.sql) }
         if case .decodeJSON(let offset) = error, case .string(let payload)? = input.columns["payload"] {
             picture = PayloadPicture.text(payload, at: offset)
@@ -183,8 +195,9 @@ package struct TriedRule {
 }
 
 extension TriedRule {
-    /// Without an environment.
-    package init(_ definition: RuleDefinition) { self.init(rule: definition.compiled, environment: [:]) }
+    package init(_ definition: RuleDefinition, environment: [String: String] = [:]) {
+        self.init(rule: definition.compiled, environment: environment, definition: definition)
+    }
 }
 
 /// Shows a place in a payload, which may be any bytes.

@@ -1,0 +1,32 @@
+import ConfigSchema
+
+/// `tables.<name>`. Beyond EMQX.
+enum TableFields {
+    enum ColumnType: String, Sendable, CaseIterable { case string, int, float, bool }
+
+    /// By their names in iconv.
+    enum Encoding: String, Sendable, CaseIterable {
+        case utf8 = "utf-8"
+        case gbk, gb18030, big5
+        case windows1252 = "windows-1252"
+    }
+
+    static let maxRows = 1_000_000
+
+    static let key = Field(
+        "key", .nonEmptyString, .required, hotReload: true, doc: "The column that `lookup` compares.")
+    static let file = Field(
+        "file", .nonEmptyString, hotReload: true, doc: "A CSV file, or a YAML or JSON list; relative to the rule file.")
+    static let rows = Field("rows", .any, hotReload: true, doc: "A list of mappings, in place of a file.")
+    static let types = Field(
+        "types", .map(FieldType<ColumnType>.choice), default: [], hotReload: true,
+        doc: "By column: string, int, float or bool. Other CSV columns are text.")
+    static let encoding = Field(
+        "encoding", FieldType<Encoding>.choice, default: .utf8, hotReload: true,
+        doc: "Of a CSV file without a byte order mark.")
+
+    static let all = FieldSet("tables", [key, file, rows, types, encoding]) { values, context in
+        guard values.isSet(file) == values.isSet(rows) else { return }
+        context.report(values.node.problem(.conflict, "a table has either \"file\" or \"rows\""))
+    }
+}

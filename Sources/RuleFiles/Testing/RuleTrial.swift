@@ -1,0 +1,119 @@
+import Buffers
+import RuleEngine
+import Topics
+
+/// One test under way.
+struct RuleTrial {
+    private let definition: RuleDefinition
+    private let rules: LoadedRules
+    private let test: RuleTestCase
+    private let offline: OfflineRun
+
+    /// - Parameter compiled: the definition's statement; it may count the branches it takes.
+    init(
+        _ definition: RuleDefinition, _ compiled: CompiledRule, _ rules: LoadedRules, _ test: RuleTestCase,
+        _ nodeName: String
+    ) {
+        self.definition = definition
+        self.rules = rules
+        self.test = test
+        offline = OfflineRun(
+            compiled, state: definition.state, filters: definition.gate,
+            in: EvaluationContext(node: nodeName, random: RandomSource(seed: 1)))
+    }
+
+    func run() -> RuleTrialResult {
+        var seen = RuleTrialResult(start: test.now)
+        func receive(_ output: OfflineRun.Output, _ event: any EventColumns) {
+            let renderer = RuleTrialRenderer(
+                definition: definition, rules: rules, context: offline.context, event: event)
+            switch output {
+            case .row(let row):
+                seen.rows.append(StoredValue(row))
+                renderer.render(row, &seen)
+            case .failure(let error):
+                seen.errors.append(error)
+                renderer.renderError(error, &seen)
+            }
+        }
+        offline.advance(to: test.now, receive)
+        for input in test.inputs {
+            offline.advance(to: test.now + input.at, receive)
+            guard !input.isRestart else {
+                offline.restart()
+                continue
+            }
+            let rows = seen.rows.count
+            if listens(to: input) { offline.feed(DictionaryEvent(input.columns), receive) }
+            seen.passes.append(seen.rows.count > rows)
+        }
+        if let until = test.until { offline.advance(to: test.now + until, receive) }
+        return seen
+    }
+
+    private func listens(to input: RuleTestCase.Input) -> Bool {
+        guard case .string(let topic)? = input.columns.first(where: { $0.name == "topic" })?.value else {
+            return definition.compiled.listens(to: input.event, topic: Bytes(start: nil, count: 0))
+        }
+        return topic.withUnsafeBytes { definition.compiled.listens(to: input.event, topic: $0) }
+    }
+}
+
+extension CompiledRule {
+    /// Whether FROM lets the event through. Broker statistics are left out, as with `rule_engine.ignore_sys_message`,
+    /// whose default is true.
+    func listens(to event: EventName, topic: Bytes) -> Bool {
+        if event == .messagePublish, topic.starts(with: "$SYS/".utf8) { return false }
+        return topics.contains { entry in
+            switch entry {
+            case .event(let entry): return entry == event
+            case .invalid: return false
+            case .filter(let filter):
+                guard event == .messagePublish else { return false }
+                var filter = filter
+                return filter.withUTF8 { TopicSyntax.matches(filter: Bytes($0), topic: topic) }
+            }
+        }
+    }
+}
+
+/// What the inputs of a test came to.
+struct RuleTrialResult {
+    struct Request {
+        var action: String
+        var method: String
+        var url: String
+        var headers: [(name: String, value: String)]
+        var body: [UInt8]?
+        /// Nanoseconds since 1970, like the other `time`s.
+        var time: Int64
+    }
+
+    struct Message {
+        var topic: [UInt8]
+        var payload: [UInt8]
+        var qos: Int
+        var retain: Bool
+        var userProperties: [(name: [UInt8], value: [UInt8])]
+        var time: Int64
+    }
+
+    struct Line {
+        var action: String
+        var path: String
+        var text: [UInt8]
+        var time: Int64
+    }
+
+    /// When the test began.
+    var start: Int64 = 0
+    /// For each input, whether a row was selected.
+    var passes: [Bool] = []
+    var rows: [StoredValue] = []
+    var errors: [EvaluationError] = []
+    var requests: [Request] = []
+    var messages: [Message] = []
+    var lines: [Line] = []
+    /// Why actions could not be rendered, by action.
+    var unrendered: [(action: String, reason: String)] = []
+}
