@@ -143,6 +143,9 @@ let package = Package(
             dependencies: ["RuleEngine", "HTTPClient", "Cryptography", "Topics", "Buffers", "CZstd", "CZlib"],
             swiftSettings: settings),
         .target(
+            name: "RuleState", dependencies: ["RuleEngine", "RowQueue", "Storage", "Buffers", log],
+            swiftSettings: settings),
+        .target(
             name: "Dispatcher",
             dependencies: ["RowQueue", "RuleEngine", "ConfigSchema", "Storage", "Buffers", "CLinux", deque, heap, log],
             swiftSettings: settings),
@@ -191,7 +194,7 @@ let package = Package(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
-                "RuleFiles", "NodeConfig", "Access",
+                "RuleFiles", "RuleState", "NodeConfig", "Access",
                 "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),
@@ -199,7 +202,7 @@ let package = Package(
             name: "Control",
             dependencies: [
                 "Archive", "Broker", "Replication", "Cluster", "RuleFiles", "Sinks", "Dispatcher", "RowQueue",
-                "RuleEngine", "NodeConfig", "Access",
+                "RuleEngine", "RuleState", "NodeConfig", "Access",
                 "MQTTCodec",
                 "ConfigSchema",
                 "Topics",

@@ -14,7 +14,7 @@ final class Workload {
         self.world = world
         let streams = [Stream("t/1", qos: .atLeastOnce), Stream("t/2", qos: .exactlyOnce)]
         let jobs = Account(Stream("jobs", qos: .atLeastOnce))
-        publishers = (streams + [jobs.stream] + world.rows.streams).map {
+        publishers = (streams + [jobs.stream] + world.rows.streams + world.state.streams).map {
             Publisher("publisher-\($0.topic)", streams: [$0], in: world)
         }
         subscribers = [("steady", UInt32.max), ("mobile", .max), ("short-lived", 12)].map { name, expiry in
@@ -92,6 +92,7 @@ final class Workload {
         }
         for node in world.nodes where node.isMember { try checkRetained(on: node) }
         try world.rows.finish()
+        try world.state.finish()
     }
 
     private func checkRetained(on node: SimulatedNode) throws(Violation) {

@@ -23,6 +23,7 @@ final class World {
     private(set) var nodes: [SimulatedNode] = []
     private(set) var cluster: ClusterRecord!
     private(set) var rows: RowAudit!
+    private(set) var state: StateAudit!
     var clients: [SimulatedClient] = []
     /// Pairs of names between which Raft's and the cluster's messages do not pass.
     var cuts: Set<Set<String>> = []
@@ -54,6 +55,7 @@ final class World {
         nodes = ["n1", "n2", "n3", "r4"].map { SimulatedNode($0, role: $0 == "r4" ? .replicant : .core, in: self) }
         cluster = nodes[0].membership.cluster
         rows = RowAudit(in: self)
+        state = StateAudit(in: self)
         runtime.whileSleeping = { [unowned self] in step() }
     }
 

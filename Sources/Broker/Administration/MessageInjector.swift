@@ -143,7 +143,7 @@ package struct MessageInjector: Sendable {
         guard draft.bypassesRules || !shard.rules.isCongested(route.rules) else { return nil }
         let congestion = shard.context.congestion
         if congestion.isBroadcastBehind, withBytes(draft.topic, congestion.broadcastSessions) > 0 { return nil }
-        if draft.qos > 0, congestion.isStorageRefusing,
+        if draft.qos > 0, congestion.mayRefuseMessages,
             shard.persistence?.refuses(
                 on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty,
                 beginsFlow: false) == true

@@ -21,7 +21,7 @@ package struct MessageReplayer: Sendable {
         case rule(id: String)
         /// It gets what `SELECT *` gives.
         case sink(SinkHandle)
-        /// Every rule, except those that archive.
+        /// Every rule, except those that archive or have state.
         case allRules
     }
 
@@ -39,7 +39,7 @@ package struct MessageReplayer: Sendable {
         return worker.roomForReplay
     }
 
-    /// Whether the target is an enabled rule, or a sink, that does not write to an archive.
+    /// Whether the target is an enabled rule without state, or a sink, that does not write to an archive.
     package func isValid(_ target: Target) -> Bool {
         switch target {
         case .sink(let worker): worker.type != ArchiveSink.typeName
@@ -74,6 +74,8 @@ package struct MessageReplayer: Sendable {
             guard rule.isEnabled, !rule.workers.contains(where: { $0.type == ArchiveSink.typeName }) else {
                 return false
             }
+            // Its state would take them for new messages.
+            guard rule.state == nil else { return false }
             return switch target {
             case .rule(let id): rule.id == id
             case .allRules: true

@@ -163,9 +163,11 @@ final class Admission {
         session.lastConnect = .init(version: packet.version, keepAlive: packet.keepAlive)
         // [MQTT-3.1.3-9]
         session.willAt = nil
+        // A session that has been on another node meanwhile is a new object.
         session.publisher = Publisher(
             clientID: session.clientID, username: packet.username, peerHost: endpoints.peerHost,
-            peerName: endpoints.peerName, access: client)
+            peerName: endpoints.peerName, access: client,
+            presentSince: min(session.publisher.presentSince, rules.context.uptimeNanoseconds))
         session.access = client
         // [MQTT-3.1.2-7]
         session.will = packet.will.flatMap { wills.makeWill($0, session: session) }

@@ -206,7 +206,7 @@ final class PublishHandler {
         if packet.qos == .exactlyOnce {
             guard try beginExactlyOnce(packet, message, session, connection) else { return }
         }
-        if congestion.isStorageRefusing, packet.qos != .atMostOnce,
+        if congestion.mayRefuseMessages, packet.qos != .atMostOnce,
             wouldBeRefused(packet, topic: dueAt == nil ? topic : nil, hash: hash, cached: cached, session)
         {
             return refuseUnstored(packet, session, connection)

@@ -3,6 +3,7 @@ package import Listeners
 package import Logging
 package import Replication
 import RowQueue
+import RuleState
 import Storage
 import Synchronization
 
@@ -162,6 +163,7 @@ package final class EmbeddedBroker {
             sessionLog?.runTurns()
             hasMore = pollSinks()
             if core.queues.poll() { hasMore = true }
+            if core.state.poll() { hasMore = true }
         } while hasMore || wakeFlag.isSet.load(ordering: .relaxed)
     }
 

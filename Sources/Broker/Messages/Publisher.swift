@@ -16,6 +16,8 @@ final class Publisher: @unchecked Sendable {
     let access: ClientAccess?
     /// The topic that the client had the right for where `rewrite` has made another one of it; of retained messages alone.
     let claim: [UInt8]?
+    /// Uptime in nanoseconds since when its client has not been connected to another node; `max` if that is unknown.
+    let presentSince: Int64
     let clientIDValue: Value
     let usernameValue: Value
     let peerHostValue: Value
@@ -28,8 +30,9 @@ final class Publisher: @unchecked Sendable {
 
     init(
         clientID: String, username: String?, peerHost: String, peerName: String, access: ClientAccess? = nil,
-        claim: [UInt8]? = nil, ruleID: String? = nil
+        claim: [UInt8]? = nil, ruleID: String? = nil, presentSince: Int64 = .max
     ) {
+        self.presentSince = presentSince
         self.access = access
         self.claim = claim
         self.ruleID = ruleID
@@ -63,7 +66,8 @@ final class Publisher: @unchecked Sendable {
     convenience init(_ publisher: Publisher, claim: Bytes) {
         self.init(
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
-            peerName: publisher.peerName, access: publisher.access, claim: Array(claim), ruleID: publisher.ruleID)
+            peerName: publisher.peerName, access: publisher.access, claim: Array(claim), ruleID: publisher.ruleID,
+            presentSince: publisher.presentSince)
     }
 
     deinit {

@@ -22,6 +22,7 @@ final class Housekeeper: @unchecked Sendable {
     private var thread: NamedThread?
     /// The sources of access control that have an active alarm.
     private var accessAlarms: Set<String> = []
+    private var ruleAlarms = RuleAlarms()
     /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
 
@@ -53,6 +54,7 @@ final class Housekeeper: @unchecked Sendable {
         boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
         flushThrottledLines()
         updateAccessAlarms()
+        ruleAlarms.update(node.core.rules.active.rules, in: node.alarms, now: time.now)
         node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
             return

@@ -3,6 +3,7 @@ import Buffers
 import Cluster
 import Logging
 import RowQueue
+import RuleState
 import Storage
 
 /// A node without its threads and sockets. A ``BrokerNode`` adds those, and an ``EmbeddedBroker`` runs it in one thread.
@@ -14,6 +15,12 @@ final class NodeCore: @unchecked Sendable {
     let persistence: PersistentNode
     let queues: RowQueues
     let rules: RuleDistributor
+    let results: ResultRouter
+    let state: StateService
+    /// Has the rules' state if the node has no session log.
+    let temporaryLog: TemporaryLog?
+    /// What the rules' `getenv` sees.
+    let ruleEnvironment: [String: String]
     /// Nil for a node without a mesh.
     private(set) var links: NodeLinks?
     private var persistentShards: [PersistentShard] = []
@@ -25,6 +32,12 @@ final class NodeCore: @unchecked Sendable {
         queues = RowQueues(node: options.name, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
         rules = RuleDistributor(router: services.router)
+        results = ResultRouter(rules)
+        temporaryLog = options.temporaryDirectory.map(TemporaryLog.init)
+        state = StateService(
+            node: options.name, log: temporaryLog?.log ?? queues.shared, host: results, runtime: runtime, logger: logger
+        )
+        ruleEnvironment = options.ruleEnvironment
         persistence = PersistentNode(services, options: options, rows: queues.shared, alarms: alarms)
     }
 
@@ -74,6 +87,7 @@ final class NodeCore: @unchecked Sendable {
         try persistence.open(persistentShards, storage: options.storage)
         queues.shared.connect(to: persistence.service)
         try queues.open(persistence.store, hasThread: hasThreads)
+        if hasThreads { try state.startThread() }
     }
 
     /// Starts to take part in the links and the session log, once the shards run. Blocks.
@@ -84,6 +98,8 @@ final class NodeCore: @unchecked Sendable {
 
     /// Closes the stores, once the shards and the sinks have ended.
     func close() {
+        state.close()
+        temporaryLog?.close()
         queues.close()
         persistence.close()
     }
@@ -91,6 +107,7 @@ final class NodeCore: @unchecked Sendable {
     /// Call it twice a second, and ``timerTick(on:)`` after it.
     func timerTick(now: Int64) {
         persistence.timerTick(now: now)
+        temporaryLog?.checkDisk()
         links?.timerTick(now: now)
     }
 

@@ -22,6 +22,8 @@ extension NodeOptions {
         }
         if storage != nil || configuration.isClustered {
             sessionDirectory = configuration.node.dataDirectory + "/sessions"
+        } else {
+            temporaryDirectory = configuration.node.dataDirectory + "/rule-state"
         }
     }
 

@@ -21,6 +21,8 @@ package struct NodeOptions: Sendable {
     package var storage: StorageOptions?
     /// The folder of the session log; nil for one inside the WAL's. A node with neither has its sessions in memory.
     package var sessionDirectory: String?
+    /// Where a node without a session log keeps its rules' state until it stops.
+    package var temporaryDirectory: String?
     /// What `getenv()` in rules sees; names without their prefix.
     package var ruleEnvironment: [String: String] = [:]
 

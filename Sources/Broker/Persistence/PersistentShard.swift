@@ -3,6 +3,7 @@ import Cluster
 import Dispatcher
 import MQTTCodec
 import Replication
+import RuleState
 import Sessions
 import Storage
 
@@ -130,6 +131,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
             || !state.isDisjoint(with: [.behind, .lacksFilters]) && !state.refusesWrites
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
+        congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
     }
 
@@ -166,8 +168,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         guard let route else { return state.refusesWrites }
         // Deleting a retained message makes room.
         if local?.refuses == true, isRetained && hasPayload || route.rules?.isStored == true { return true }
-        guard state.refusesWrites else { return false }
         if route.rules?.refusesMessages == true { return true }
+        guard state.refusesWrites else { return false }
         let replicatesRetained = isRetained && state.contains(.hasPeers) && (hasPayload || state.contains(.unavailable))
         return beginsFlow || replicatesRetained || state.contains(.lacksFilters)
             || route.isStored(qos: qos, context.settings)
@@ -192,6 +194,16 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         } else if local?.store(appender) == false, areAwaited {
             holds.isTickRefused = true
         }
+    }
+
+    func store(_ inputs: InputWriter, areAwaited: Bool) {
+        inputs.flush(into: commands, now: context.now)
+        if areAwaited { holds.awaitsSessionLog = true }
+    }
+
+    func remove(_ results: ResultBatch) {
+        results.appendRemoval(to: commands)
+        writer.followsWAL = true
     }
 
     var hasPendingJournalEntries: Bool { local?.journal.hasPendingEntries == true }

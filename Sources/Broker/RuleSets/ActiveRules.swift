@@ -3,6 +3,7 @@ package import Logging
 package import NodeConfig
 package import RowQueue
 package import RuleFiles
+package import RuleState
 package import Sinks
 
 /// The rules that a node runs, and their sinks. Installing a rule set keeps whatever it does not change.
@@ -70,6 +71,8 @@ package final class ActiveRules: Sendable {
 
     package let runtime: SinkRuntime
     private let distributor: RuleDistributor
+    private let activator: RuleActivator
+    private let ruleState: StateService
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
@@ -89,6 +92,8 @@ package final class ActiveRules: Sendable {
         self.adapt = adapt
         self.logger = logger
         distributor = node.rules
+        activator = RuleActivator(node)
+        ruleState = node.state
         DeadLetterOutlets.apply(options.deadLetters, to: node)
         node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
@@ -110,7 +115,7 @@ package final class ActiveRules: Sendable {
         state.withLock { $0.installs > installs ? $0.backlogChanges : [] }
     }
 
-    /// Activates a rule set on all shards. Blocks while sinks start.
+    /// Activates a rule set on all shards. Blocks while sinks start, and while a removed rule gives its last rows.
     /// - Parameters:
     ///   - generation: nil outside a cluster.
     ///   - mayFail: whether the rules may run without this action's sink.
@@ -121,9 +126,12 @@ package final class ActiveRules: Sendable {
         try state.withLock { state in
             Result { () throws(SinkFailure) in
                 var changes = Changes()
+                try activator.prepare(loaded)
                 let plan = plan(loaded, generation, reusing: state.plan)
                 let sinks = try prepare(plan, &state.prepared, mayFail, &changes.failures)
                 var manifest = plan.manifest
+                let version = RuleSetVersion(clusterID: manifest.clusterID, generation: manifest.generation)
+                activator.drainRemovedRules(before: loaded, version)
                 manifest.time = runtime.queues.runtime.read().wall
                 changes.backlog = runtime.queues.preview(manifest)
                 let installation = runtime.install(manifest, sinks: sinks)
@@ -137,11 +145,11 @@ package final class ActiveRules: Sendable {
                 state.descriptions = SinkDescription.all(in: loaded.definition)
                 state.rules = RuleBuilder(
                     loaded.definition, sinks: Dictionary(handles) { $1 }, generation: state.installs
-                )
+                ) { [log = ruleState.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
-                distributor.install(
-                    RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs))
-                distributor.whenInstalled(installation.confirm)
+                activator.activate(
+                    RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs),
+                    of: loaded, version, installed: installation.confirm)
                 for change in changes.backlog {
                     logger.notice(
                         "A change of the rules affects queued rows.", metadata: ["sink.change": "\(change.description)"]
@@ -220,6 +228,12 @@ package final class ActiveRules: Sendable {
     /// By rule, what a trace record has for its SQL.
     package var sqlVersions: [String: String] {
         Dictionary(distributor.active.rules.map { ($0.id, $0.sqlVersion) }) { $1 }
+    }
+
+    /// Blocks.
+    /// - Returns: nil unless this node leads the session log.
+    package func stateStatus(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
+        ruleState.status(of: ruleID, key: key, limit: limit)
     }
 
     /// In the order of the files.

@@ -1,6 +1,7 @@
 import Dispatcher
 import RuleEngine
 import RuleFiles
+import RuleState
 import Sinks
 
 /// Connects rule definitions to running sinks.
@@ -9,8 +10,13 @@ struct RuleBuilder {
     private let sinks: [String: SinkHandle]
     private let disabled: Set<String>
     private let generation: Int
+    private let channel: (StatefulRule) -> StateChannel
 
-    init(_ set: RuleSetDefinition, sinks: [String: SinkHandle], generation: Int) {
+    init(
+        _ set: RuleSetDefinition, sinks: [String: SinkHandle], generation: Int,
+        channel: @escaping (StatefulRule) -> StateChannel
+    ) {
+        self.channel = channel
         definitions = set.rules
         self.sinks = sinks
         disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
@@ -76,7 +82,7 @@ struct RuleBuilder {
             letters.append(deadLetter(item.onError, definition, place: -2 - place))
         }
         return InstalledRule(
-            definition, actions: actions, gate: gate(definition, running),
+            definition, actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
             deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
             contentHash: content)
     }

@@ -1,4 +1,6 @@
 import Dispatcher
+import RuleEngine
+import RuleState
 
 /// A rule as administration shows it: what it is and what it has counted.
 ///
@@ -37,7 +39,9 @@ package struct RuleStatus: Sendable {
     package let deadLetter: Action?
     /// Whether the rule can hold rows back.
     package let hasGate: Bool
-    /// What it holds rows back by, a line for each option.
+    /// `window`, `lag`, `silent`, `sustained` or `filter`; nil for a rule without state in the session log.
+    package let stateKind: String?
+    /// What it remembers and holds rows back by, a line for each option.
     package let options: [String]
     /// What it remembers for that: keys, and how many were forgotten for others.
     package let memory: [(option: String, keys: Int, forgotten: Int)]
@@ -50,8 +54,9 @@ package struct RuleStatus: Sendable {
         sql = rule.writtenSQL ?? rule.sql
         origin = rule.origin
         topics = rule.writtenSQL == nil ? rule.compiled.topicNames : []
-        hasGate = rule.gate != nil
-        options = rule.gate?.settings.lines ?? []
+        hasGate = rule.hasFilters
+        stateKind = rule.state?.rule.kind.rawValue
+        options = rule.state?.rule.lines ?? rule.gate?.settings.lines ?? []
         memory = rule.gate?.figures ?? []
         let outcomes = rule.actions.map { action -> SinkCounters? in
             guard case .sink(let worker, let use, _) = action.unguarded else { return nil }

@@ -4,6 +4,7 @@ import MQTTCodec
 import RowQueue
 import RuleEngine
 import RuleFiles
+import RuleState
 import Synchronization
 import Topics
 
@@ -21,6 +22,8 @@ final class InstalledRule: Sendable {
     let takesOnlyDenials: Bool
     /// What holds rows back, with all that it remembers; nil when all pass.
     let gate: RowGate?
+    /// Set for a rule whose rows come from its state. Its filters are part of that.
+    let state: StateChannel?
     /// Where events go that the statement raises on.
     let deadLetter: InstalledDeadLetter?
     /// By action: where events go whose row it makes nothing of.
@@ -45,7 +48,8 @@ final class InstalledRule: Sendable {
     private let counters = Mutex<[RuleCounters]>([])
 
     init(
-        _ definition: RuleDefinition, actions: [InstalledAction], gate: RowGate?, deadLetter: InstalledDeadLetter?,
+        _ definition: RuleDefinition, actions: [InstalledAction], gate: RowGate?, state: StateChannel?,
+        deadLetter: InstalledDeadLetter?,
         actionLetters: [InstalledDeadLetter?], contentHash: String
     ) {
         id = definition.id
@@ -57,6 +61,7 @@ final class InstalledRule: Sendable {
         consumes = definition.consumes
         takesOnlyDenials = definition.takesOnlyDenials
         self.gate = gate
+        self.state = state
         self.deadLetter = deadLetter
         self.actionLetters = actionLetters
         origin = definition.origin.description
@@ -67,7 +72,7 @@ final class InstalledRule: Sendable {
         isEnabled = definition.isEnabled
         self.contentHash = contentHash
         sqlVersion = String(stableHash(text: definition.writtenSQL ?? definition.sql) >> 32, radix: 16)
-        onlyArchives = !actions.isEmpty && actions.allSatisfy { $0.archiveKey != 0 }
+        onlyArchives = state == nil && !actions.isEmpty && actions.allSatisfy { $0.archiveKey != 0 }
         isArchiveEntry = onlyArchives && RuleObjectDocument.isArchiveEntry(ruleID: definition.id)
     }
 
@@ -84,6 +89,9 @@ final class InstalledRule: Sendable {
         return used + (actionLetters + [deadLetter]).compactMap { $0?.worker }
     }
 
+    /// Those that get a row with the event itself. A stateful rule's actions follow its queue, which holds no publisher up.
+    var directWorkers: [SinkHandle] { state == nil ? workers : deadLetter.map { [$0.worker] } ?? [] }
+
     func listens(to event: EventName) -> Bool { compiled.topics.contains(.event(event)) }
 
     func takes(topic: Bytes) -> Bool {
@@ -94,6 +102,14 @@ final class InstalledRule: Sendable {
         let made = RuleCounters(self)
         counters.withLock { $0.append(made) }
         return made
+    }
+
+    /// Whether it can hold rows back.
+    var hasFilters: Bool { gate != nil || state?.rule.settings.filters.isOpen == false }
+
+    /// All failures so far, and those among them that are rejections by its state.
+    var failures: (all: Int, rejected: Int) {
+        counters.withLock { $0.reduce((0, 0)) { ($0.0 + $1.failures.current, $0.1 + $1.rejected.current) } }
     }
 
     var totals: RuleTotals { counters.withLock { $0.reduce(into: RuleTotals()) { $0.add($1) } } }

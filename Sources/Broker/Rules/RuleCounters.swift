@@ -1,3 +1,4 @@
+import Dispatcher
 import MQTTCodec
 package import RuleEngine
 import Synchronization
@@ -11,6 +12,10 @@ final class RuleCounters: Sendable {
     let rows = Counter()
     /// Events that were handed to the action of `on_error`.
     let deadLetters = Counter()
+    /// Inputs that the rule's state has not taken, and results that it could not make.
+    let rejected = Counter()
+    /// Of any kind.
+    let failures = Counter()
     /// The last failure; written when there is one and at no other time.
     private let failure = Mutex<RuleFailure?>(nil)
     /// By action; what sinks do is counted by the sinks.
@@ -23,13 +28,18 @@ final class RuleCounters: Sendable {
     init(_ rule: InstalledRule) {
         republished = rule.actions.map { _ in RepublishCounters() }
         guards = rule.actions.map { $0.condition == nil ? nil : GuardCounters() }
-        gate = rule.gate == nil ? nil : GateCounters()
+        gate = rule.hasFilters ? GateCounters() : nil
     }
 
     /// Remembers a failure; the text is made when somebody asks for it.
     @inline(never)
-    func note(_ error: EvaluationError, in part: RuleFailure.Part, nanoseconds: Int64) {
-        failure.withLock { $0 = RuleFailure(part: part, error: error, milliseconds: nanoseconds / 1_000_000) }
+    func note(_ error: EvaluationError, in part: RuleFailure.Part, of event: RowEvent) {
+        failures.add(1)
+        let noted = RuleFailure(
+            part: part, error: error, milliseconds: event.timestamp,
+            clientID: event.isKeyed ? "" : String(decoding: event.clientID, as: UTF8.self),
+            topic: event.isKeyed ? "" : String(decoding: event.topic, as: UTF8.self))
+        failure.withLock { $0 = noted }
     }
 
     var lastFailure: RuleFailure? { failure.withLock { $0 } }
@@ -104,12 +114,17 @@ package struct RuleFailure: Sendable {
         case template
         /// A republish; counted as a failure of the action.
         case republish
+        /// The rule's state; counted as `state.rejected`.
+        case state
     }
 
     package let part: Part
     package let error: EvaluationError
     /// Since 1970.
     package let milliseconds: Int64
+    /// Empty if the event has none, like the next.
+    package let clientID: String
+    package let topic: String
 }
 
 /// A rule's counts over all shards. Names as EMQX's rule metrics.
@@ -122,6 +137,8 @@ package struct RuleTotals: Sendable {
     package var rows = 0
     package var held = HeldTotals()
     package var deadLetters = 0
+    /// See ``RuleFailure/Part/state``.
+    package var rejected = 0
     /// The last one of any shard; nil when nothing has failed.
     package var lastFailure: RuleFailure?
     /// By action.
@@ -144,6 +161,7 @@ package struct RuleTotals: Sendable {
             guarded[index].failed += action?.failed.current ?? 0
         }
         if let gate = counters.gate { held += gate.totals }
+        rejected += counters.rejected.current
         deadLetters += counters.deadLetters.current
         if let failure = counters.lastFailure, failure.milliseconds >= lastFailure?.milliseconds ?? .min {
             lastFailure = failure

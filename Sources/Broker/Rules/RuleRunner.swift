@@ -1,6 +1,7 @@
 import Dispatcher
 import RowQueue
 import RuleEngine
+import RuleState
 
 /// One rule on one shard: its counters and its hands into the sinks.
 final class RuleRunner {
@@ -17,17 +18,20 @@ final class RuleRunner {
     let rule: InstalledRule
     let counters: RuleCounters
     let actions: [Action]
-    /// Whether all actions are sinks, whose queues the rows wait in anyway.
+    /// Whether its rows wait in a queue anyway: that of its state, or those of its actions.
     var mayWait: Bool {
-        rule.actions.allSatisfy { action in
-            switch action.unguarded {
-            case .sink, .disabled: true
-            default: false
+        inputs != nil
+            || rule.actions.allSatisfy { action in
+                switch action.unguarded {
+                case .sink, .disabled: true
+                default: false
+                }
             }
-        }
     }
     /// There for a rule that can hold rows back.
     let gate: RunnerGate?
+    /// There for a stateful rule.
+    let inputs: InputWriter?
     let deadLetter: DeadLetter?
     /// By action.
     let actionLetters: [DeadLetter?]
@@ -53,6 +57,7 @@ final class RuleRunner {
             return .guarded(GuardedAction(condition, action(installed), guarding))
         }
         gate = RunnerGate(rule.gate, counters.gate)
+        inputs = rule.state.map(InputWriter.init)
         deadLetter = rule.deadLetter.map { (appender($0.worker), $0.use) }
         actionLetters = rule.actionLetters.map { letter in letter.map { (appender($0.worker), $0.use) } }
     }

@@ -1,5 +1,6 @@
 import Dispatcher
 import RuleEngine
+import RuleState
 
 /// The rules of one topic on one shard: evaluated together, so that the payload is scanned once.
 final class RuleSetRunner {
@@ -12,11 +13,12 @@ final class RuleSetRunner {
     let mayWait: Bool
     /// Whether one of the rules takes the message in place of a subscriber.
     let consumes: Bool
-    /// Whether one of them feeds a sink that has its rows in the log.
+    /// Whether one of them has state, or feeds a sink that has its rows in the log.
     let isStored: Bool
     /// Its sinks with `buffer.replicate: always`.
     private let strictSinks: [SinkHandle]
     let requiresReplication: Bool
+    private let states: [StateChannel]
     /// Whether one of the rules writes to an archive.
     let archives: Bool
     /// The keys of the archives that are written by rules with other actions too.
@@ -31,11 +33,12 @@ final class RuleSetRunner {
         self.runners = runners
         self.mayWait = mayWait && runners.allSatisfy(\.mayWait)
         consumes = runners.contains { $0.rule.consumes }
-        isStored = runners.contains { $0.rule.workers.contains(where: \.isStored) }
-        strictSinks = runners.flatMap(\.rule.workers).filter(\.requiresReplication)
-        congestibleSinks = runners.flatMap(\.rule.workers).filter(\.canCongest)
-        archives = runners.contains { $0.rule.workers.contains { $0.archiveKey != 0 } }
-        mixedArchives = runners.filter { !$0.rule.onlyArchives }.flatMap(\.rule.workers).reduce(0) {
+        states = runners.compactMap(\.rule.state)
+        isStored = !states.isEmpty || runners.contains { $0.rule.directWorkers.contains(where: \.isStored) }
+        strictSinks = runners.flatMap(\.rule.directWorkers).filter(\.requiresReplication)
+        congestibleSinks = runners.flatMap(\.rule.directWorkers).filter(\.canCongest)
+        archives = runners.contains { $0.rule.directWorkers.contains { $0.archiveKey != 0 } }
+        mixedArchives = runners.filter { !$0.rule.onlyArchives }.flatMap(\.rule.directWorkers).reduce(0) {
             $0 | $1.archiveKey
         }
         requiresReplication = !strictSinks.isEmpty
@@ -43,12 +46,18 @@ final class RuleSetRunner {
         _ = members.initialize(from: runners.map(Unmanaged.passUnretained))
     }
 
-    /// Whether a QoS 1 or 2 message is to be refused, because its rows must be replicated and cannot be.
-    var refusesMessages: Bool { strictSinks.contains(where: \.refusesRows) }
+    /// Whether a QoS 1 or 2 message is to be refused, because its rows or inputs must be in the session log and cannot be.
+    var refusesMessages: Bool {
+        strictSinks.contains(where: \.refusesRows) || states.contains(where: \.refusesMessages)
+    }
 
     @inline(__always)
     func isCongested(at tick: Int) -> Bool {
-        if congestion.tick != tick { congestion = (tick, congestibleSinks.contains(where: \.isCongested)) }
+        if congestion.tick != tick {
+            congestion = (
+                tick, congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
+            )
+        }
         return congestion.isCongested
     }
 

@@ -1,4 +1,5 @@
 import RuleEngine
+import RuleState
 
 /// The rules in force, as one immutable value. The node publishes it; each shard keeps its own reference.
 final class RuleSnapshot: Sendable {
@@ -6,8 +7,10 @@ final class RuleSnapshot: Sendable {
     let byEvent: [EventName: [InstalledRule]]
     /// As `sluice ctl cluster status` shows it.
     let generation: Int
+    private let byID: [String: InstalledRule]
 
     init(rules: [InstalledRule], generation: Int = 0) {
+        byID = Dictionary(rules.map { ($0.id, $0) }) { first, _ in first }
         self.generation = generation
         self.rules = rules
         var byEvent: [EventName: [InstalledRule]] = [:]
@@ -16,6 +19,11 @@ final class RuleSnapshot: Sendable {
         }
         self.byEvent = byEvent
     }
+
+    /// Those of the enabled rules.
+    var states: [StateChannel] { rules.filter(\.isEnabled).compactMap(\.state) }
+
+    func rule(_ id: String) -> InstalledRule? { byID[id] }
 
     static let empty = RuleSnapshot(rules: [])
 }

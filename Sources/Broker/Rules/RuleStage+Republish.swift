@@ -55,6 +55,8 @@ extension RuleStage {
             }
             let republished = made.message(by: runner.publisher, hops: hops, on: shard)
             if !journaledMessages.isEmpty { journaledMessages[republished.header.id] = journaledSinks(of: message) }
+            if record.isExactlyOnce { noteExactlyOnce(republished.header.id) }
+            presence.note(republished: republished.header.id, of: message, clientID: record.clientID)
             withExtendedLifetime(republished) {
                 tracer.note(runner.rule, republished: republished.view, of: message?.id)
             }
@@ -67,7 +69,7 @@ extension RuleStage {
     }
 
     private func fail(_ error: EvaluationError, toRepublish runner: RuleRunner) {
-        runner.counters.note(error, in: .republish, nanoseconds: context.nowNanoseconds)
+        runner.counters.note(error, in: .republish, of: record)
         context.actionFailure = error
         noteFailure(of: runner, error.explanation)
     }

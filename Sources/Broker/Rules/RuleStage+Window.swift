@@ -58,7 +58,7 @@ extension RuleStage {
     func endTick(now: Int64) {
         tick &+= 1
         if now < windowEnd, isBatching, !dirtyAppenders.contains(where: \.isFull) {
-            due = backlog.isEmpty && dirtyAppenders.isEmpty ? .max : windowEnd
+            due = backlog.isEmpty && dirtyAppenders.isEmpty && stateInputs.isEmpty ? .max : windowEnd
         } else {
             finishTick(now: now)
         }
@@ -88,6 +88,7 @@ extension RuleStage {
         for appender in dirtyAppenders where appender.isStored {
             rowStore?.store(appender, areAwaited: appender.requiresReplication ? areRequired : areAwaited)
         }
+        if !stateInputs.isEmpty { stateInputs.store(now: shard.now) }
         rowStore?.writeJournal()
     }
 
@@ -96,13 +97,16 @@ extension RuleStage {
         evaluateBacklog()
         if !journaledMessages.isEmpty { journaledMessages = [:] }
         if !exactlyOnceMessages.isEmpty { exactlyOnceMessages.removeAll(keepingCapacity: true) }
-        if deferred.isEmpty { tracer.forgetParents() }
+        if deferred.isEmpty {
+            tracer.forgetParents()
+            presence.forget()
+        }
         due = .max
-        guard !dirtyAppenders.isEmpty else { return }
-        if storesRows, let rowStore {
+        guard !dirtyAppenders.isEmpty || !stateInputs.isEmpty else { return }
+        if storesRows {
             storeRows()
             // A worker may remove them from the log at once.
-            rowStore.commitRows()
+            rowStore?.commitRows()
         }
         for appender in dirtyAppenders { appender.handOver() }
         dirtyAppenders.removeAll(keepingCapacity: true)

@@ -4,6 +4,7 @@ import Logging
 import MQTTCodec
 import RowQueue
 import RuleEngine
+import RuleState
 import Synchronization
 import Topics
 
@@ -16,7 +17,7 @@ final class RuleStage {
     private let rows = RowList()
     let event = MessageEvent()
     /// What sinks are told of the event under evaluation.
-    private var record = RowEvent(timestamp: 0)
+    private(set) var record = RowEvent(timestamp: 0)
     let tracer = MessageTracer()
     /// Set during a replay, whose rows' outcomes go to all archives.
     private var isReplaying = false
@@ -34,7 +35,9 @@ final class RuleStage {
     private(set) var installs = 0
     /// The messages of this tick that are published again if the node is fenced before the session log has recorded them.
     var exactlyOnceMessages: Set<MessageID> = []
-    /// Whether a sink has its rows in the log.
+    let stateInputs: StateInputs
+    var presence = SenderPresence()
+    /// Whether a rule has state, or a sink has its rows in the log.
     private(set) var storesRows = false
     /// An acknowledgement waits for the rows of what is in the backlog.
     var awaitsRows = false
@@ -85,6 +88,7 @@ final class RuleStage {
         templates = TemplateContext(arena: context.arena)
         self.ignoresSystemTopics = ignoresSystemTopics
         self.rowStore = rowStore
+        stateInputs = StateInputs(rowStore)
         self.shard = shard
         logger = shard.logger
     }
@@ -108,10 +112,12 @@ final class RuleStage {
         watchesAccess = authorizes || wantsAuthorization
         wantsPing = eventSets[.clientPing] != nil
         let workers = snapshot.rules.filter(\.isEnabled).flatMap(\.workers)
-        storesRows = workers.contains(where: \.isStored)
+        stateInputs.channels = snapshot.states
+        storesRows = workers.contains(where: \.isStored) || !stateInputs.channels.isEmpty
+        presence.isTracked = snapshot.rules.contains { $0.gate?.settings.onChange != nil }
         let used = Set(workers.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
-        strictSinks = workers.filter(\.requiresReplication)
+        strictSinks = snapshot.rules.filter(\.isEnabled).flatMap(\.directWorkers).filter(\.requiresReplication)
         tracer.generation = snapshot.generation
         tracer.hasArchives = workers.contains { $0.archiveKey != 0 }
         installs += 1
@@ -151,13 +157,15 @@ final class RuleStage {
     private func makeSet(_ rules: [InstalledRule], mayWait: Bool = true) -> RuleSetRunner {
         // Archives first, so that the other rules' rows can say which archives have their message.
         let rules = rules.filter(\.onlyArchives) + rules.filter { !$0.onlyArchives }
-        let members = rules.map { rule in
-            if let known = runners[ObjectIdentifier(rule)] { return known }
-            let made = RuleRunner(rule, appender: appender(of:))
-            runners[ObjectIdentifier(rule)] = made
-            return made
-        }
-        return RuleSetRunner(group: RuleGroup(rules.map(\.compiled)), runners: members, mayWait: mayWait)
+        return RuleSetRunner(group: RuleGroup(rules.map(\.compiled)), runners: rules.map(runner), mayWait: mayWait)
+    }
+
+    func runner(of rule: InstalledRule) -> RuleRunner {
+        if let known = runners[ObjectIdentifier(rule)] { return known }
+        let made = RuleRunner(rule, appender: appender(of:))
+        runners[ObjectIdentifier(rule)] = made
+        if rule.state != nil { storesRows = true }
+        return made
     }
 
     // MARK: Replay
@@ -220,6 +228,7 @@ final class RuleStage {
             runner.counters.noResult.add(1)
             tracer.note(runner.rule, .noResult)
         case .passed(let count):
+            if let inputs = runner.inputs { return enqueue(runner, inputs, event: event, message: message) }
             if let gate = runner.gate { return pass(runner, gate, count, event: event, message: message) }
             runner.counters.rows.add(count)
             for index in 0..<count { act(runner, row: rows[index], event: event, message: message) }
@@ -236,20 +245,54 @@ final class RuleStage {
         tracer.note(runner.rule, .passed)
     }
 
+    /// A stateful rule's actions run later, for the results of its state.
+    @inline(never)
+    private func enqueue(_ runner: RuleRunner, _ inputs: InputWriter, event: any EventColumns, message: MessageView?) {
+        guard inputs.channel.rule.takesMatch(&context.random) else { return countSampled(runner, rows: rows.count) }
+        do throws(EvaluationError) {
+            try stateInputs.add(
+                rows, of: event, record, message: message, to: inputs, in: context,
+                templates: prepareTemplates(runner.rule))
+            countPassed(runner)
+        } catch { fail(runner, error, event: event) }
+    }
+
+    /// Runs the actions for a result of a rule's state, or `on_error` for a rejection.
+    func act(
+        on result: StateResult, _ runner: RuleRunner, as record: RowEvent, event: ResultEvent, message: MessageView
+    ) {
+        self.record = record
+        context.arena.reset()
+        event.result = result
+        do throws(EvaluationError) {
+            if let error = result.error { throw error }
+            let row = try result.row(in: context.arena)
+            runner.counters.rows.add(1)
+            act(runner, row: row, event: event, message: message)
+            hasHitBound = false
+        } catch {
+            runner.counters.rejected.add(1)
+            report(error, in: .state, runner, event: event)
+        }
+    }
+
+    private func countSampled(_ runner: RuleRunner, rows: Int) {
+        runner.counters.noResult.add(1)
+        runner.counters.gate?.matches.add(1)
+        runner.counters.gate?.add(.sampled, rows: rows)
+        tracer.note(runner.rule, .heldBack, GateVerdict.sampled.option)
+    }
+
     /// The rows that the rule does not hold back go on. What a row's keys raise ends the match before any of them does.
     @inline(never)
     private func pass(
         _ runner: RuleRunner, _ gate: RunnerGate, _ count: Int, event: any EventColumns, message: MessageView?
     ) {
-        guard gate.gate.takesSample(&context.random) else {
-            runner.counters.noResult.add(1)
-            gate.counters.matches.add(1)
-            tracer.note(runner.rule, .heldBack, GateVerdict.sampled.option)
-            return gate.counters.add(.sampled, rows: count)
-        }
+        guard gate.gate.settings.takesSample(&context.random) else { return countSampled(runner, rows: count) }
+        let since = rowStore?.hasPeers == true ? presence.since(of: message, clientID: record.clientID) : .min
         do throws(EvaluationError) {
             let templates = prepareTemplates(runner.rule)
-            let keys = try context.arena.allocate(RowGate.Keys.self, count: count)
+            let keys = try context.arena.allocate(GateKeys.self, count: count)
             for index in 0..<count {
                 keys[index] = try gate.gate.keys(
                     row: rows[index], topic: record.topic, clientID: record.clientID, context: templates)
@@ -257,7 +300,7 @@ final class RuleStage {
             var passed = 0
             var lastVerdict = GateVerdict.passes
             for index in 0..<count {
-                let verdict = gate.gate.admit(keys[index], now: context.uptimeNanoseconds)
+                let verdict = gate.gate.admit(keys[index], now: context.uptimeNanoseconds, presentSince: since)
                 guard verdict == .passes else {
                     gate.counters.add(verdict, rows: 1)
                     lastVerdict = verdict
@@ -279,8 +322,14 @@ final class RuleStage {
     private func fail(_ runner: RuleRunner, _ error: EvaluationError, event: any EventColumns) {
         hasHitBound = false
         runner.counters.exceptions.add(1)
-        runner.counters.note(error, in: .statement, nanoseconds: context.nowNanoseconds)
         tracer.note(runner.rule, .failed, error.name)
+        report(error, in: .statement, runner, event: event)
+    }
+
+    private func report(
+        _ error: EvaluationError, in part: RuleFailure.Part, _ runner: RuleRunner, event: any EventColumns
+    ) {
+        runner.counters.note(error, in: part, of: record)
         shard.lines.debug("A rule failed.", metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])
         guard let letter = runner.deadLetter else { return }
         runner.counters.deadLetters.add(1)
@@ -320,7 +369,7 @@ final class RuleStage {
     private func noteFailure(of index: Int, _ runner: RuleRunner, event: any EventColumns) {
         guard let error = context.actionFailure else { return }
         if case .sink = runner.rule.actions[index].unguarded {
-            runner.counters.note(error, in: .template, nanoseconds: context.nowNanoseconds)
+            runner.counters.note(error, in: .template, of: record)
         }
         settle(error, of: index, runner, event: event)
     }
@@ -363,6 +412,7 @@ final class RuleStage {
         _ row: Value, to appender: SinkAppender, _ use: RuleUse, _ runner: RuleRunner, detail: String = ""
     ) {
         record.archives = isReplaying && tracer.hasArchives ? .max : tracer.archives
+        record.deliveryID?.low += 1
         if appender.append(row: row, use: use, event: record, context: context) { dirtyAppenders.append(appender) }
         tracer.note(runner.rule, appended: appender, failure: context.actionFailure, detail: detail)
     }
@@ -387,7 +437,7 @@ final class RuleStage {
         } catch {
             tracer.note(runner.rule, action: index, .failed, error.name)
             guarded.counters.failed.add(1)
-            runner.counters.note(error, in: .condition, nanoseconds: context.nowNanoseconds)
+            runner.counters.note(error, in: .condition, of: record)
             shard.lines.debug(
                 "The condition of an action failed.",
                 metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])

@@ -63,7 +63,7 @@ package final class SinkAppender {
         if archiveKey != 0 { event.archives = 0 }
         do throws(EvaluationError) {
             let mark = chunk.buffer.count
-            try encoder.append(row, use, event, id: lastID, in: context.arena, to: chunk.buffer)
+            try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: chunk.buffer)
             lastFrame = mark
         } catch {
             tally.addFailure(use.index, "a row could not be rendered: \(error.explanation)")

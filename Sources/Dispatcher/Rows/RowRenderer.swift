@@ -9,12 +9,16 @@ package struct RowEvent {
     package var clientID: Bytes
     package var topic: Bytes
     package var messageID = SourceMessageID.none
+    /// Whether the client and the topic are only keys for the order of rows, and no text.
+    package var isKeyed = false
     /// Whether the event stems from a forwarded dead letter.
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.
     package var isExactlyOnce = false
     /// See ``RowTrace/archives``; 0 if the row's outcome is not recorded.
     package var archives: UInt64 = 0
+    /// For a row that may be made again and is to keep its id; nil for a new id.
+    package var deliveryID: DeliveryID?
 
     package init(
         timestamp: Int64, clientID: Bytes = Bytes(start: nil, count: 0), topic: Bytes = Bytes(start: nil, count: 0)

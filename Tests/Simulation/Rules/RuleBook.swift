@@ -1,4 +1,5 @@
-/// One generation of the cluster's rules: a rule with inline webhooks. Each takes other messages, so a row shows whose it is.
+/// One generation of the cluster's rules: a rule with inline webhooks, and that of the ``StateAudit``. Each webhook takes other
+/// messages, so a row shows whose it is.
 struct RuleBook: Equatable {
     struct Webhook: Equatable {
         /// Its receiver. It takes the messages whose numbers leave this remainder.
@@ -17,6 +18,8 @@ struct RuleBook: Equatable {
     var ruleName = "rule0"
     var policy = "auto"
     var webhooks: [Webhook] = []
+    var stateVariant = 0
+    var grace = 500
 
     var enabled: Set<Int> { Set(webhooks.filter(\.isEnabled).map(\.receiver)) }
 
@@ -27,7 +30,7 @@ struct RuleBook: Equatable {
           \(ruleName):
             sql: SELECT topic, int(payload) AS number FROM "rows/#"
             actions: [\(webhooks.map(text).joined(separator: ", "))]
-
+        \(StateAudit.rule(variant: stateVariant, grace: grace))
         """
     }
 

@@ -4,7 +4,7 @@ import RowQueue
 
 /// What an operator does to the rules and their rows.
 final class RuleEditor {
-    enum Edit: CaseIterable { case insert, swap, rename, change, disable, remove, rollBack }
+    enum Edit: CaseIterable { case insert, swap, rename, change, disable, remove, rollBack, regroup, delay }
 
     private unowned let world: World
     private var history: [RuleBook] = []
@@ -51,6 +51,8 @@ final class RuleEditor {
             book.webhooks[index].isBatched = world.chance(oneIn: 2)
         case (.disable, let index?): book.webhooks[index].isEnabled.toggle()
         case (.remove, let index?): book.webhooks.remove(at: index)
+        case (.regroup, _): book.stateVariant = (book.stateVariant + world.draw(1...2)) % 3
+        case (.delay, _): book.grace = world.draw(0...4000)
         case (.rollBack, _): book = history.dropLast().last ?? book
         default: return
         }

@@ -2,7 +2,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 
-/// Takes a webhook's place, and gives its requests to the ``RowAudit``.
+/// Takes a webhook's place, and gives its requests to the ``RowAudit`` or the ``StateAudit``.
 final class SimulatedSink: Sink {
     /// `@unchecked Sendable`: the simulation has one thread.
     private struct Host: @unchecked Sendable {
@@ -37,8 +37,13 @@ final class SimulatedSink: Sink {
 
     func write(_ batch: SinkBatch, completion: WriteCompletion) {
         let world = node.world
-        let verdict = world.rows.receive(
-            (0..<batch.count).map { batch[$0] }, at: receiver, version: version, from: node)
+        let frames = (0..<batch.count).map { batch[$0] }
+        var verdict = Verdict.delivered
+        if receiver == StateAudit.receiver {
+            frames.forEach(world.state.receive)
+        } else {
+            verdict = world.rows.receive(frames, at: receiver, version: version, from: node)
+        }
         answers.append((batch.startedAt + world.draw(5...30) * 1_000_000, verdict, completion))
     }
 

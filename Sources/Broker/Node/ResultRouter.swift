@@ -1,0 +1,93 @@
+import Buffers
+import Dispatcher
+import MQTTCodec
+import RowQueue
+import RuleEngine
+import RuleState
+import Synchronization
+
+/// Takes the results of the rules' state to a shard, which runs the actions. Any thread. [ADR-0040]
+final class ResultRouter: StateHost {
+    private struct State {
+        /// The rules that have ended, for as long as their state drains.
+        var ended: [StateName: InstalledRule] = [:]
+        /// By rule. The worker's thread counts in them.
+        var counters: [String: (rule: InstalledRule, counters: RuleCounters)] = [:]
+    }
+
+    private let rules: RuleDistributor
+    private let state = Mutex(State())
+
+    init(_ rules: RuleDistributor) { self.rules = rules }
+
+    /// Lets the last results of these rules go to their own actions.
+    /// - Returns: ends that.
+    func retain(ended: [InstalledRule]) -> @Sendable () -> Void {
+        state.withLock { state in
+            for rule in ended { if let name = rule.state?.name { state.ended[name] = rule } }
+            state.counters = state.counters.filter { id, _ in !ended.contains { $0.id == id } }
+        }
+        return { [self] in
+            state.withLock { state in state.ended = state.ended.filter { _, rule in !ended.contains { $0 === rule } } }
+        }
+    }
+
+    func act(on results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void) {
+        let current = rules.active.rule(results.state.ruleID)
+        let isCurrent = current?.isEnabled == true && current?.state?.name == results.state
+        let ended = isCurrent ? nil : state.withLock { $0.ended[results.state] }
+        guard let rule = ended ?? current else { return done(.noRule) }
+        let shards = rules.shards
+        guard !shards.isEmpty else { return done(.postponed) }
+        // Always the same one, which keeps a rule's results in order.
+        shards[Int(stableHash(text: rule.id) % UInt64(shards.count))].execute { Self.run(results, rule, on: $0, done) }
+    }
+
+    func count(held: [GateVerdict: Int], of ruleID: String) {
+        guard let rule = rules.active.rule(ruleID) else { return }
+        let counters = state.withLock { state in
+            if state.counters[ruleID]?.rule !== rule { state.counters[ruleID] = (rule, rule.makeCounters()) }
+            return state.counters[ruleID]?.counters
+        }
+        for (verdict, rows) in held { counters?.gate?.add(verdict, rows: rows) }
+    }
+
+    private static func run(
+        _ results: ResultBatch, _ rule: InstalledRule, on shard: Shard,
+        _ done: @escaping @Sendable (ResultBatch.Outcome) -> Void
+    ) {
+        let stage = shard.rules
+        guard shard.persistence?.canPublishDelayed != false, !rule.workers.contains(where: \.isCongested) else {
+            return done(.postponed)
+        }
+        stage.evaluateBacklog()
+        let runner = stage.runner(of: rule)
+        let event = ResultEvent()
+        let none = Bytes(start: nil, count: 0)
+        results.forEach { result, id in
+            let source = result.source
+            // A window has no client or topic. Its key keeps its rows in order, and lets other keys' go in parallel.
+            let isWindow = result.error == nil && source.clientID.isEmpty && source.topic.isEmpty
+            var record = RowEvent(
+                timestamp: result.time, clientID: isWindow ? result.key : source.clientID,
+                topic: isWindow ? result.key : source.topic)
+            record.isKeyed = isWindow
+            record.deliveryID = id
+            record.isExactlyOnce = true
+            record.isDeadLetter = source.hops == MessageTraits.deadLetterHops
+            var traits = MessageTraits(receivedAt: result.time, publisherID: 0, qos: 0, isRetained: false)
+            traits.hops = source.hops
+            let message = MessageView(
+                topic: source.topic, properties: none, payload: none, traits: traits,
+                id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? runner.publisher : nil)
+            stage.act(on: result, runner, as: record, event: event, message: message)
+        }
+        shard.pipeline.publishDeferred()
+        stage.awaitsRows = true
+        if rule.workers.contains(where: \.requiresReplication) { stage.awaitsReplication = true }
+        stage.storeRows()
+        guard let persistence = shard.persistence else { return results.remove { done($0 ? .committed : .unknown) } }
+        persistence.remove(results)
+        persistence.whenCommitted { done($0 ? .committed : .unknown) }
+    }
+}

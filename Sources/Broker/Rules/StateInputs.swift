@@ -1,0 +1,55 @@
+import Buffers
+import Dispatcher
+import RuleEngine
+import RuleState
+
+/// The inputs that a shard has made for stateful rules and has not given to the session log yet. Confined to its shard.
+final class StateInputs {
+    /// Nil on a node without a session log, where no acknowledgement waits.
+    private let rowStore: (any RowStore)?
+    /// Those of the enabled rules.
+    var channels: [StateChannel] = []
+    private var writers: [InputWriter] = []
+    /// An acknowledgement depends on some of them.
+    private var areAwaited = false
+
+    init(_ rowStore: (any RowStore)?) { self.rowStore = rowStore }
+
+    var isEmpty: Bool { writers.isEmpty }
+    var mayRefuse: Bool { !channels.isEmpty && channels.contains(where: \.refusesMessages) }
+
+    /// Queues what a rule has selected of an event.
+    /// - Throws: also if the log cannot take it.
+    func add(
+        _ values: RowList, of event: any EventColumns, _ record: RowEvent, message: MessageView?,
+        to writer: InputWriter,
+        in context: EvaluationContext, templates: TemplateContext
+    ) throws(EvaluationError) {
+        let channel = writer.channel
+        let hops = message?.traits.hops ?? 0
+        let isAwaited = rowStore != nil && message?.traits.qos ?? 0 > 0
+        if let obstacle = channel.obstacle {
+            // A client's message has passed the check for a refusal, and its acknowledgement waits for the log.
+            guard isAwaited, !channel.rule.settings.skipsWhenUnavailable, hops == 0 || obstacle == .noQuorum else {
+                throw .rejected(name: "state_unavailable", reason: obstacle.rawValue)
+            }
+        }
+        var source = InputSource()
+        source.clientID = record.clientID
+        source.topic = record.topic
+        source.hops = hops
+        source.isOwn = hops > 0 && message?.publisher.map { $0.ruleID ?? $0.clientID } == channel.name.ruleID
+        if writer.isEmpty { writers.append(writer) }
+        if isAwaited { areAwaited = true }
+        try writer.append(
+            values, of: event, from: source, isExactlyOnce: record.isExactlyOnce, in: context, templates: templates)
+    }
+
+    func store(now: Int64) {
+        for writer in writers {
+            if let rowStore { rowStore.store(writer, areAwaited: areAwaited) } else { writer.submit(now: now) }
+        }
+        writers.removeAll(keepingCapacity: true)
+        areAwaited = false
+    }
+}

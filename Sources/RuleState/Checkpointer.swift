@@ -1,0 +1,93 @@
+import Buffers
+import RowQueue
+import RuleEngine
+import Storage
+
+/// Loads and writes a state's checkpoints, one at a time. Confined to the worker's thread.
+///
+/// A checkpoint appends the changed keys and the results, and removes the inputs that gave them. It applies only if the
+/// queue of checkpoints still ends where this worker has left it, because a deposed leader resends its batches.
+final class Checkpointer {
+    private static let resultBlockBytes = 32 * 1024
+    /// The checkpoints are rewritten when they take twice the state's size and this much, or are so many.
+    private static let slackBytes = 256 * 1024
+    private static let maxEntries = 4096
+
+    private let queues: StateQueues
+    private var end: UInt64 = 0
+    private var inFlight: (token: UInt32, outcome: Pending<Bool>)?
+    /// The position of the first checkpoint of the rewrite that is under way.
+    private var rewriteStart: UInt64?
+    private var removedInputs: UInt64 = 0
+
+    init(_ queues: StateQueues) { self.queues = queues }
+
+    var isInFlight: Bool { inFlight != nil }
+    var hasAnswer: Bool { inFlight?.outcome.answer != nil }
+
+    /// Restores all checkpoints.
+    /// - Returns: the offset of the next record in the first block of inputs; nil if they are not all on disk yet.
+    func load(into state: StateOperator) throws(StateQueues.Interruption) -> Int? {
+        end = try queues.end(of: queues.checkpoints)
+        var offset = 0
+        var isReadable = true
+        let isComplete = try queues.read(0..<end, of: queues.checkpoints) { entry in
+            var input = StoredReader(entry.body)
+            offset = Int(input.integer(UInt32.self))
+            if !state.restore(input.rest) { isReadable = false }
+        }
+        guard isReadable else { throw .unreadable(reason: "a later version has written it") }
+        return isComplete ? offset : nil
+    }
+
+    /// - Returns: whether a checkpoint has been confirmed since the last call.
+    func takeConfirmation() throws(StateQueues.Interruption) -> Bool {
+        guard let (token, outcome) = inFlight, let isCommitted = outcome.answer else { return false }
+        inFlight = nil
+        let written = try queues.withQueue(queues.checkpoints) { [end] in $0.list($1, from: end, limit: 1).first }
+        guard isCommitted, written?.position == end, written?.note == token else { throw .outdated }
+        end += 1
+        return true
+    }
+
+    func write(_ state: StateOperator, _ cursor: InputCursor) throws(StateQueues.Interruption) {
+        assert(inFlight == nil, "One checkpoint is in flight.")
+        let stored = try queues.size(of: queues.checkpoints)
+        if rewriteStart == nil,
+            stored.bytes > 2 * state.stateBytes + Self.slackBytes || stored.messages > Self.maxEntries
+        {
+            rewriteStart = end
+            state.beginRewrite()
+        }
+        let token = UInt32(truncatingIfNeeded: queues.context.runtime.random())
+        let changes = RowLogBatch()
+        let body = OutputBuffer()
+        body.append(littleEndian: UInt32(cursor.offset))
+        state.takeCheckpoint(into: body)
+        changes.append(body.bytes, note: token, to: queues.name.queue(.checkpoints))
+        if let start = rewriteStart, !state.isRewriting {
+            changes.remove(0..<start, from: queues.checkpoints)
+            rewriteStart = nil
+        }
+        changes.remove(exchange(&removedInputs, with: cursor.position)..<cursor.position, from: queues.inputs)
+        append(results: state.results.bytes, to: changes, through: body)
+        state.results.removeAll()
+        let batch = RowLogBatch()
+        batch.add(changes, if: queues.checkpoints, endsAt: end)
+        inFlight = (token, queues.submit(batch))
+    }
+
+    /// In blocks that a shard can take without delaying its clients.
+    private func append(results: Bytes, to changes: RowLogBatch, through block: OutputBuffer) {
+        let queue = queues.name.queue(.results)
+        var input = StoredReader(results)
+        while !input.isAtEnd {
+            let rest = input.rest
+            while !input.isAtEnd, rest.count - input.rest.count < Self.resultBlockBytes { _ = StateResult(&input) }
+            block.removeAll()
+            block.append(littleEndian: queues.context.runtime.random())
+            block.append(Bytes(rebasing: rest.dropLast(input.rest.count)))
+            changes.append(block.bytes, to: queue)
+        }
+    }
+}

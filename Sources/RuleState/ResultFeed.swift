@@ -1,0 +1,73 @@
+import Buffers
+import Logging
+import RowQueue
+import Storage
+
+/// Hands a state's committed results to a shard, one batch at a time. Confined to the worker's thread.
+final class ResultFeed {
+    private static let batchBytes = 32 * 1024
+    private static let retryInterval: Int64 = 50
+    /// Milliseconds for which results wait for a rule that is gone, since it may be on its way from another node.
+    private static let ruleTimeout: Int64 = 60_000
+
+    private let queues: StateQueues
+    private var inFlight: (batch: ResultBatch, outcome: Pending<ResultBatch.Outcome>)?
+    private var position: UInt64 = 0
+    private var retryAt: Int64 = 0
+    private var ruleMissingSince: Int64?
+    /// All committed results have been acted on.
+    private(set) var isIdle = false
+
+    init(_ queues: StateQueues) { self.queues = queues }
+
+    var hasAnswer: Bool { inFlight?.outcome.answer != nil }
+
+    /// - Returns: the monotonic time at which to be called again.
+    func step(now: Int64) throws(StateQueues.Interruption) -> Int64 {
+        if let (batch, outcome) = inFlight {
+            guard let answer = outcome.answer else { return .max }
+            inFlight = nil
+            try finish(batch, answer, now: now)
+        }
+        guard now >= retryAt else { return retryAt }
+        let next = try queues.span(of: queues.results, from: position, bytes: Self.batchBytes)
+        isIdle = next == nil
+        guard let next else { return .max }
+        var blocks: [[UInt8]] = []
+        guard try queues.read(next, of: queues.results, { blocks.append(Array($0.body)) }) else { return now + 1 }
+        let batch = ResultBatch(
+            state: queues.name, log: queues.context.log, queueID: queues.results, positions: next, blocks: blocks)
+        let outcome = Pending<ResultBatch.Outcome>(wake: queues.context.wake)
+        inFlight = (batch, outcome)
+        queues.context.host.act(on: batch, done: outcome.finish)
+        return .max
+    }
+
+    private func finish(_ batch: ResultBatch, _ outcome: ResultBatch.Outcome, now: Int64) throws(StateQueues
+        .Interruption)
+    {
+        switch outcome {
+        case .unknown: throw .outdated
+        case .postponed: retryAt = now + Self.retryInterval
+        case .committed:
+            position = batch.positions.upperBound
+            ruleMissingSince = nil
+        case .noRule:
+            let since = ruleMissingSince ?? now
+            ruleMissingSince = since
+            guard now - since >= Self.ruleTimeout else { return retryAt = now + 10 * Self.retryInterval }
+            drop(batch)
+        }
+    }
+
+    private func drop(_ batch: ResultBatch) {
+        var count = 0
+        batch.forEach { _, _ in count += 1 }
+        queues.context.logger.warning(
+            "Results of a removed rule were dropped, because its actions are gone.",
+            metadata: ["rule.id": "\(queues.name.ruleID)", "rule.results": "\(count)"])
+        // If that fails, they are dropped again after the next load.
+        batch.remove { _ in }
+        position = batch.positions.upperBound
+    }
+}

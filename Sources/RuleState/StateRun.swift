@@ -1,0 +1,137 @@
+import Buffers
+import RowQueue
+import RuleEngine
+
+/// One state from its loading until it is interrupted: feeds the inputs to the operator, and decides when checkpoints and
+/// ticks are due. Confined to the worker's thread.
+final class StateRun {
+    /// Milliseconds between checkpoints without results: after inputs, and after ticks alone.
+    private static let inputInterval: Int64 = 1000
+    private static let tickInterval: Int64 = 30_000
+    /// Milliseconds without an input after which a rule that has ended is closed. Other nodes change their rules a
+    /// moment later. It is closed after ``maxCloseDelay`` in any case.
+    private static let quietPeriod: (cluster: Int64, alone: Int64) = (1000, 50)
+    private static let maxCloseDelay: Int64 = 5000
+    private static let maxResultBytes = 64 << 20
+
+    let queues: StateQueues
+    let state: StateOperator
+    private let cursor: InputCursor
+    private let checkpointer: Checkpointer
+    private let ticker: Ticker
+    private let results: ResultFeed
+    /// Results wait for the first tick, so that the batches of an earlier leader or run are applied before them.
+    private var hasStarted = false
+    private var progress = InputCursor.Progress.more
+    /// Monotonic times, like the next two.
+    private var checkpointDue = Int64.max
+    private var lastEvent: Int64
+    /// Since when the rule has ended and is not closed.
+    private var endedAt: Int64?
+    private var checkpointedBytes = 0
+    private var counted: [GateVerdict: Int]
+    private var checkpointedCounts: [GateVerdict: Int]
+
+    /// Nil if the checkpoints are not all on disk yet.
+    /// - Parameter definition: that of an active rule.
+    init?(_ rule: StatefulRule, definition: [UInt8]?, _ queues: StateQueues, environment: [String: String])
+        throws(StateQueues.Interruption)
+    {
+        let runtime = queues.context.runtime
+        self.queues = queues
+        let evaluation = EvaluationContext(
+            node: queues.context.node, random: RandomSource(seed: runtime.random()), environment: environment)
+        state = StateOperator(rule, in: evaluation)
+        checkpointer = Checkpointer(queues)
+        guard let offset = try checkpointer.load(into: state) else { return nil }
+        cursor = InputCursor(queues, offset: offset)
+        ticker = Ticker(queues)
+        results = ResultFeed(queues)
+        counted = state.counters.held
+        checkpointedCounts = counted
+        let time = runtime.read()
+        lastEvent = time.now
+        if definition != nil || !state.isClosed { ticker.send(.resume, at: time, definition: definition) }
+    }
+
+    var hasAnswer: Bool { checkpointer.hasAnswer || ticker.hasAnswer || results.hasAnswer }
+
+    /// Whether it is closed, and nothing is left in its queues.
+    var isDrained: Bool {
+        state.isClosed && progress == .end && checkpointDue == .max && !checkpointer.isInFlight && !ticker.isInFlight
+            && results.isIdle
+    }
+
+    /// The bytes of inputs that the operator has not taken.
+    func queuedBytes() throws(StateQueues.Interruption) -> Int {
+        progress == .end
+            ? 0 : max(0, try queues.size(of: queues.inputs).bytes - (cursor.takenBytes - checkpointedBytes))
+    }
+
+    /// - Parameters:
+    ///   - isActive: false for a rule that has been changed, disabled or removed.
+    ///   - isFull: whether inputs are refused. Ticks stop then, so that the time counts as an outage.
+    /// - Returns: the monotonic time at which to be called again.
+    func step(isActive: Bool, isFull: Bool, at time: ClockReading) throws(StateQueues.Interruption) -> Int64 {
+        try ticker.takeConfirmation()
+        if try checkpointer.takeConfirmation() { countHeldRows() }
+        var due = try takeInputs(at: time)
+        if checkpointDue <= time.now || state.isRewriting, !checkpointer.isInFlight {
+            try checkpointer.write(state, cursor)
+            checkpointDue = .max
+            checkpointedBytes = cursor.takenBytes
+            checkpointedCounts = state.counters.held
+            if progress == .refused { due = time.now }
+        }
+        if !checkpointer.isInFlight { due = min(due, checkpointDue) }
+        hasStarted = hasStarted || !ticker.isInFlight
+        if hasStarted { due = min(due, try results.step(now: time.now)) }
+        if !isActive { return min(due, close(at: time)) }
+        return isFull ? due : min(due, ticker.tick(for: state, at: time))
+    }
+
+    private func takeInputs(at time: ClockReading) throws(StateQueues.Interruption) -> Int64 {
+        let limit = min(Self.maxResultBytes, state.rule.settings.maxQueueBytes)
+        guard try queues.size(of: queues.results).bytes < limit else {
+            progress = .more
+            return .max
+        }
+        let inputs = state.counters.inputs
+        let place = (cursor.position, cursor.offset)
+        // Later than every input that a node with the same clock has written.
+        let clock = queues.context.runtime
+        var wall = time.wall
+        progress = try cursor.advance { input in
+            if input.time > wall { wall = clock.read().wall }
+            return state.apply(input, limit: wall)
+        }
+        if state.counters.inputs > inputs {
+            lastEvent = time.now
+            checkpointDue = min(checkpointDue, time.now + Self.inputInterval)
+        } else if place != (cursor.position, cursor.offset) {
+            checkpointDue = min(checkpointDue, time.now + (state.isClosed ? 0 : Self.tickInterval))
+        }
+        if progress == .refused || !state.results.isEmpty || cursor.takenBytes - checkpointedBytes >= limit / 4 {
+            checkpointDue = time.now
+        }
+        return progress == .more ? time.now : progress == .pending ? time.now + 1 : .max
+    }
+
+    private func close(at time: ClockReading) -> Int64 {
+        guard !state.isClosed, !ticker.isInFlight, progress == .end else { return .max }
+        let since = endedAt ?? time.now
+        let quiet =
+            queues.context.log.conditions.contains(.hasPeers) ? Self.quietPeriod.cluster : Self.quietPeriod.alone
+        let due = min(max(since, lastEvent) + quiet, since + Self.maxCloseDelay)
+        endedAt = due <= time.now ? nil : since
+        guard due <= time.now else { return due }
+        ticker.send(.close, at: time)
+        return .max
+    }
+
+    private func countHeldRows() {
+        let added = checkpointedCounts.merging(counted, uniquingKeysWith: -).filter { $0.value > 0 }
+        counted = checkpointedCounts
+        if !added.isEmpty { queues.context.host.count(held: added, of: queues.name.ruleID) }
+    }
+}

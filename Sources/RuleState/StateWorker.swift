@@ -1,0 +1,93 @@
+import Buffers
+import RowQueue
+import RuleEngine
+
+/// What the worker's thread owns. On the leader, it supervises every state in the log. [ADR-0040]
+final class StateWorker {
+    /// Milliseconds between searches for queues that have been dropped.
+    private static let scanInterval: Int64 = 10_000
+
+    private let context: WorkerContext
+    private var leadership: Int?
+    /// In the order of their names, so that a simulation repeats.
+    private var supervisors: [StateSupervisor] = []
+    private var byQueue: [UInt64: StateSupervisor] = [:]
+    private var nextScan: Int64 = 0
+
+    init(_ context: WorkerContext) { self.context = context }
+
+    private var isLeading: Bool { leadership != nil }
+
+    /// Nil unless this node leads.
+    var report: LeaderReport? {
+        guard isLeading else { return nil }
+        return LeaderReport(
+            full: supervisors.filter(\.isFull).map(\.name),
+            live: supervisors.filter { $0.isActive || $0.run?.isDrained != true }.map(\.name))
+    }
+
+    /// - Parameters:
+    ///   - isChanged: the rules or the log's conditions have changed.
+    ///   - grown: the ids of the queues with new entries.
+    /// - Returns: the monotonic time of the next pass.
+    func pass(_ rules: StateRuleSet?, isChanged: Bool, grown: Set<UInt64>) -> Int64 {
+        let log = context.log
+        let conditions = log.conditions
+        let isUsable =
+            conditions.intersection([.served, .refusing]) == .served
+            && conditions.intersection([.hasPeers, .hasLeases]) != .hasPeers
+        let current = isUsable && rules != nil ? log.leadership : nil
+        let isNew = exchange(&leadership, with: current) != current
+        if isNew { (supervisors, byQueue) = ([], [:]) }
+        guard let rules, current != nil else { return .max }
+        let now = context.runtime.now
+        if isNew || isChanged || now >= nextScan || grown.contains(where: { byQueue[$0] == nil }) {
+            scan(rules, now: now)
+        }
+        for id in grown { byQueue[id]?.due = 0 }
+        var due = supervisors.isEmpty ? Int64.max : nextScan
+        for supervisor in supervisors {
+            if supervisor.due <= now || supervisor.run?.hasAnswer == true {
+                supervisor.step(rules, at: context.runtime.read())
+            }
+            due = min(due, supervisor.due)
+        }
+        return due
+    }
+
+    private func scan(_ rules: StateRuleSet, now: Int64) {
+        nextScan = now + Self.scanInterval
+        var ids = rules.channels.mapValues { _ in [StateName.Part: UInt64]() }
+        for queue in context.log.stateQueues { ids[queue.state, default: [:]][queue.part] = queue.id }
+        let known = Dictionary(uniqueKeysWithValues: supervisors.map { ($0.name, $0) })
+        byQueue = [:]
+        supervisors = ids.sorted { $0.key < $1.key }.map { name, ids in
+            let supervisor = known[name] ?? StateSupervisor(name, context)
+            supervisor.ids = ids
+            supervisor.assign(rules.channels[name])
+            for id in ids.values { byQueue[id] = supervisor }
+            return supervisor
+        }
+    }
+
+    /// Nil unless this node leads.
+    func status(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
+        guard isLeading else { return nil }
+        var status = StateStatus()
+        for supervisor in supervisors where supervisor.name.ruleID == ruleID {
+            status.problem = status.problem ?? supervisor.problem
+            guard let run = supervisor.run else {
+                status.queuedBytes += supervisor.queuedBytes
+                if !supervisor.isActive { status.draining += 1 }
+                continue
+            }
+            if supervisor.isActive { status.report = run.state.report(key: key, limit: limit) }
+            if !supervisor.isActive, !run.isDrained { status.draining += 1 }
+            do throws(StateQueues.Interruption) {
+                status.queuedBytes += try run.queuedBytes()
+                status.resultBytes += try run.queues.size(of: run.queues.results).bytes
+            } catch { return nil }
+        }
+        return status
+    }
+}
