@@ -11,6 +11,8 @@ package enum PreviewOperations {
         package var definition: JSONValue
         /// As in ``SQLOperations/Statement``, plus `payload_base64`.
         package var context: [String: JSONValue]?
+        /// Further events: `at`, the time since the first one, and the columns that differ from `context`.
+        package var later: [[String: JSONValue]]?
     }
 
     package struct Diagnostic: ControlMessage {
@@ -60,7 +62,9 @@ package enum PreviewOperations {
         package var problems: [String] = []
         /// One JSON text per row.
         package var rows: [String] = []
-        /// Why there is no row: `from`, `where`, `incase`, `foreach` or `error`.
+        /// For each row, the milliseconds since the first event.
+        package var rowTimes: [Int] = []
+        /// Why there is no row: `from`, `where`, `incase`, `foreach`, `state` or `error`.
         @Nullable package var reason: String? = nil
         @Nullable package var message: String? = nil
         package var requests: [Request] = []

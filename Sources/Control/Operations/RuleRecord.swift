@@ -14,7 +14,7 @@ package struct RuleRecord: ControlMessage {
     package var generation: Int
     /// What keeps it, or one of its actions, from running on this node.
     package var problems: [String]
-    /// One line per option that holds rows back.
+    /// One line per option that remembers or holds rows back.
     package var options: [String]
     /// By EMQX's names.
     package var metrics: [String: Int]
@@ -26,6 +26,8 @@ package struct RuleRecord: ControlMessage {
     package var remembers: [String: Memory]
     /// The ids of its actions' sinks. Nil from a node of an earlier version.
     package var sinks: [String]?
+    /// `window`, `lag`, `silent`, `sustained` or `filter`; nil for a rule without state in the session log.
+    package var stateKind: String?
 
     package struct Action: ControlMessage {
         package var name: String
@@ -44,6 +46,9 @@ package struct RuleRecord: ControlMessage {
         /// Empty for a caller who may not see payloads.
         package var message: String
         package var part: String
+        /// Of the event, if it has them.
+        package var clientid: String?
+        package var topic: String?
     }
 
     package struct Memory: ControlMessage {
@@ -55,7 +60,8 @@ package struct RuleRecord: ControlMessage {
     package static let metricNames = [
         "matched", "passed", "failed", "failed.exception", "failed.no_result", "failed.no_result.held", "held.rows",
         "held.sample",
-        "held.on_change", "held.suppress", "held.throttle", "rows", "actions.total", "actions.success",
+        "held.on_change", "held.suppress", "held.throttle", "state.rejected", "rows", "actions.total",
+        "actions.success",
         "actions.failed",
         "actions.dropped", "actions.queued",
     ]
@@ -84,10 +90,12 @@ extension RuleRecord {
                 "held.on_change": held.unchanged, "held.suppress": held.suppressed, "held.throttle": held.throttled,
             ]) { $1 }
         }
+        if rule.stateKind != nil { metrics["state.rejected"] = totals.rejected }
         let lastError = totals.lastFailure.map {
             LastError(
                 at: Int($0.milliseconds), error: $0.error.name,
-                message: caller.seesPayloads ? $0.error.explanation : "", part: $0.part.rawValue)
+                message: caller.seesPayloads ? $0.error.explanation : "", part: $0.part.rawValue,
+                clientid: $0.clientID.isEmpty ? nil : $0.clientID, topic: $0.topic.isEmpty ? nil : $0.topic)
         }
         self.init(
             id: rule.id, name: rule.name, description: rule.description, enable: rule.isEnabled, sql: rule.sql,
@@ -99,6 +107,7 @@ extension RuleRecord {
             lastError: lastError, deadLetters: rule.deadLetter.map(action),
             remembers: Dictionary(
                 uniqueKeysWithValues: rule.memory.map { ($0.option, Memory(keys: $0.keys, forgotten: $0.forgotten)) }))
+        stateKind = rule.stateKind
         sinks = (plane.rules.definitions.rule(rule.id)?.actions ?? []).reduce(into: [String]()) { ids, use in
             if case .action(let id) = use.kind, !ids.contains(id) { ids.append(id) }
         }

@@ -34,15 +34,15 @@ package enum SQLOperations {
         /// One JSON text per row.
         package var rows: [String]
         package var isForeach: Bool
-        /// Why there is no row: `from`, `where`, `incase` or `foreach`.
+        /// Why there is no row: `from`, `where`, `incase`, `foreach` or `state`.
         package var reason: String?
         package var message: String?
     }
 
     private static let maxStatementBytes = 256 * 1024
 
-    package static let check = ControlOperation<Statement, CheckResult>.query("rules.check") { _, _, request in
-        let (rule, findings) = try compile(request.sql)
+    package static let check = ControlOperation<Statement, CheckResult>.query("rules.check") { plane, _, request in
+        let (rule, findings) = try compile(request.sql, plane.rules)
         return CheckResult(
             valid: rule != nil,
             diagnostics: findings.map {
@@ -54,8 +54,8 @@ package enum SQLOperations {
 
     /// `getenv` sees no variables here.
     package static let test = ControlOperation<Statement, TestResult>.query("rules.test", .administer) {
-        _, _, request in
-        let rule = try compileValid(request.sql)
+        plane, _, request in
+        let rule = try compileValid(request.sql, plane.rules)
         let outcome: TriedRule.Outcome
         do throws(TryRequest.Mistake) { outcome = try rule.run(event(request.context ?? [:])) } catch {
             throw ControlError(.rejected, "context: " + error.description.replacing(#/^--\w+: /#, with: ""))
@@ -68,19 +68,22 @@ package enum SQLOperations {
         }
     }
 
-    static func compileValid(_ sql: String) throws(ControlError) -> TriedRule {
-        let (compiled, findings) = try compile(sql)
+    static func compileValid(_ sql: String, _ rules: RuleDeployment) throws(ControlError) -> TriedRule {
+        let (compiled, findings) = try compile(sql, rules)
         guard let compiled else {
             throw ControlError(.rejected, findings.filter(\.isError).map(\.picture).joined(separator: "\n"))
         }
         return compiled
     }
 
-    static func compile(_ sql: String) throws(ControlError) -> (rule: TriedRule?, findings: [TriedRule.Finding]) {
+    /// With the active tables.
+    static func compile(_ sql: String, _ rules: RuleDeployment) throws(ControlError) -> (
+        rule: TriedRule?, findings: [TriedRule.Finding]
+    ) {
         guard sql.utf8.count <= maxStatementBytes else {
             throw ControlError(.tooLarge, "a statement has at most \(maxStatementBytes) bytes")
         }
-        return TriedRule.compile(sql)
+        return TriedRule.compile(sql, tables: rules.definitions.lookupTables)
     }
 
     /// EMQX's example values apply to the columns that are left out.

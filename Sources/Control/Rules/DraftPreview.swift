@@ -55,7 +55,7 @@ struct DraftPreview {
 
     private mutating func compileRule() throws(ControlError) -> (TriedRule?, RulePreview.Draft?) {
         guard let sql = document.value["sql"]?.string else { return (nil, load(document)) }
-        let (statement, findings) = try SQLOperations.compile(sql)
+        let (statement, findings) = try SQLOperations.compile(sql, rules)
         result.diagnostics = findings.prefix(RulePreview.maxItems).map(PreviewOperations.Diagnostic.init)
         guard let statement else {
             // With a valid statement, only the problems in the rest of the rule remain.
@@ -72,7 +72,7 @@ struct DraftPreview {
         if let draft = load(document) { return (draft.statement, draft) }
         var trigger = document
         trigger.value = .object(document.value.members?.filter { ["trigger", "topics"].contains($0.key) } ?? [:])
-        return (rules.editor.load(draft: trigger, actions: []).definition.rules.first.map(TriedRule.init), nil)
+        return (rules.editor.load(draft: trigger, actions: []).definition.rules.first.map { TriedRule($0) }, nil)
     }
 
     private mutating func load(_ document: RuleObjectDocument) -> RulePreview.Draft? {
@@ -83,14 +83,43 @@ struct DraftPreview {
 
     /// An invalid context is reported, and the example event takes its place.
     private mutating func evaluate(_ statement: TriedRule, _ draft: RulePreview.Draft?) -> RulePreview? {
-        for context in [request.context ?? [:], [:]] {
+        for (context, later) in [(request.context ?? [:], request.later ?? []), ([:], [])] {
             do {
-                return try RulePreview(statement, draft: draft, Self.event(context, for: statement))
+                let first = try Self.event(context, for: statement)
+                return try RulePreview(
+                    statement, draft: draft, [first] + Self.events(later, after: first, context, for: statement))
             } catch {
                 result.problems.append("context: " + "\(error)".replacing(#/^--\w+: /#, with: ""))
             }
         }
         return nil
+    }
+
+    /// Each has the columns of the first event that it does not set itself.
+    private static func events(
+        _ later: [[String: JSONValue]], after first: TryRequest, _ context: [String: JSONValue],
+        for statement: TriedRule
+    ) throws(ControlError) -> [TryRequest] {
+        guard later.count < RulePreview.maxItems else {
+            throw ControlError(.rejected, "a sequence has up to \(RulePreview.maxItems) messages")
+        }
+        var events: [TryRequest] = []
+        var previous = Duration.zero
+        for var columns in later {
+            guard let at = columns.removeValue(forKey: "at")?.string.flatMap(Units.duration), at >= previous,
+                at <= .seconds(366 * 86_400)
+            else {
+                throw ControlError(
+                    .rejected,
+                    "message \(events.count + 2) needs `at`, a time since the first one such as 30s, in rising order")
+            }
+            previous = at
+            let inherited = context.filter { $0.key != "payload_base64" || columns["payload"] == nil }
+            var event = try event(inherited.merging(columns) { $1 }, for: statement)
+            event.nowNanoseconds = first.nowNanoseconds + Int64(at / .milliseconds(1)) * 1_000_000
+            events.append(event)
+        }
+        return events
     }
 
     private static func event(_ context: [String: JSONValue], for statement: TriedRule) throws(ControlError)
@@ -117,6 +146,7 @@ extension PreviewOperations.Preview {
     fileprivate mutating func add(_ preview: RulePreview) {
         func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
         (rows, reason, message) = (preview.rows, preview.reason, preview.message)
+        rowTimes = preview.rowTimes
         row = rows.first.flatMap { JSONValue(Array($0.utf8)) }
         requests = preview.requests.map(PreviewOperations.Request.init)
         published = preview.published.map {

@@ -22,7 +22,8 @@ struct RuleApplication {
             let definitions = RuleIndex.definitions([old.source])
             return definitions.isEmpty || !definitions.isSubset(of: defined)
         }
-        let all = (kept + files).sorted { $0.path < $1.path }
+        let orphanedData = TableData.orphans(in: (kept + files).map(\.source))
+        let all = (kept + files).filter { !orphanedData.contains($0.path) }.sorted { $0.path < $1.path }
         let sources = all.map(\.source)
         var loadOptions = compiler.loadOptions(in: state)
         loadOptions.isRestricted = options.isRestricted

@@ -102,7 +102,7 @@ package final class RuleEditor: Sendable {
                     let before = APIRuleSet(RuleCatalog(state, reusing: cachedCatalog.withLock { $0 }))
                     var after = before
                     try edit(&after)
-                    let objects = try after.check(against: before, compiler.loadOptions(in: state))
+                    let objects = try after.check(against: before, apiOptions(in: state))
                     _ = try commit(
                         RuleCommit(
                             owner: RuleOwner.api, files: after.files, objects: objects, expected: state.rules.number,
@@ -112,15 +112,22 @@ package final class RuleEditor: Sendable {
         }.get()
     }
 
+    /// Objects of the API may use all active tables.
+    private func apiOptions(in state: MetaState) -> RuleFileLoader.LoadOptions {
+        var options = compiler.loadOptions(in: state)
+        options.tables = installer.definitions.tables
+        return options
+    }
+
     /// Compiles a draft as if it were the API's only object.
     func compile(drafts: [RuleObjectDocument]) throws(ControlError) -> RuleSetDefinition {
-        try APIRuleSet.compile(drafts, compiler.loadOptions(in: source.state))
+        try APIRuleSet.compile(drafts, apiOptions(in: source.state))
     }
 
     /// The same, with its problems.
     /// - Parameter actions: the ids of the existing actions that it may name.
     func load(draft: RuleObjectDocument, actions: Set<String>) -> LoadedRules {
-        var options = compiler.loadOptions(in: source.state)
+        var options = apiOptions(in: source.state)
         options.externalActions = actions
         return APIRuleSet.load([draft], options)
     }
@@ -134,7 +141,9 @@ package final class RuleEditor: Sendable {
             // Several nodes may have the same file; only the owner's copy counts.
             let accepted = state.rules.accepted(of: owner)
             let paths = Set(bundle.objects.filter { accepted.contains($0.id) }.map(\.file))
-            return state.files(of: owner).filter { paths.contains($0.path) }.map { (owner: owner, file: $0) }
+            let files = state.files(of: owner)
+            let data = TableData.parts(in: files.map(\.source)) { accepted.contains("table:\($0)") }
+            return files.filter { paths.contains($0.path) || data.contains($0.path) }.map { (owner: owner, file: $0) }
         }
         if let file = APIRuleSet(catalog).exported { files.append((RuleOwner.api, file)) }
         let isVersioned = files.map { SourceFile(name: $0.file.path, bytes: $0.file.bytes).saysVersion }

@@ -5,7 +5,7 @@ package import Logging
 import RuleFiles
 import Synchronization
 
-/// Calls back when the rule files change, once per burst of changes. [rule files: inotify, debounced]
+/// Calls back when the rule files or their tables' files change, once per burst of changes. [rule files: inotify, debounced]
 ///
 /// It watches directories, because editors replace files. A missing directory is checked again whenever its parent changes.
 /// The targets of symbolic links are watched too. It waits for a file that is being written, since a part of it may be
@@ -76,8 +76,10 @@ package final class RuleWatcher: @unchecked Sendable {
         let mask = UInt32(IN_CLOSE_WRITE | names | IN_MASK_ADD)
         let changes = UInt32(IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF | IN_MASK_ADD)
         var directories: Set<Int32> = []
+        let tables = RuleFileFinder.tableFiles(paths)
+        let paths = paths + tables
         for path in paths {
-            let isFile = RuleFileFinder.isRuleFile(name(path))
+            let isFile = RuleFileFinder.isRuleFile(name(path)) || tables.contains(path)
             let directory = isFile ? parent(path) : path
             // Other files beside a single one, such as a log, may be written all the time. Attributes: who may read a file.
             var watch = inotify_add_watch(notify, directory, isFile ? mask : mask | UInt32(IN_MODIFY | IN_ATTRIB))
@@ -96,11 +98,11 @@ package final class RuleWatcher: @unchecked Sendable {
             guard watch < 0, warns else { continue }
             logger.warning("What a rule file links to cannot be watched.", metadata: ["path": "\(link)"])
         }
-        watchLinks(UInt32(names | IN_MASK_ADD), except: directories)
+        watchLinks(in: paths, UInt32(names | IN_MASK_ADD), except: directories)
     }
 
     /// Watches the symbolic links in a path, which a deployment may point at a new release.
-    private func watchLinks(_ mask: UInt32, except directories: Set<Int32>) {
+    private func watchLinks(in paths: [String], _ mask: UInt32, except directories: Set<Int32>) {
         events.names = [:]
         for link in paths.flatMap(RuleFileFinder.linksOnWay) {
             let watch = inotify_add_watch(notify, parent(link), mask)

@@ -169,6 +169,8 @@ enum MetricHelp {
         "rule.failed.no_result": "Events for which the rule selected nothing",
         "rule.failed.no_result.held": "Events whose rows were all held back",
         "rule.held.rows": "Rows that the rule's options held back",
+        "rule.state.rejected":
+            "Inputs that the rule's state rejected as late, too early or beyond its bounds, or failed on",
         "rule.rows": "Rows that the rule selected",
         "rule.actions.total": "Rows given to the rule's actions",
         "rule.actions.success": "Rows that the rule's actions delivered",

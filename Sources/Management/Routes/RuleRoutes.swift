@@ -18,7 +18,7 @@ enum RuleRoutes {
     /// Members of responses that clients send back.
     private static let derived = [
         "id", "from", "origin", "problems", "created_at", "last_modified_at", "kind", "object_name", "sinks",
-        "revision", "metrics", "rate", "last_error",
+        "revision", "metrics", "rate", "last_error", "state_kind",
     ]
 
     static let all = rules.map(\.countingAffectedRows) + trials + editing.map { $0.with(\.isStrict, true) }
@@ -46,6 +46,16 @@ enum RuleRoutes {
         },
         .change(.put, "/rules/{id}/metrics/reset", "Start a rule's counters at zero, except those for Prometheus") {
             try $0.broadcast(RuleOperations.resetCounters, Target(id: $0["id"]))
+        },
+        .get(
+            "/rules/{id}/state", "Show a stateful rule's keys, windows and alarms",
+            query: ["key", .init("limit", .integer)]
+        ) {
+            try $0.run(
+                RuleStateOperations.show,
+                .init(
+                    id: $0["id"], key: $0.string("key"), limit: $0.integer("limit", in: 0...RuleStateOperations.maxKeys)
+                ))
         },
         .get("/rules/{id}/metrics", "Show a rule's counters") { request -> NodeMetrics in
             let answers = try request.gather(RuleOperations.show, Target(id: request["id"]))
@@ -75,10 +85,10 @@ enum RuleRoutes {
         .get("/rule_events", "List the events with their columns and an example") { _ in SQLVocabulary.events },
         .get("/rule_functions", "List the SQL functions") { _ in SQLVocabulary.functions },
         .send(
-            .post, "/preview", "Show what a draft of a rule or webhook would do with one event",
+            .post, "/preview", "Show what a draft of a rule or webhook would do with one event or a sequence",
             body: PreviewOperations.Draft.self
         ) { request, draft -> PreviewOperations.Preview in
-            try request.rejectMembers(except: ["kind", "name", "definition", "context"])
+            try request.rejectMembers(except: ["kind", "name", "definition", "context", "later"])
             var draft = draft
             draft.definition = draft.definition.removing(draft.kind == .rule ? derived : ObjectRoutes.derived)
             return try request.run(PreviewOperations.preview, draft)
@@ -168,6 +178,7 @@ enum RuleRoutes {
             "kind": .string((object?.kind ?? .rule).rawValue), "object_name": .string(object?.name ?? rule.id),
             "sinks": .array((rule.sinks ?? []).map(JSONValue.string)), "revision": .string(object?.revision ?? ""),
         ])
+        info["state_kind"] = rule.stateKind.map(JSONValue.string)
         for name in ["created_at", "last_modified_at"] {
             let time = definition["metadata"]?[name]?.integer.flatMap { (0..<1 << 45).contains($0) ? Int64($0) : nil }
             info[name] = time.map { .string(Timestamp.rfc3339(milliseconds: $0)) }

@@ -24,7 +24,29 @@ struct ArchiveTry {
         var shown = 0
         var failures: [String] = []
         let files = try paths.flatMap(files)
-        for path in files {
+        func write(_ bytes: UnsafeRawBufferPointer) {
+            guard !bytes.isEmpty else { return }
+            progress.clear()
+            writeAll(bytes)
+        }
+        func report(file: String, line: Int, reason: String) {
+            shown += 1
+            guard shown <= Self.shownLines else { return }
+            progress.clear()
+            Problems.print(line: "\(file):\(line): error: \(reason)")
+            if shown == Self.shownLines { Problems.print(line: "further lines of this kind are only counted") }
+        }
+        func show(_ summary: ArchiveRun.Summary, share: Double?) {
+            let percent = share.map { "\(Int($0 * 100)) %, " } ?? ""
+            progress.show(
+                "\(percent)\(summary.messages) messages, \(summary.rows) rows, \(summary.perSecond) messages/s")
+        }
+        if rule.isStateful {
+            let lines = MergedLines(files)
+            run.run(lines, write: write, bad: report, progress: show)
+            failures = lines.failures
+        }
+        for path in files where !rule.isStateful {
             let reader: LineReader
             do throws(LineReader.Failure) { reader = try LineReader(path) } catch {
                 guard files.count > 1 else { throw unreadable(error.description) }
@@ -33,27 +55,7 @@ struct ArchiveTry {
             }
             do throws(LineReader.Failure) {
                 try run.run(
-                    reader,
-                    write: { bytes in
-                        guard !bytes.isEmpty else { return }
-                        progress.clear()
-                        writeAll(bytes)
-                    },
-                    bad: { line, reason in
-                        shown += 1
-                        guard shown <= Self.shownLines else { return }
-                        progress.clear()
-                        Problems.print(line: "\(reader.name):\(line): error: \(reason)")
-                        if shown == Self.shownLines {
-                            Problems.print(line: "further lines of this kind are only counted")
-                        }
-                    },
-                    progress: { summary, share in
-                        let percent = share.map { "\(Int($0 * 100)) %, " } ?? ""
-                        progress.show(
-                            "\(percent)\(summary.messages) messages, \(summary.rows) rows, \(summary.perSecond) messages/s"
-                        )
-                    })
+                    reader, write: write, bad: { report(file: reader.name, line: $0, reason: $1) }, progress: show)
             } catch { failures.append(error.description) }
         }
         progress.clear()
@@ -90,6 +92,9 @@ struct ArchiveTry {
         var text = "\(summary.messages) messages, \(summary.matched) matched FROM, \(summary.passed) passed, "
         text += "\(summary.rows) rows, \(summary.failed) failed, \(summary.badLines) bad lines; "
         text += "\(summary.perSecond) messages/s"
+        if rule.hasAlarm {
+            text += "\nthe alarm would have fired \(summary.fired == 1 ? "once" : "\(summary.fired) times")"
+        }
         if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
         return text
     }
@@ -98,13 +103,15 @@ struct ArchiveTry {
         let first = summary.firstFailure.map {
             JSONValue.object(["file": .string($0.file), "line": .integer($0.line), "text": .string($0.text)])
         }
-        return JSONValue.object([
+        var report = JSONValue.object([
             "messages": .integer(summary.messages), "matched": .integer(summary.matched),
             "passed": .integer(summary.passed), "rows": .integer(summary.rows),
             "failed": .integer(summary.failed), "first_failure": first ?? .null,
             "bad_lines": .integer(summary.badLines), "messages_per_second": .integer(summary.perSecond),
             "read_error": failure.map { .string($0) } ?? .null,
-        ]).text
+        ])
+        if rule.hasAlarm { report["fired"] = .integer(summary.fired) }
+        return report.text
     }
 
     /// To standard output. A reader that went away ends the program, as with other filters.

@@ -16,11 +16,17 @@ extension Rules {
                 --from reads a file of JSON lines as a file sink writes them, plain, gzip or zstd: the columns of a message, \
                 its payload as text or as JSON. Each is evaluated as of its timestamp. The summary is on standard error.
 
+                With --rules, the argument may be the id of a rule in those files. It then runs with its state and \
+                filters: `sluice rules try too-hot --rules rules --from data/archive/flow` tells how often an alarm \
+                would have fired.
+
                 Exit codes: 0 rows, 1 a problem in the SQL, 2 wrong usage, 3 no row, 4 an evaluation failed, 5 input \
                 that cannot be read (with --from: some lines; the others were evaluated).
                 """)
 
-        @Argument(help: "The statement.") var sql: String
+        @Argument(help: "The statement, or with --rules the id of a rule.") var sql: String
+        @Option(help: "A rule file or folder with the rule, or with the tables of the statement; may be repeated.")
+        var rules: [String] = []
         @Option(help: "The event, such as client_connected or client.connected.") var event: String?
         @Option(help: "The message's topic.") var topic: String?
         @Option(help: "The payload; - reads standard input.") var payload: String?
@@ -39,10 +45,15 @@ extension Rules {
                 "A file or a folder of archived messages, such as data/archive/flow; may be repeated. - is standard input."
         ) var from: [String] = []
 
+        private var isRuleID: Bool {
+            !sql.isEmpty && sql.allSatisfy { $0.isLetter || $0.isNumber || "-_".contains($0) }
+        }
+
         func validate() throws {
-            if !sql.isEmpty, sql.allSatisfy({ $0.isLetter || $0.isNumber || "-_".contains($0) }) {
+            if isRuleID, rules.isEmpty {
                 throw ValidationError(
-                    "\(sql) is no statement. A rule of a file is tried by its tests: sluice rules test --filter \(sql)")
+                    "\(sql) is not a statement. For a rule of a file add --rules rules, or run its tests: sluice rules test --filter \(sql)"
+                )
             }
             if payload != nil, payloadFile != nil { throw ValidationError("give --payload or --payload-file") }
             if let qos, !(0...2).contains(qos) { throw ValidationError("--qos is 0, 1 or 2") }
@@ -59,8 +70,7 @@ extension Rules {
         }
 
         func run() throws {
-            let environment = NodeOptions.ruleEnvironment(ProcessInfo.processInfo.environment)
-            let (rule, findings) = TriedRule.compile(sql, environment: environment)
+            let (rule, findings) = try compile()
             let isReported = json && from.isEmpty
             if !isReported { findings.forEach { Problems.print(line: $0.picture) } }
             guard let rule else {
@@ -88,6 +98,27 @@ extension Rules {
             case .noRow: throw ExitCode(3)
             case .failed: throw ExitCode(4)
             }
+        }
+
+        private func compile() throws -> (rule: TriedRule?, findings: [TriedRule.Finding]) {
+            let environment = NodeOptions.ruleEnvironment(ProcessInfo.processInfo.environment)
+            let (sources, unreadable) = RuleFileFinder.sources(rules)
+            let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
+            // Nothing is sent, so an action that lacks its secret here does not matter.
+            let broken = loaded.broken.filter { isRuleID ? $0.key == "rule:\(sql)" : $0.key.hasPrefix("table:") }
+            let problems = unreadable.filter { $0.severity == .error } + broken.values.joined()
+            guard problems.isEmpty else {
+                Problems.print(problems)
+                throw ExitCode(1)
+            }
+            guard isRuleID else {
+                return TriedRule.compile(sql, environment: environment, tables: loaded.definition.lookupTables)
+            }
+            if let rule = loaded.definition.rule(sql) { return (TriedRule(rule, environment: environment), []) }
+            Problems.print(loaded.problems.filter { $0.severity == .error })
+            let known = loaded.definition.rules.prefix(50).map(\.id).joined(separator: ", ")
+            Problems.print(line: "there is no rule \"\(sql)\"; the rules are: \(known)")
+            throw ExitCode(2)
         }
 
         private func request() throws -> TryRequest {

@@ -5,7 +5,7 @@ import RuleFiles
 struct RuleCommands: ParsableCommand {
     static let configuration = group(
         "rules", "The running rules and their generations.",
-        [List.self, Show.self, Enable.self, Disable.self, Reload.self, History.self, Rollback.self])
+        [List.self, Show.self, State.self, Enable.self, Disable.self, Reload.self, History.self, Rollback.self])
 
     struct List: NodeCommand {
         static let configuration = command("list", "List rules.")
@@ -28,6 +28,18 @@ struct RuleCommands: ParsableCommand {
         @Argument(help: "The rule's id, or the name of a webhook or an archive.") var id: String
 
         func run(on node: NodeSession) throws { try node.show(RuleOperations.show, Target(id: id), text: \.details) }
+    }
+
+    struct State: NodeCommand {
+        static let configuration = command("state", "Show a stateful rule's keys, open windows and firing alarms.")
+        @OptionGroup var target: NodeTarget
+        @Argument(help: "The rule's id.") var id: String
+        @Option(help: "Show only this key: a text as it is, several values as a JSON array.") var key: String?
+        @Option(help: "How many keys to list; firing alarms come first.") var limit = 20
+
+        func run(on node: NodeSession) throws {
+            try node.show(RuleStateOperations.show, .init(id: id, key: key, limit: limit)) { $0.details(of: key) }
+        }
     }
 
     struct Enable: NodeCommand {
@@ -101,17 +113,19 @@ extension RuleRecord {
         }
         let places = [
             "condition": "the condition of an action: ", "template": "a template of an action: ",
-            "republish": "a republish: ",
+            "republish": "a republish: ", "state": "its state: ",
         ]
         let sections: [(String, [String])] = [
             ("Id", [id]), ("Name", [name]), ("Description", [description]), ("Enabled", ["\(enable)"]),
             ("File", [origin]),
-            ("SQL", sql.split(separator: "\n").map(String.init)), ("Holds back by", options),
+            ("SQL", sql.split(separator: "\n").map(String.init)),
+            (stateKind == nil ? "Holds back by" : "State", options),
             ("Metrics", Self.metricNames.compactMap { name in metrics[name].map { "\(name.padded(to: 24)): \($0)" } }),
             ("Problems on this node", problems),
             (
                 "Last error",
-                lastError.map { ["\(Text.time($0.at)) \(places[$0.part] ?? "")\($0.error): \($0.message)"] } ?? []
+                lastError.map { ["\(Text.time($0.at)) \(places[$0.part] ?? "")\($0.error): \($0.message)"] + $0.place }
+                    ?? []
             ),
         ]
         let memory = remembers.sorted { $0.key < $1.key }.map {
@@ -124,5 +138,34 @@ extension RuleRecord {
     private static func lines(_ action: Action) -> String {
         "- Name: \(action.name)\n  success: \(action.success), failed: \(action.failed), dropped: \(action.dropped), queued: \(action.queued)"
             + (action.skipped.map { ", skipped: \($0)" } ?? "")
+    }
+}
+
+extension RuleRecord.LastError {
+    fileprivate var place: [String] {
+        let parts = [clientid.map { "client \($0)" }, topic.map { "topic \($0)" }].compactMap { $0 }
+        return parts.isEmpty ? [] : [parts.joined(separator: ", ")]
+    }
+}
+
+extension RuleStateOperations.State {
+    fileprivate func details(of key: String?) -> String {
+        var facts = [
+            ("Status", "\(status) on \(node)" + (problem.map { ": \($0)" } ?? "")), ("Keys", "\(keys), \(bytes) bytes"),
+        ]
+        if kind == "window" { facts.append(("Open windows", "\(openWindows)")) }
+        if kind == "sustained" { facts.append(("Pending", "\(pending)")) }
+        if kind == "sustained" || kind == "silent" { facts.append(("Firing", "\(firing)")) }
+        facts += [
+            ("Inputs", "\(inputs), \(queuedBytes) bytes queued"),
+            ("Results", "\(results), \(resultBytes) bytes queued"),
+        ]
+        facts += rejected.filter { $0.value > 0 }.sorted(by: <).map { ("Rejected", "\($0.value) \($0.key)") }
+        if draining > 0 { facts.append(("Draining", "\(draining) earlier \(draining == 1 ? "version" : "versions")")) }
+        let listing = entries.lines(or: key.map { "There is no key \"\($0)\"." } ?? "No keys to list.") { entry in
+            let times = [entry.since.map { " since \(Text.time($0))" }, entry.due.map { ", due \(Text.time($0))" }]
+            return "\(entry.key)  \(entry.status)\(times.compactMap { $0 }.joined())  \(entry.values.text)"
+        }
+        return options.lines { $0 } + facts.lines { "\($0.padded(to: 13)): \($1)" } + listing
     }
 }

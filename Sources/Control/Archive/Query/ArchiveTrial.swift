@@ -38,6 +38,8 @@ package enum ArchiveTrial {
     private static let maxChanges = 20
     /// Of the rows on each side of a change, unless the first is larger.
     private static let maxChangeBytes = 64 * 1024
+    /// Of the events of a stateful statement.
+    private static let maxHeldBytes = 64 << 20
     private static let timeLimit = Duration.seconds(5)
 
     package static let run = ControlOperation<Request, Summary>.query("rules.try-archive", .administer) {
@@ -46,15 +48,33 @@ package enum ArchiveTrial {
             throw ControlError(.invalid, "limit must be a number from 1 to \(maxEvents)")
         }
         let comparison = StatementComparison(
-            try SQLOperations.compileValid(request.sql),
+            try SQLOperations.compileValid(request.sql, plane.rules),
             previous: try request.id.map { try statement(of: $0, plane, caller) })
         guard try !plane.archive.sinks.isEmpty || hasFiles(plane, caller) else {
             throw ControlError(.notFound, "there is no archive\nNext: write `archive: {flow: {}}` into a rule file")
         }
         var summary = Summary(changed: request.id == nil ? nil : 0)
-        try evaluate(
-            comparison, limit: request.limit ?? 1000, into: &summary,
-            search: ClusterSearch(plane: plane, caller: caller).page)
+        func evaluate(_ line: String) {
+            if let outcome = comparison.run(line) { add(outcome, to: &summary) } else { summary.complete = false }
+        }
+        // The search goes from new to old, and state needs the other order.
+        var held: (lines: [String], bytes: Int) = ([], 0)
+        let (isComplete, missing) = try search(
+            comparison, limit: request.limit ?? 1000, ClusterSearch(plane: plane, caller: caller).page
+        ) { line in
+            if comparison.isStateful {
+                held.lines.append(line)
+                held.bytes += line.utf8.count
+            } else {
+                evaluate(line)
+            }
+            return held.bytes < maxHeldBytes
+        }
+        let deadline = ContinuousClock.now + timeLimit
+        for line in held.lines.reversed() where .now < deadline { evaluate(line) }
+        summary.rows += comparison.finish().rows.count
+        summary.complete = summary.complete && isComplete && .now < deadline
+        summary.missingNodes = missing
         return summary
     }.slow
 
@@ -67,39 +87,39 @@ package enum ArchiveTrial {
         guard let rule = plane.rules.definitions.rule(id), rule.writtenSQL == nil else {
             throw ControlError(.rejected, "the SQL of \"\(id)\" refers to variables or files, so it cannot be compared")
         }
-        return try SQLOperations.compileValid(rule.sql)
+        return try SQLOperations.compileValid(rule.sql, plane.rules)
     }
 
-    private static func evaluate(
-        _ comparison: StatementComparison, limit: Int, into summary: inout Summary,
-        search: (ArchiveOperations.Search) throws -> ArchivePages
-    ) throws {
+    /// Gives `take` the newest events, until it returns false.
+    private static func search(
+        _ comparison: StatementComparison, limit: Int, _ search: (ArchiveOperations.Search) throws -> ArchivePages,
+        take: (String) -> Bool
+    ) throws -> (isComplete: Bool, missingNodes: [String]) {
         let deadline = ContinuousClock.now + timeLimit
         var request = ArchiveOperations.Search(filter: ArchiveFilter(), limit: limit, order: .newest)
         request.filter.sources = .init(filters: comparison.filters, events: comparison.events)
         // By the hash of a row, the archive that had it first: several may record the same event.
         var archives: [Int: String] = [:]
+        var taken = 0
+        var isIntact = true
+        var missing: [String] = []
         repeat {
-            request.limit = min(limit - summary.read, Window.maxLimit)
+            request.limit = min(limit - taken, Window.maxLimit)
             let found = try search(request)
             let page = ArchivePage(merging: found.pages, limit: request.limit, order: .newest)
-            summary.missingNodes = Set(summary.missingNodes + found.missing).sorted()
-            summary.complete = summary.complete && found.missing.isEmpty && page.damage.isEmpty
+            missing = Set(missing + found.missing).sorted()
+            isIntact = isIntact && page.damage.isEmpty
             for match in page.matches {
-                guard .now < deadline else { return summary.complete = false }
                 let first = archives[match.json.hashValue] ?? match.position.archive
                 archives[match.json.hashValue] = first
                 guard first == match.position.archive else { continue }
-                if let outcome = comparison.run(match.json) {
-                    add(outcome, to: &summary)
-                } else {
-                    summary.complete = false
-                }
+                guard .now < deadline, take(match.json) else { return (false, missing) }
+                taken += 1
             }
-            guard let next = page.next, summary.read < limit else { return }
+            guard let next = page.next, taken < limit else { return (isIntact && missing.isEmpty, missing) }
             request.after = next
         } while .now < deadline
-        summary.complete = false
+        return (false, missing)
     }
 
     private static func add(_ outcome: StatementComparison.Outcome, to summary: inout Summary) {

@@ -68,7 +68,7 @@ struct ReplayTarget: Sendable {
         case .action(let id): target = runtime.sink(id).map { .sink($0) }
         }
         guard let target, MessageReplayer(node).isValid(target) else {
-            throw ControlError(.rejected, "the target is disabled, was removed, or is an archive")
+            throw ControlError(.rejected, "the target is disabled, was removed, is an archive, or is a rule with state")
         }
         return target
     }

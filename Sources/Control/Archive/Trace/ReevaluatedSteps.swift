@@ -32,7 +32,10 @@ enum ReevaluatedSteps {
             let all = sinks.filter { $0.rules.contains { $0.ruleID == rule.id } }
             let used = all.filter { $0.type != ArchiveSink.typeName }
             if used.count < all.count, RuleObjectDocument.isArchiveEntry(ruleID: rule.id) { continue }
-            guard let outcome = TriedRule.compile(rule.sql).rule?.run(archived: Array(row.utf8)) else {
+            guard
+                let outcome = TriedRule.compile(rule.sql, tables: plane.rules.definitions.lookupTables).rule?.run(
+                    archived: Array(row.utf8))
+            else {
                 skipped.append(rule.id)
                 continue
             }
@@ -47,6 +50,8 @@ enum ReevaluatedSteps {
             case .noRow(.from, _): continue
             case .noRow(_, let reason): add(.rule, rule.id, "selected nothing", [reason, again])
             case .failed(let name, _, _): add(.rule, rule.id, "failed", [name, again])
+            case .rows where rule.stateKind != nil:
+                add(.rule, rule.id, "passed", ["it went into the rule's state", again])
             case .rows:
                 let options = rule.options.isEmpty ? "" : "unless held back by \(rule.options.joined(separator: ", "))"
                 add(.rule, rule.id, "passed", [options, again])
