@@ -97,6 +97,26 @@ interface Rule {
   metrics: Record<string, number>;
   rate: number;
   last_error?: { at: number; error: string; message: string } | null;
+  state_kind?: string;
+}
+interface RuleStateKey {
+  key: string;
+  status: string;
+  since: number | null;
+  due: number | null;
+  values: unknown;
+}
+interface RuleState {
+  kind: string;
+  problem: string | null;
+  keys: number;
+  bytes: number;
+  open_windows: number;
+  pending: number;
+  firing: number;
+  queued_bytes: number;
+  rejected: Record<string, number>;
+  entries: RuleStateKey[];
 }
 interface RuleEvent {
   event: string;
@@ -139,6 +159,7 @@ interface Preview {
   diagnostics: Diagnostic[];
   problems: string[];
   rows: string[];
+  row_times: number[];
   reason?: string | null;
   message?: string | null;
   row?: unknown;

@@ -1,4 +1,4 @@
-// What a draft of a rule or webhook makes of one event.
+// What a draft of a rule or webhook makes of one event, or of a sequence of them.
 
 import { h } from "../core/dom.js";
 import { t } from "../core/i18n.js";
@@ -16,6 +16,7 @@ export function whyNoRow({ reason, message }) {
     where: t("No row: the condition filtered it out."),
     incase: t("No row: INCASE filtered out every element."),
     foreach: t("No row: FOREACH found no element."),
+    state: t("No row: the rule needs further messages."),
     error: t("The statement fails on this input."),
   };
   return notice(
@@ -37,6 +38,7 @@ function part(title, content) {
 export function previewView(preview) {
   const { diagnostics, problems, rows, requests, published, lines, unrendered } = preview;
   const hasEffects = requests.length + published.length + lines.length > 0;
+  const hasTimes = preview.row_times.some((time) => time > 0);
   return [
     diagnostics.some(({ severity }) => severity === "error") &&
       notice("neutral", t("Fix the errors in the SQL first.")),
@@ -44,7 +46,10 @@ export function previewView(preview) {
     rows.length > 0 &&
       part(
         badge("good", t("{n} row|{n} rows", { n: rows.length })),
-        rows.map((row) => preformatted(highlightedJSON(row))),
+        rows.map((row, index) => [
+          hasTimes && h("small", { class: "muted" }, t("After {seconds} s", { seconds: preview.row_times[index] / 1000 })),
+          preformatted(highlightedJSON(row)),
+        ]),
       ),
     problems.map((problem) => notice("bad", problem)),
     unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),

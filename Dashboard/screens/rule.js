@@ -20,6 +20,7 @@ import { tryOnArchive } from "./rule/archive-trial.js";
 import { completions } from "./rule/completions.js";
 import { showHistory } from "./rule/history.js";
 import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
+import { stateCard } from "./rule/state.js";
 
 /** What the API adds to a rule's definition. */
 const DERIVED = [
@@ -37,6 +38,7 @@ const DERIVED = [
   "last_error",
   "metrics",
   "rate",
+  "state_kind",
 ];
 
 /** @param {Rule} rule */
@@ -187,7 +189,11 @@ export async function render({ root, id, query, signal }) {
   });
   const preview = (/** @type {AbortSignal} */ run) =>
     /** @type {Promise<Preview>} */ (
-      post("preview", { kind: "rule", name: ruleId(), definition: definition(), context: sample.value() }, run)
+      post(
+        "preview",
+        { kind: "rule", name: ruleId(), definition: definition(), context: sample.value(), later: sample.later() },
+        run,
+      )
     );
   const evaluate = debounced(
     signal,
@@ -251,7 +257,7 @@ export async function render({ root, id, query, signal }) {
         isEditable && guardedSave(save, signal),
       ],
     }),
-    rule && [notices(rule), counters(rule, signal)],
+    rule && [notices(rule), counters(rule, signal), rule.state_kind && stateCard(rule, signal)],
     h(
       "div",
       { class: "columns" },

@@ -131,3 +131,24 @@ def test_a_rule_from_a_file_is_read_only(tab):
     tab.field("SQL").fill('SELECT clientid FROM "plant/+" WHERE payload.temp > 30')
     tab.click("Copy as YAML with test")
     assert "payload.temp > 30" in tab.copied()
+
+
+def test_a_sequence_gives_a_window_and_the_page_shows_the_state(nodes, tab):
+    name = unique("mean")
+    sql = f'SELECT avg(payload.temp) AS mean FROM "{name}/+" GROUP BY topic, tumblingwindow(dd, 366)'
+    nodes[0].api.post("rules", {"id": name, "sql": sql}, 201)
+    publish(nodes[0], f"{name}/<b>", ['{"temp": 10}', '{"temp": 30}'])
+    tab.go("rules", name)
+    state = tab.card("State")
+    expect(state.get_by_role("row").filter(has_text=f"{name}/<b>")).to_contain_text('"avg(payload.temp)":20')
+    tab.field("Find a key").fill("another")
+    expect(state.get_by_role("row")).to_have_count(0)
+
+    tab.field("Payload").fill('{"temp": 1}')
+    tab.click("Add a later message")
+    later = tab.main.get_by_role("group", name=tab.t("Later message"))
+    later.get_by_label(tab.t("Payload")).fill('{"temp": 2}')
+    expect(tab.card("Result")).to_contain_text('"mean": 1.5')
+    later.get_by_role("button").click()
+    expect(tab.card("Result")).to_contain_text('"mean": 1.0')
+    nodes[0].api.delete(f"rules/{name}")

@@ -11,6 +11,7 @@ import { card, padded } from "../../components/layout.js";
 import { timeLabel } from "../../components/links.js";
 import { emptyState, notice } from "../../components/states.js";
 import { table } from "../../components/table.js";
+import { sequenceEditor } from "./sequence.js";
 import { eventsOf, firstFilter } from "./statement.js";
 
 const MESSAGE = "message.publish";
@@ -180,5 +181,10 @@ export function sampleEditor({ events, given, sql, onChange, signal }) {
     button(t("Next live message"), awaitMessage, { class: "plain" }),
     button(t("From the archive"), () => pickFromArchive(firstFilter(sql()), use), { class: "plain" }),
   ];
-  return { element: card(t("Input"), pickers, padded(waiting, field(t("Event"), kind), fields)), value: () => sample };
+  const sequence = sequenceEditor(() => sample, onChange);
+  return {
+    element: card(t("Input"), pickers, padded(waiting, field(t("Event"), kind), fields, sequence.element)),
+    value: () => sample,
+    later: sequence.value,
+  };
 }
