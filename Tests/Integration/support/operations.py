@@ -21,6 +21,7 @@ REQUESTS = {
     "conf set": lambda key, value: {"key": key, "value": value},
     "dlq list": lambda *options: dict(option[2:].split("=", 1) for option in options),
     "rules apply": lambda path, text: {"files": [{"path": path, "text": text}]},
+    "rules test": lambda sql: {"sql": sql},
     "subscriptions list": lambda: LOCAL_LIST,
 }
 NAMES = {"alarms activated": "alarms.list"}

@@ -1,0 +1,110 @@
+"""Lookup tables: the files that people save, and their way into a running node."""
+
+import json
+
+import pytest
+
+from support.api import serve
+from support.broker import run_sluice
+from support.state import rule_text
+from support.waiting import wait_for
+
+CLEAN = "id,site,max_temp\n007,北京,80.5\n12,\"Oslo, N\",\n"
+SEMICOLONS = "id;site;max_temp\r\n007;北京;80,5\r\n12;Oslo, N;\r\n"
+SQL = "SELECT lookup('devices', '007') AS a, lookup('devices', 12) AS b, lookup('devices', 7, 'site') AS c FROM \"t\""
+ROW = {"a": {"id": "007", "site": "北京", "max_temp": 80.5}, "b": {"id": "12", "site": "Oslo, N"}, "c": "undefined"}
+
+
+def tried(folder, content: bytes, name: str = "devices.csv", **options):
+    (folder / name).write_bytes(content)
+    table = {"file": name, "key": "id", "types": {"max_temp": "float"}, **options}
+    (folder / "rules.yaml").write_text(rule_text({"devices": table}, r={"sql": SQL}))
+    return run_sluice("rules", "try", "r", "--rules", str(folder), check=False)
+
+
+@pytest.mark.parametrize(
+    "content, options",
+    [
+        (CLEAN.encode(), {}),
+        (SEMICOLONS.encode("utf-8-sig"), {}),
+        (("sep=;\r\n" + SEMICOLONS + ";;\r\n\r\n").encode(), {}),
+        (("设备表,,\n,,\n" + CLEAN.replace("\n0", "\n,,\n0")).encode(), {}),
+        (CLEAN.replace("007", '="007"').replace("id,", " id ,").encode(), {}),
+        (CLEAN.replace(",", "\t").replace("\t N", ", N").encode("utf-16"), {}),
+        (CLEAN.encode("gbk"), {"encoding": "gbk"}),
+        (CLEAN.encode(), {"encoding": "gbk"}),
+        ("- {id: 007, site: 北京, max_temp: 80.5}\n- {id: 12, site: 'Oslo, N'}".encode(), {"name": "devices.yaml"}),
+    ],
+    ids=["clean", "semicolons", "sep", "title", "formula", "utf-16", "gbk", "saved-again", "yaml"],
+)
+def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
+    result = tried(tmp_path, content, **options)
+    assert (result.stderr, json.loads(result.stdout)) == ("", ROW)
+
+
+@pytest.mark.parametrize(
+    "content, place, cause",
+    [
+        (CLEAN.encode("gbk"), "devices.csv:2", "encoding: gbk"),
+        (b"PK\x03\x04", "devices.csv:1", "workbook"),
+        (b"", "devices.csv:1", "the file is empty"),
+        (CLEAN.replace("id,", "ID,").encode(), "devices.csv:1", "line 1 has ID, site, max_temp"),
+        (CLEAN.replace("max_temp", "max").encode(), "rules.yaml:", 'no column "max_temp"'),
+        ((CLEAN + "007,x,1\n").encode(), "devices.csv:4", 'the key "007" too'),
+        ((CLEAN + "8.61E+14,x,1\n").encode(), "devices.csv:4", "scientific notation"),
+        ((CLEAN + "8,x,80 °C\n").encode(), "devices.csv:4", "has the type float"),
+        ((CLEAN + "8,x,80,5\n").encode(), "devices.csv:4", "4 columns and the header has 3"),
+        ((CLEAN + ",x,1\n").encode(), "devices.csv:4", 'has no "id"'),
+        (("1,x,2\n" + CLEAN).encode(), "devices.csv:1", "above the header"),
+    ],
+)
+def test_an_unusable_file_names_its_place_and_cause(tmp_path, content, place, cause):
+    result = tried(tmp_path, content)
+    assert result.returncode == 1 and place in result.stderr and cause in result.stderr, result.stderr
+
+
+def test_a_table_is_reloaded_and_a_bad_edit_keeps_the_old_rows(sluice, client):
+    broker = serve(sluice)
+    table = broker.rules_folder / "limits.csv"
+    table.write_text("id,limit\na,1\n")
+    broker.write_rules("tables.yaml", rule_text({"limits": {"file": "limits.csv", "key": "id"}}))
+    broker.ask("rules reload")
+    rule = {
+        "id": "r",
+        "sql": "SELECT lookup('limits', clientid, 'limit') AS payload FROM \"t\"",
+        "actions": [{"republish": {"topic": "limit"}}],
+    }
+    broker.api.post("rules", rule, 201)
+    device = client(broker, "a")
+    device.subscribe("limit")
+
+    def limit() -> bytes:
+        device.publish("t", b"", 1)
+        return device.message().payload
+
+    assert limit() == b"1"
+    table.write_text("id,limit\na,2\n")
+    wait_for(lambda: limit() == b"2")
+    table.write_text("id,limit\na,3\na,4\n")
+    broker.wait_for_output("limits.csv:3")
+    assert limit() == b"2"
+
+
+def test_apply_and_export_carry_a_table(sluice, tmp_path):
+    first, second = sluice(), sluice()
+    assert tried(tmp_path, CLEAN.encode()).returncode == 0
+
+    def apply(broker, path) -> None:
+        run_sluice("rules", "apply", str(path), "--config", str(broker.config))
+
+    def row(broker) -> dict:
+        return json.loads(broker.ask("rules test", SQL)["rows"][0])
+
+    apply(first, tmp_path)
+    exported = tmp_path / "export/all.yaml"
+    exported.parent.mkdir()
+    exported.write_text(run_sluice("rules", "export", "--config", str(first.config)).stdout)
+    apply(second, exported)
+    first.kill()
+    first.start()
+    assert row(first) == row(second) == ROW
