@@ -210,6 +210,12 @@ bench-webhooks: build $(VENV)/ready ## measure a webhook with default settings, 
 	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop
 	$(PYTHON) Benchmarks/webhooks.py
 
+.PHONY: bench-state
+bench-state: build $(VENV)/ready ## measure a tumbling average of 100,000 keys, beside a batched webhook
+	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
+	@$(MAKE) --silent -C .build-bench/webhooks all
+	$(PYTHON) Benchmarks/state.py
+
 # One seed, or the first and the last.
 SEEDS ?= 1 $(LAST_TEST_SEED)
 TRACE ?=
