@@ -71,6 +71,13 @@ def test_a_frame_is_split_and_republished(demo, client):
              {"demo/gateway/g1/frame", "demo/sensor/g1/t", "demo/sensor/g1/p"}, 5, "three archived messages")
 
 
+def test_temperatures_are_averaged(demo, client):
+    subscriber = client(demo)
+    subscriber.subscribe("demo/mean", qos=1)
+    client(demo, "c1").publish("demo/oven/temperature", b'{"temp": 21.54}', qos=1)
+    assert json.loads(subscriber.message(20).payload) == {"clientid": "c1", "temp": 21.5, "readings": 1}
+
+
 def test_the_start_says_what_listens_what_was_loaded_and_what_to_do_next(demo):
     output = demo.output
     assert f"127.0.0.1:{demo.port}" in output
@@ -81,7 +88,7 @@ def test_the_start_says_what_listens_what_was_loaded_and_what_to_do_next(demo):
 def test_the_demo_rules_pass_check_and_their_own_tests():
     run_sluice("rules", "check", "rules/", cwd=ROOT)
     result = run_sluice("rules", "test", "rules/", cwd=ROOT)
-    assert "41.5 degrees are posted" in result.stdout and "5 passed, 0 failed" in result.stdout
+    assert "41.5 degrees are posted" in result.stdout and "6 passed, 0 failed" in result.stdout
 
 
 @pytest.mark.parametrize("rule", ["demo_AR_D", "hot-temperature", "split-frame"])

@@ -1,0 +1,59 @@
+"""The recipes and commands of docs/guide/stateful-rules.md do what the page says."""
+
+import json
+import re
+
+from support.broker import ROOT, run_sluice
+from support.state import reading, wait_for_rows, wait_for_state
+
+PAGE = (ROOT / "docs/guide/stateful-rules.md").read_text()
+FILES = {f"{index}.yaml": text for index, text in enumerate(re.findall(r"```yaml\n(.*?)```", PAGE, re.S))}
+FILES["devices.csv"] = re.search(r"```csv\n(.*?)```", PAGE, re.S)[1]
+
+
+def shown(command: str) -> list[str]:
+    return re.search(rf"\$ sluice {command}.*\n((?:.*\n)*?)```", PAGE)[1].splitlines()
+
+
+def test_the_recipes_pass_their_tests_and_run_over_an_archive(tmp_path):
+    (tmp_path / "rules").mkdir()
+    for name, text in FILES.items():
+        (tmp_path / "rules" / name).write_text(text)
+    assert "5 passed, 0 failed" in run_sluice("rules", "test", "rules/", cwd=tmp_path).stdout
+    assert "warning" not in run_sluice("rules", "check", "rules/", cwd=tmp_path).stdout
+
+    archive = tmp_path / "data/archive/flow"
+    archive.mkdir(parents=True)
+    message = {"topic": "plant/1/temp", "clientid": "oven"}
+    lines = [
+        json.dumps(message | {"payload": {"temp": temp}, "timestamp": 1767225600000 + 20_000 * index})
+        for index, temp in enumerate([70, 90, 70, 85, 95, 90, 60])
+    ]
+    (archive / "flow.jsonl").write_text("\n".join(lines) + "\n")
+    result = run_sluice("rules", "try", "hot", "--rules", "rules/", "--from", "data/archive/flow", cwd=tmp_path)
+    found = (result.stdout + result.stderr).splitlines()
+    assert [line.split(";")[0] for line in found] == [line.split(";")[0] for line in shown("rules try")]
+
+
+def test_the_recipes_run_in_a_broker(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    faster = {"for: 30s": "for: 300ms", "for: 5m": "for: 1s", "(mi, 1)": "(ss, 1)"}
+    files = {name: text.split("    tests:")[0] for name, text in FILES.items()}
+    for slow, fast in faster.items():
+        files = {name: text.replace(slow, fast) for name, text in files.items()}
+    broker = sluice(rules=files, env={"ALERT_URL": receiver.url})
+    watcher = client(broker)
+    for topic in ("mean/#", "silent/#", "jump/#", "limit/#"):
+        watcher.subscribe(topic, qos=1)
+    client(broker, "oven").publish_all("plant/1/temp", [reading(90), reading(260)], 1)
+    found = {}
+    while len(found) < 4:
+        message = watcher.message()
+        found.setdefault(message.topic, message.payload)
+    assert json.loads(found.pop("mean/oven"))["temp"] in (175, 90)
+    assert found == {"silent/oven": b"firing", "jump/oven": b"90 to 260", "limit/north/oven": b"260"}
+    assert wait_for_rows(receiver, 1)[0]["alert"] == "firing"
+
+    wait_for_state(broker, "hot", firing=1)
+    labels = [line.split()[:1] for line in broker.ctl("rules", "state", "hot").stdout.splitlines()]
+    assert labels == [line.split()[:1] for line in shown("ctl rules state")]
