@@ -46,7 +46,7 @@ export function sequenceEditor(first, onChange) {
   onEdit(list, onChange);
   const value = () =>
     messages
-      .toSorted((one, other) => Number(one.at.value) - Number(other.at.value))
+      .slice().sort((one, other) => Number(one.at.value) - Number(other.at.value))
       .map(({ at, clientid, payload }) => ({
         at: `${Math.round(Number(at.value) * 1000)}ms`,
         clientid: clientid.value || undefined,

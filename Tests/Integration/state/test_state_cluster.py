@@ -170,7 +170,8 @@ def test_a_table_of_100000_devices_is_replicated_and_edited(cluster, client):
         table.with_suffix(".new").write_text("id,limit,serial\n" + "".join(lines))
         table.with_suffix(".new").rename(table)
         if version == 0:
-            nodes[0].write_rules("state.yaml", rule_text({"devices": {"file": "data/devices.csv", "key": "id"}}, r=rule))
+            tables = {"devices": {"file": "data/devices.csv", "key": "id"}}
+            nodes[0].write_rules("state.yaml", rule_text(tables, r=rule))
             wait_for(lambda: nodes[2].ask("rules list"), 60, lambda: nodes[0].output)
         wait_for(lambda version=version: is_active(version), 60, lambda: nodes[0].output)
     assert [alarms(node) for node in nodes] == [[], [], []]
