@@ -21,6 +21,8 @@ struct Checker {
     /// What a condition over rows can name.
     private var rowMembers: Set<String>?
     private var isStatement = false
+    /// With a window or `lag`, a bare path hides no column.
+    private var isSplit = false
     private let tables: LookupTables
 
     private init(_ tables: LookupTables) { self.tables = tables }
@@ -30,6 +32,7 @@ struct Checker {
     {
         var checker = Checker(tables)
         checker.isStatement = true
+        checker.isSplit = statement.stateSpan != nil
         let topics = checker.checkTopics(statement)
         switch statement.body {
         case .select(let fields): checker.check(fields)
@@ -127,7 +130,7 @@ struct Checker {
     }
 
     private mutating func checkHidden(_ reference: Reference) {
-        guard isInWhere, let paths = written[reference.name], !reference.steps.isEmpty else { return }
+        guard isInWhere, !isSplit, let paths = written[reference.name], !reference.steps.isEmpty else { return }
         let steps = reference.steps.map(\.description)
         guard paths.allSatisfy({ path in !zip(path, steps).allSatisfy { $0 == $1 } }) else { return }
         diagnostics.append(

@@ -81,6 +81,7 @@ package final class CompiledRule: @unchecked Sendable {
                 second.tables = options.tables
                 let output = try CompiledRule(sql, id, [], try second.compile(split.output), second, options)
                 let program = try compiler.compile(split.input)
+                compiler.order += split.steps(text: compiler.text)
                 rule = try CompiledRule(sql, id, topics, program, compiler, options, split: (split.shape, output))
                 diagnostics += second.diagnostics
             } else {

@@ -27,8 +27,10 @@ struct FieldList {
     var ownColumns: [String: Int] = [:]
 
     /// Fields whose evaluation cannot be told from outside wait until WHERE was true.
-    /// - Parameter needed: the slots that WHERE reads; nil when there is no WHERE, and nothing to wait for.
-    mutating func deferWhatCanWait(untilAfter needed: Set<Int>?) {
+    /// - Parameters:
+    ///   - needed: the slots that WHERE reads; nil when there is no WHERE, and nothing to wait for.
+    ///   - defersErrors: whether fields that may raise wait too.
+    mutating func deferWhatCanWait(untilAfter needed: Set<Int>?, defersErrors: Bool = false) {
         guard var needed else { return }
         var assignments: [Int: Int] = [:]
         for step in steps { if let target = step.target { assignments[target, default: 0] += 1 } }
@@ -36,7 +38,8 @@ struct FieldList {
         for index in steps.indices.reversed() {
             let step = steps[index]
             let target = step.target.map { needed.contains($0) || changing.contains($0) } ?? false
-            guard step.mayRaise || step.updates || target || !step.reads.isDisjoint(with: changing) else {
+            guard step.mayRaise && !defersErrors || step.updates || target || !step.reads.isDisjoint(with: changing)
+            else {
                 steps[index].isEager = false
                 continue
             }

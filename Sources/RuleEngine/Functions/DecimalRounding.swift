@@ -10,7 +10,9 @@ enum DecimalRounding {
         func unscaled(_ count: Double) -> Double { digits >= 0 ? count / scale : count * scale }
         let lower = (digits >= 0 ? number.magnitude * scale : number.magnitude / scale).rounded(.down)
         // It has no digits at that place.
-        guard lower < 0x1p52 else { return value }
+        guard lower < 0x1p52, unscaled(lower) != number.magnitude, unscaled(lower + 1) != number.magnitude else {
+            return value
+        }
         let rounded = unscaled(number.magnitude >= unscaled(lower + 0.5) ? lower + 1 : lower)
         return try Operators.finite("round", number < 0 && rounded > 0 ? -rounded : rounded)
     }

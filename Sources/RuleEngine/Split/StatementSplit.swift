@@ -19,8 +19,7 @@ struct StatementSplit {
     /// Nil for a statement without state.
     /// - Parameter statement: without errors.
     init?(_ statement: Statement, time: Expression?) throws(Refusal) {
-        let call = statement.expressions.lazy.compactMap { $0.first { $0.stateFunction != nil } }.first
-        guard let span = statement.grouping?.span ?? call?.span else { return nil }
+        guard let span = statement.stateSpan else { return nil }
         guard case .select(let fields) = statement.body else {
             let problem = "FOREACH cannot be combined with windows or lag"
             throw Refusal(problems: [
@@ -28,11 +27,22 @@ struct StatementSplit {
             ])
         }
         let sorted = SortedFields(fields, columns: CompiledRule.columns(statement) ?? [])
+        let conflicts = sorted.laterAliases + (statement.grouping == nil ? sorted.sharedRoots : [])
+        guard conflicts.isEmpty else { throw Refusal(problems: conflicts) }
         if let grouping = statement.grouping {
             self = try WindowSplitter.split(sorted, where: statement.condition, grouping, time: time)
         } else {
             self = try LagSplitter.split(sorted, where: statement.condition, partitions: statement.partitions)
         }
+    }
+
+    /// What the operator evaluates, for the plan.
+    func steps(text: (Range<Int>) -> String) -> [RulePlan.Step] {
+        guard case .select(let fields) = output.body else { return [] }
+        let (clause, note) =
+            if case .window = shape { ("HAVING ", "when the window closes") } else { ("WHERE ", "by the rule's state") }
+        return fields.map { RulePlan.Step(.field, text($0.span), note: note) }
+            + (output.condition.map { [RulePlan.Step(.condition, clause + text($0.span), note: note)] } ?? [])
     }
 }
 
@@ -67,6 +77,38 @@ struct SortedFields {
 
     var stateless: [Field] { all.filter { !$0.isStateful }.map(\.field) }
 
+    /// All stateless fields are evaluated first, so a stateful field would see the aliases that follow it.
+    var laterAliases: [Diagnostic] {
+        var later: Set<String> = []
+        var problems: [Diagnostic] = []
+        for (field, isStateful) in all.reversed() {
+            guard isStateful else {
+                if let alias = field.alias { later.insert(alias.name) }
+                continue
+            }
+            guard let part = field.expression?.first(where: { later.contains($0.reference?.name ?? "") }) else {
+                continue
+            }
+            problems.append(
+                Diagnostic(
+                    .misplacedState, part.span, "`\(part.reference?.name ?? "")` is the alias of a later field",
+                    hint: "move that field before this one, or give it another name"))
+        }
+        return problems
+    }
+
+    /// The two parts of a statement cannot both write one object.
+    var sharedRoots: [Diagnostic] {
+        let taken = columns.union(stateless.compactMap { $0.alias?.name })
+        return all.filter(\.isStateful).compactMap(\.field.alias).filter {
+            !$0.steps.isEmpty && taken.contains($0.name)
+        }.map {
+            Diagnostic(
+                .misplacedState, $0.span, "a value of lag cannot be put into `\($0.name)`",
+                hint: "give it an alias without a dot")
+        }
+    }
+
     private func isStatefulAlias(_ expression: Expression) -> Bool {
         expression.reference.map { statefulAliases.contains($0.name) } ?? false
     }
@@ -80,7 +122,12 @@ struct SortedFields {
 }
 
 extension Statement {
-    fileprivate var expressions: [Expression] {
+    /// Of the first part that needs state; nil if none does.
+    var stateSpan: Range<Int>? {
+        grouping?.span ?? expressions.lazy.compactMap { $0.first { $0.stateFunction != nil } }.first?.span
+    }
+
+    private var expressions: [Expression] {
         let (fields, inCase): ([Field], Expression?) =
             switch body {
             case .select(let fields): (fields, nil)

@@ -19,15 +19,21 @@ struct WindowSplitter {
     static func split(
         _ fields: SortedFields, where condition: Expression?, _ grouping: Grouping, time: Expression?
     ) throws(StatementSplit.Refusal) -> StatementSplit {
-        let keys = grouping.keys.filter { $0.stateFunction?.isWindow != true }
-        let (length, hop) = try window(of: grouping)
-        var splitter = WindowSplitter(fields, WindowShape(length: length, hop: hop, keyCount: keys.count))
         // A bare path would hide its column from WHERE.
         let inputFields = fields.stateless.filter { $0.alias?.steps.isEmpty == true }
+        let keys = grouping.keys.filter { $0.stateFunction?.isWindow != true }.map { aliased($0, in: inputFields) }
+        let (length, hop) = try window(of: grouping)
+        var splitter = WindowSplitter(fields, WindowShape(length: length, hop: hop, keyCount: keys.count))
         for field in inputFields { splitter.inputHasher.define(field) }
         splitter.take(keys: keys)
         if let condition {
             splitter.requireStateless(condition, "WHERE", hint: "put this condition into HAVING, after GROUP BY")
+        }
+        if time.flatMap(fields.statefulPart) != nil {
+            splitter.problems.append(
+                Diagnostic(
+                    .misplacedState, grouping.span, "window.time cannot use an aggregate",
+                    hint: "write a value of the message, such as payload.ts"))
         }
         let output = fields.all.map { splitter.rewrite($0.field) }
         let having = grouping.having.map { splitter.rewrite($0) }
@@ -42,6 +48,16 @@ struct WindowSplitter {
     private init(_ fields: SortedFields, _ shape: WindowShape) {
         self.fields = fields
         self.shape = shape
+    }
+
+    /// A key that repeats a field means that field, even if its alias hides a column that the key reads.
+    private static func aliased(_ key: Expression, in fields: [Field]) -> Expression {
+        let hasher = ExpressionHasher()
+        guard key.reference == nil,
+            let field = fields.last(where: { $0.expression.map(hasher.hash) == hasher.hash(key) }),
+            let alias = field.alias, key.first(where: { $0.reference?.name == alias.name }) != nil
+        else { return key }
+        return Expression(kind: .reference(alias), span: key.span, form: .plain)
     }
 
     private static func window(of grouping: Grouping) throws(StatementSplit.Refusal) -> (length: Int64, hop: Int64) {

@@ -73,7 +73,9 @@ extension RuleCost {
 
     /// For people; lines that are indented by two, each with a line break.
     package var text: String {
-        let rowsText = "\(rows) \(rows == 1 ? "row" : "rows") of \(rowBytes) bytes as JSON"
+        let rowsText =
+            outcome == "passed" && rows == 0
+            ? "an input for the rule's state" : "\(rows) \(rows == 1 ? "row" : "rows") of \(rowBytes) bytes as JSON"
         var text = "  cost on \(sample):\n"
         if !isListenedTo { text += "    note: FROM does not take this event; it is evaluated all the same\n" }
         text +=

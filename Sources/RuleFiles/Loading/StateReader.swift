@@ -90,6 +90,14 @@ struct StateReader {
                     .conflict, "a rule has one of a window, lag, silent and sustained",
                     hint: "republish its rows to a second rule"))
         }
+        if let key = alarm.node(StatefulFields.key), let text = key.text, !text.hasSubstring("${"),
+            CompiledRule.inputNames(ofSQL: compiled.sql).contains(String(text.prefix { $0 != "." }))
+        {
+            context.report(
+                key.problem(
+                    .conflict, "this key is the same text for all rows", severity: .warning,
+                    hint: "write \"${\(text)}\""))
+        }
         return StateSettings.Alarm(
             isSilence: isSilence, key: alarm[StatefulFields.key],
             duration: alarm[StatefulFields.duration].wholeMilliseconds,

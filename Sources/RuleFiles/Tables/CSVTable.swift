@@ -19,8 +19,13 @@ struct CSVTable {
     /// - Parameter key: the title by which the header is found.
     init(_ text: TextFile, key: String) throws(TextFailure) {
         let lines = text.lines.prefix(Self.maxHeaderLine)
+        /// A title may have line breaks. There are none for a line that is not CSV, such as one with a stray quote.
         func titles(_ line: TextFile.Line, _ separator: UInt8) -> [String] {
-            Self.texts(CSVReader.cells(of: line, separator: separator))
+            let end = lines.last?.bytes.endIndex ?? line.bytes.endIndex
+            var reader = CSVReader(text.bytes[line.bytes.startIndex..<end], separator: separator, line: line.number)
+            do throws(TextFailure) {
+                return Self.texts(try reader.next()?.cells ?? []).map { $0.replacing("\n", with: " ") }
+            } catch { return [] }
         }
         // A title row may repeat the key's name, so the line with the most titles wins.
         let candidates = lines.flatMap { line in Self.separators.map { (line, $0, titles(line, $0)) } }
@@ -48,14 +53,19 @@ struct CSVTable {
         }
         self.titles = found
         self.separator = separator
-        reader = CSVReader(text.bytes[line.bytes.endIndex...].dropFirst(), separator: separator, line: line.number + 1)
+        reader = CSVReader(text.bytes[line.bytes.startIndex...], separator: separator, line: line.number)
+        _ = try reader.next()
     }
 
     /// The text of a file in another encoding.
     static func decoded(_ bytes: [UInt8], from encoding: TableFields.Encoding) throws(TextFailure) -> [UInt8] {
         let hasMark = [[0xEF, 0xBB, 0xBF], [0xFF, 0xFE], [0xFE, 0xFF]].contains { bytes.starts(with: $0) }
-        // A file that has been saved again as UTF-8 would turn into other characters.
-        guard encoding != .utf8, !hasMark, String(validating: bytes, as: UTF8.self) == nil else { return bytes }
+        // A file that has been saved again as UTF-8 would turn into other characters. Some Chinese text is valid UTF-8 by
+        // chance, but only as sequences of two bytes.
+        let isUTF8 =
+            String(validating: bytes, as: UTF8.self) != nil
+            && (encoding == .windows1252 || bytes.contains { $0 >= 0xE0 })
+        guard encoding != .utf8, !hasMark, !isUTF8 else { return bytes }
         let converter = iconv_open("UTF-8", encoding == .gbk ? "GB18030" : encoding.rawValue)
         guard Int(bitPattern: converter) != -1 else {
             throw TextFailure(
@@ -78,8 +88,16 @@ struct CSVTable {
         return output.dropLast(left.output).map { UInt8(bitPattern: $0) }
     }
 
-    /// Whether a comma in a number is its decimal point, as it is where spreadsheets separate with semicolons.
-    var hasDecimalComma: Bool { separator == UInt8(ascii: ";") }
+    /// A number with a decimal point. Spreadsheets that separate with semicolons or tabs may write a decimal comma.
+    func decimal(_ text: String, line: Int) throws(TextFailure) -> String {
+        guard separator != UInt8(ascii: ",") else { return text }
+        let grouping = separator == UInt8(ascii: ";") ? "." : ","
+        if text.hasSubstring(grouping), text.wholeMatch(of: /-?[1-9][0-9]{0,2}[.,][0-9]{3}/) != nil {
+            throw TextFailure(
+                line: line, "\"\(text)\" may have a thousands separator; remove it, or add a 0 if these are decimals")
+        }
+        return text.replacing(",", with: ".")
+    }
 
     /// The next row, with a text for each of ``columns``.
     mutating func next() throws(TextFailure) -> (line: Int, cells: [String])? {

@@ -91,10 +91,8 @@ struct TableReader {
             }
             var cells: [StoredValue] = []
             for index in texts.indices {
-                let isNumber = csv.hasDecimalComma && columnTypes[index] == .float
-                guard
-                    let cell = Self.cell(
-                        isNumber ? texts[index].replacing(",", with: ".") : texts[index], as: columnTypes[index])
+                let text = columnTypes[index] == .float ? try csv.decimal(texts[index], line: line) : texts[index]
+                guard let cell = Self.cell(text, as: columnTypes[index])
                 else { throw TextFailure(line: line, mismatch(texts[index], columns[index])) }
                 cells.append(cell)
             }

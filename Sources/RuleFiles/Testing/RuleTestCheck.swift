@@ -91,7 +91,8 @@ struct RuleTestCheck {
         let wanted = node.items ?? [node]
         guard wanted.count == effects.count else {
             let hidden = effects.count < wanted.count ? seen.unrendered : []
-            let reasons = hidden.map { "; \($0.action): \($0.reason)" }.joined()
+            var reasons = hidden.map { "; \($0.action): \($0.reason)" }.joined()
+            if effects.count < wanted.count, seen.needsUntil { reasons += "; `until` lets the clock run on" }
             return fail(node, "\(effects.count) \(what)s were made, expected \(wanted.count)\(reasons)")
         }
         for (index, pair) in zip(wanted, effects).enumerated() {

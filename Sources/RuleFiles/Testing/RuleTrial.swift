@@ -48,6 +48,7 @@ struct RuleTrial {
             seen.passes.append(seen.rows.count > rows)
         }
         if let until = test.until { offline.advance(to: test.now + until, receive) }
+        seen.needsUntil = test.until == nil && offline.horizon > 0
         return seen
     }
 
@@ -107,6 +108,8 @@ struct RuleTrialResult {
 
     /// When the test began.
     var start: Int64 = 0
+    /// The test has ended with its last input, although the rule has windows or timers.
+    var needsUntil = false
     /// For each input, whether a row was selected.
     var passes: [Bool] = []
     var rows: [StoredValue] = []

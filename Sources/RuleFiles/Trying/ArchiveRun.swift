@@ -20,6 +20,8 @@ package struct ArchiveRun {
         package fileprivate(set) var rows = 0
         /// Rows of `silent` and `sustained` that say `firing`.
         package fileprivate(set) var fired = 0
+        /// Periods without any line that were long enough to make an alarm fire. The broker may have been down.
+        package fileprivate(set) var gaps = 0
         package fileprivate(set) var failed = 0
         package fileprivate(set) var firstFailure: Failure?
         package fileprivate(set) var badLines = 0
@@ -117,7 +119,11 @@ package struct ArchiveRun {
         // Every line shows that the broker ran, whatever its topic. One without a time must not move a state's clock.
         let isTimed = event.timestamp != nil || !offline.isStateful || summary.messages == 1
         if isTimed {
-            offline.advance(to: event.timestamp.map { Int64($0) * 1_000_000 } ?? now) { output, _ in receive(output) }
+            let time = event.timestamp.map { Int64($0) * 1_000_000 } ?? now
+            let isGap = summary.messages > 1 && time - offline.context.nowNanoseconds >= offline.horizon
+            let fired = summary.fired
+            offline.advance(to: time) { output, _ in receive(output) }
+            if isGap, summary.fired > fired { summary.gaps += 1 }
         }
         guard tried.rule.listens(to: event.kind, topic: event.topic) else { return }
         summary.matched += 1

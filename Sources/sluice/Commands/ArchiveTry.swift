@@ -95,6 +95,10 @@ struct ArchiveTry {
         if rule.hasAlarm {
             text += "\nthe alarm would have fired \(summary.fired == 1 ? "once" : "\(summary.fired) times")"
         }
+        if summary.gaps > 0 {
+            let gaps = summary.gaps == 1 ? "a gap" : "\(summary.gaps) gaps"
+            text += "\nnote: it fired in \(gaps) of the archive; if the broker was down then, it would not have"
+        }
         if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
         return text
     }

@@ -33,9 +33,11 @@ def tried(folder, content: bytes, name: str = "devices.csv", **options):
         (CLEAN.replace(",", "\t").replace("\t N", ", N").encode("utf-16"), {}),
         (CLEAN.encode("gbk"), {"encoding": "gbk"}),
         (CLEAN.encode(), {"encoding": "gbk"}),
+        (SEMICOLONS.replace(";", "\t").encode("utf-16"), {}),
+        ('"Row\nno.",id,site,max_temp\n,007,北京,80.5\n,12,"Oslo, N",\n'.encode(), {}),
         ("- {id: 007, site: 北京, max_temp: 80.5}\n- {id: 12, site: 'Oslo, N'}".encode(), {"name": "devices.yaml"}),
     ],
-    ids=["clean", "semicolons", "sep", "title", "formula", "utf-16", "gbk", "saved-again", "yaml"],
+    ids=["clean", "semicolons", "sep", "title", "formula", "utf-16", "gbk", "saved-again", "tabs", "wrapped", "yaml"],
 )
 def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
     result = tried(tmp_path, content, **options)
@@ -54,6 +56,7 @@ def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
         ((CLEAN + "8.61E+14,x,1\n").encode(), "devices.csv:4", "scientific notation"),
         ((CLEAN + "8,x,80 °C\n").encode(), "devices.csv:4", "has the type float"),
         ((CLEAN + "8,x,80,5\n").encode(), "devices.csv:4", "4 columns and the header has 3"),
+        ((SEMICOLONS + "8;x;1.500\r\n").encode(), "devices.csv:4", "thousands separator"),
         ((CLEAN + ",x,1\n").encode(), "devices.csv:4", 'has no "id"'),
         (("1,x,2\n" + CLEAN).encode(), "devices.csv:1", "above the header"),
     ],
@@ -61,6 +64,11 @@ def test_a_saved_file_gives_the_clean_result(tmp_path, content, options):
 def test_an_unusable_file_names_its_place_and_cause(tmp_path, content, place, cause):
     result = tried(tmp_path, content)
     assert result.returncode == 1 and place in result.stderr and cause in result.stderr, result.stderr
+
+
+def test_gbk_that_is_also_valid_utf8_is_read_as_declared(tmp_path):
+    result = tried(tmp_path, CLEAN.replace("北京", "一楼").encode("gbk"), encoding="gbk")
+    assert json.loads(result.stdout)["a"]["site"] == "一楼"
 
 
 def test_a_table_is_reloaded_and_a_bad_edit_keeps_the_old_rows(sluice, client):

@@ -50,6 +50,24 @@ import Testing
         #expect(bench.times == [1000, 12_000, 12_000, 22_000])
     }
 
+    @Test func `a message that ends the condition cancels the timer even if a field raises`() throws {
+        let sql = "SELECT round(payload.load, 1) AS load, payload.v + 0 AS v FROM t WHERE v > 2"
+        let bench = try StateBench(sql, Self.alarm(isSilence: false))
+        bench.feed(#"{"v":3,"load":1.25}"#, at: 0)
+        bench.feed(#"{"load":1}"#, at: 1000)
+        bench.feed(#"{"v":3}"#, at: 2000)
+        bench.feed(#"{"v":1}"#, at: 5000)
+        bench.advance(to: 60_000)
+        #expect(bench.times == [1000, 2000, 4000, 5000] && bench.failures.count == 2)
+    }
+
+    @Test func `a key that repeats a field is that field`() throws {
+        let bench = try StateBench("SELECT qos + 1 AS qos FROM t GROUP BY qos + 1, tumblingwindow(ss, 1)")
+        bench.feed("{}", at: 0)
+        bench.advance(to: 5000)
+        #expect(bench.rows == [.object([StoredMember(key: Array("qos".utf8), value: .integer(2))])])
+    }
+
     @Test(arguments: [
         ("avg(payload.v) AS v", "avg(payload.v) AS mean", true), ("(ss, 10)", "(ss, 10) HAVING v > 1", true),
         ("avg(payload.v) AS v", "round(avg(payload.v), 1) AS v", true), ("SELECT ", "select\n  ", true),
