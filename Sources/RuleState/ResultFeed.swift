@@ -7,18 +7,26 @@ import Storage
 final class ResultFeed {
     private static let batchBytes = 32 * 1024
     private static let retryInterval: Int64 = 50
-    /// Milliseconds for which results wait for a rule that is gone, since it may be on its way from another node.
-    private static let ruleTimeout: Int64 = 60_000
+    /// Milliseconds after which a missing rule is taken to be gone, and not on its way from another node.
+    private static let ruleTimeout: Int64 = 5000
 
     private let queues: StateQueues
     private var inFlight: (batch: ResultBatch, outcome: Pending<ResultBatch.Outcome>)?
+    private let ttl: Int64
     private var position: UInt64 = 0
     private var retryAt: Int64 = 0
     private var ruleMissingSince: Int64?
     /// All committed results have been acted on.
     private(set) var isIdle = false
 
-    init(_ queues: StateQueues) { self.queues = queues }
+    /// The results wait for a rule that is gone.
+    private(set) var lacksRule = false
+
+    /// - Parameter ttl: milliseconds for which they do.
+    init(_ queues: StateQueues, ttl: Int64) {
+        self.queues = queues
+        self.ttl = ttl
+    }
 
     var hasAnswer: Bool { inFlight?.outcome.answer != nil }
 
@@ -39,6 +47,7 @@ final class ResultFeed {
             state: queues.name, log: queues.context.log, queueID: queues.results, positions: next, blocks: blocks)
         let outcome = Pending<ResultBatch.Outcome>(wake: queues.context.wake)
         inFlight = (batch, outcome)
+        queues.context.actions.add(outcome, of: queues.name)
         queues.context.host.act(on: batch, done: outcome.finish)
         return .max
     }
@@ -46,6 +55,7 @@ final class ResultFeed {
     private func finish(_ batch: ResultBatch, _ outcome: ResultBatch.Outcome, now: Int64) throws(StateQueues
         .Interruption)
     {
+        lacksRule = outcome == .noRule && now - (ruleMissingSince ?? now) >= Self.ruleTimeout
         switch outcome {
         case .unknown: throw .outdated
         case .postponed: retryAt = now + Self.retryInterval
@@ -55,7 +65,8 @@ final class ResultFeed {
         case .noRule:
             let since = ruleMissingSince ?? now
             ruleMissingSince = since
-            guard now - since >= Self.ruleTimeout else { return retryAt = now + 10 * Self.retryInterval }
+            guard lacksRule, now - since >= ttl else { return retryAt = now + 10 * Self.retryInterval }
+            lacksRule = false
             drop(batch)
         }
     }

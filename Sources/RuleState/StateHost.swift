@@ -6,6 +6,8 @@ package import RuleEngine
 package protocol StateHost: AnyObject, Sendable {
     /// Has a shard run the rule's actions, and remove the results in the batch that stores their effects.
     func act(on results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void)
+    /// Whether results wait for a rule that is gone.
+    func setMissing(_ isMissing: Bool, rule id: String)
     /// Filters have held back so many more rows.
     func count(held: [GateVerdict: Int], of ruleID: String)
 }
@@ -42,6 +44,9 @@ package struct ResultBatch: Sendable {
             }
         }
     }
+
+    /// Changes whenever this node becomes the leader.
+    package var leadership: Int? { log.leadership }
 
     package func appendRemoval(to commands: OutputBuffer) {
         RowCommand.take(queueID: queueID, positions).append(to: commands)

@@ -11,8 +11,22 @@ struct WorkerContext {
     let runtime: any Runtime
     let logger: Logger
     let node: String
+    let actions = RunningActions()
     /// Ends the worker's sleep. Any thread.
     let wake: @Sendable () -> Void
+}
+
+/// The results that a shard has, by state. They outlast the run that has handed them over: a run that began before their
+/// removal would read them again. Confined to the worker's thread.
+final class RunningActions {
+    private var outcomes: [StateName: Pending<ResultBatch.Outcome>] = [:]
+
+    func add(_ outcome: Pending<ResultBatch.Outcome>, of state: StateName) {
+        outcomes = outcomes.filter { $0.value.answer == nil }
+        outcomes[state] = outcome
+    }
+
+    func contains(_ state: StateName) -> Bool { outcomes[state].map { $0.answer == nil } ?? false }
 }
 
 /// An answer that another thread gives the worker.

@@ -46,7 +46,7 @@ final class StateRun {
         guard let offset = try checkpointer.load(into: state) else { return nil }
         cursor = InputCursor(queues, offset: offset)
         ticker = Ticker(queues)
-        results = ResultFeed(queues)
+        results = ResultFeed(queues, ttl: rule.settings.ttl)
         counted = state.counters.held
         checkpointedCounts = counted
         let time = runtime.read()
@@ -55,6 +55,8 @@ final class StateRun {
     }
 
     var hasAnswer: Bool { checkpointer.hasAnswer || ticker.hasAnswer || results.hasAnswer }
+
+    var lacksRule: Bool { results.lacksRule }
 
     /// Whether it is closed, and nothing is left in its queues.
     var isDrained: Bool {

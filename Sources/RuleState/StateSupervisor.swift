@@ -86,6 +86,7 @@ final class StateSupervisor {
     }
 
     private func load(_ rules: StateRuleSet, now: Int64) throws(StateQueues.Interruption) {
+        guard !context.actions.contains(name) else { return retryAt = now + 1 }
         retryAt = now + Self.retryInterval
         let found = if let channel { channel.rule } else { try endedRule(rules, now: now) }
         guard let rule = found else { return }

@@ -12,6 +12,7 @@ final class StateWorker {
     /// In the order of their names, so that a simulation repeats.
     private var supervisors: [StateSupervisor] = []
     private var byQueue: [UInt64: StateSupervisor] = [:]
+    private var missingRules: Set<String> = []
     private var nextScan: Int64 = 0
 
     init(_ context: WorkerContext) { self.context = context }
@@ -39,6 +40,7 @@ final class StateWorker {
         let current = isUsable && rules != nil ? log.leadership : nil
         let isNew = exchange(&leadership, with: current) != current
         if isNew { (supervisors, byQueue) = ([], [:]) }
+        defer { reportMissingRules() }
         guard let rules, current != nil else { return .max }
         let now = context.runtime.now
         if isNew || isChanged || now >= nextScan || grown.contains(where: { byQueue[$0] == nil }) {
@@ -53,6 +55,14 @@ final class StateWorker {
             due = min(due, supervisor.due)
         }
         return due
+    }
+
+    private func reportMissingRules() {
+        let missing = Set(supervisors.lazy.filter { $0.run?.lacksRule == true }.map(\.name.ruleID))
+        let known = exchange(&missingRules, with: missing)
+        for id in missing.symmetricDifference(known).sorted() {
+            context.host.setMissing(missing.contains(id), rule: id)
+        }
     }
 
     private func scan(_ rules: StateRuleSet, now: Int64) {

@@ -32,7 +32,7 @@ final class NodeCore: @unchecked Sendable {
         queues = RowQueues(node: options.name, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
         rules = RuleDistributor(router: services.router)
-        results = ResultRouter(rules)
+        results = ResultRouter(rules, alarms: alarms)
         temporaryLog = options.temporaryDirectory.map(TemporaryLog.init)
         state = StateService(
             node: options.name, log: temporaryLog?.log ?? queues.shared, host: results, runtime: runtime, logger: logger

@@ -16,9 +16,13 @@ final class ResultRouter: StateHost {
     }
 
     private let rules: RuleDistributor
+    private let alarms: AlarmTable
     private let state = Mutex(State())
 
-    init(_ rules: RuleDistributor) { self.rules = rules }
+    init(_ rules: RuleDistributor, alarms: AlarmTable) {
+        self.rules = rules
+        self.alarms = alarms
+    }
 
     /// Lets the last results of these rules go to their own actions.
     /// - Returns: ends that.
@@ -43,6 +47,16 @@ final class ResultRouter: StateHost {
         shards[Int(stableHash(text: rule.id) % UInt64(shards.count))].execute { Self.run(results, rule, on: $0, done) }
     }
 
+    func setMissing(_ isMissing: Bool, rule id: String) {
+        let name = "rule_removed/\(id)"
+        guard isMissing else { return _ = alarms.deactivate(name) }
+        alarms.activate(
+            name, details: ["rule_id": .text(id)],
+            message:
+                "the removed rule \(id) has results that no action has taken. Next: add a rule with that id until this alarm ends"
+        )
+    }
+
     func count(held: [GateVerdict: Int], of ruleID: String) {
         guard let rule = rules.active.rule(ruleID) else { return }
         let counters = state.withLock { state in
@@ -64,6 +78,7 @@ final class ResultRouter: StateHost {
         let runner = stage.runner(of: rule)
         let event = ResultEvent()
         let none = Bytes(start: nil, count: 0)
+        stage.presence.beginResults(of: results.leadership, now: stage.context.uptimeNanoseconds)
         results.forEach { result, id in
             let source = result.source
             // A window has no client or topic. Its key keeps its rows in order, and lets other keys' go in parallel.
@@ -82,6 +97,7 @@ final class ResultRouter: StateHost {
                 id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? runner.publisher : nil)
             stage.act(on: result, runner, as: record, event: event, message: message)
         }
+        stage.presence.endResults()
         shard.pipeline.publishDeferred()
         stage.awaitsRows = true
         if rule.workers.contains(where: \.requiresReplication) { stage.awaitsReplication = true }

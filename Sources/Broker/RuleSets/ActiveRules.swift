@@ -149,7 +149,8 @@ package final class ActiveRules: Sendable {
                 .rules(replacing: state.rules, &changes)
                 activator.activate(
                     RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs),
-                    of: loaded, version, installed: installation.confirm)
+                    of: loaded, version, installed: { installation.confirmEdits() }, drained: { installation.confirm() }
+                )
                 for change in changes.backlog {
                     logger.notice(
                         "A change of the rules affects queued rows.", metadata: ["sink.change": "\(change.description)"]

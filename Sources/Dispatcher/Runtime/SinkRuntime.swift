@@ -25,8 +25,15 @@ package final class SinkRuntime: Sendable {
         package let handles: [SinkHandle?]
         /// Why sinks could not start, by action id.
         package let failures: [String: String]
-        /// To be called when no shard uses the earlier handles any more.
-        package let confirm: @Sendable () -> Void
+        fileprivate let changes: [(control: WorkerControl, number: Int)]
+
+        /// No shard uses the earlier handles of the sinks that go on running.
+        package func confirmEdits() {
+            for (control, number) in changes where control.orders.mode == .running { control.confirm(number) }
+        }
+
+        /// Nothing uses any of the earlier handles, so removed and disabled sinks may end.
+        package func confirm() { for (control, number) in changes { control.confirm(number) } }
     }
 
     private struct State {
@@ -119,9 +126,7 @@ package final class SinkRuntime: Sendable {
             }
             directory.running.withLock { $0 = running }
             directory.archives.withLock { $0 = handles.compactMap { $0?.injector }.filter { $0.archiveKey != 0 } }
-            return Installation(handles: handles, failures: failures) { [changes] in
-                for (control, number) in changes { control.confirm(number) }
-            }
+            return Installation(handles: handles, failures: failures, changes: changes)
         }
     }
 

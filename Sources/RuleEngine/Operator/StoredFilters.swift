@@ -1,11 +1,13 @@
 internal import Buffers
 
 /// `sample`, `on_change`, `suppress` and `throttle` for the results of a ``StateOperator``. They decide as a ``RowGate``
-/// does, on the rule's clock. A state is the key's deadline, and then what the filter remembers.
+/// does, on the rule's clock. A state is the key's deadline, what the filter remembers, and the filter's setting.
 final class StoredFilters {
     private struct Table {
         let store: KeyStore
         let limit: Int
+        /// An edit that changes it makes the stored keys void.
+        let setting: Int64
     }
 
     /// Each checkpoint has it, since the digests are stored.
@@ -22,11 +24,11 @@ final class StoredFilters {
 
     init(_ rule: StatefulRule, _ context: EvaluationContext) {
         let settings = rule.settings
-        func table(_ number: UInt8, _ limit: Int?) -> Table? {
+        func table(_ number: UInt8, _ limit: Int?, setting: Int64? = nil) -> Table? {
             limit.map {
                 Table(
                     store: KeyStore(number: number, seed: RandomSource(seed: context.random.next())),
-                    limit: $0 == RowGateSettings.defaultMaximumKeys ? settings.maxKeys : $0)
+                    limit: $0 == RowGateSettings.defaultMaximumKeys ? settings.maxKeys : $0, setting: setting ?? 0)
             }
         }
         self.settings = settings
@@ -37,8 +39,10 @@ final class StoredFilters {
         digests = GateDigests(settings.filters)
         templates = TemplateContext(arena: context.arena, ruleID: rule.compiled.id)
         changes = table(1, settings.filters.onChange?.maximumKeys)
-        windows = table(2, settings.filters.suppress?.maximumKeys)
-        tokens = table(3, settings.filters.throttle?.maximumKeys)
+        windows = table(2, settings.filters.suppress?.maximumKeys, setting: settings.filters.suppress?.window)
+        tokens = table(
+            3, settings.filters.throttle?.maximumKeys,
+            setting: settings.filters.throttle.map { $0.per &* 31 &+ Int64($0.count) })
     }
 
     var stores: [KeyStore] { [changes, windows, tokens].compactMap { $0?.store } }
@@ -72,7 +76,9 @@ final class StoredFilters {
         guard let slot = withUnsafeBytes(of: key, table.store.index.find), table.store.deadline(of: slot) > time else {
             return nil
         }
-        return table.store.index.state(of: slot).loadUnaligned(fromByteOffset: 8, as: UInt64.self)
+        var input = StoredReader(Bytes(rebasing: Bytes(table.store.index.state(of: slot))[8...]))
+        let value: UInt64 = input.integer()
+        return input.integer() == table.setting ? value : nil
     }
 
     /// A full table forgets the key with the earliest deadline.
@@ -81,6 +87,7 @@ final class StoredFilters {
         scratch.removeAll()
         scratch.append(littleEndian: deadline)
         scratch.append(littleEndian: value)
+        scratch.append(littleEndian: table.setting)
         withUnsafeBytes(of: key) { key in
             let slot = store.index.find(key)
             if slot == nil, store.count >= table.limit || store.bytes >= settings.maxBytes, let oldest = store.earliest

@@ -88,6 +88,18 @@ def test_on_change_never_hides_a_change_and_is_exact_for_the_cluster(cluster, cl
     wait_for(lambda: sum(node.rule("exact")["held.on_change"] for node in nodes) == 8)
 
 
+def test_on_change_filters_the_results_of_a_stateful_rule(cluster, client):
+    files = rule_file(
+        first={"sql": 'SELECT lag(payload, 1, payload) AS payload FROM "t"', "actions": [{"republish": {"topic": "u"}}]},
+        second={"sql": 'SELECT payload FROM "u"', "on_change": ["payload"], "actions": [{"republish": {"topic": "v"}}]},
+    )
+    nodes = cores(cluster, "a", "b", rules=files)
+    watcher = client(log_leader(nodes))
+    watcher.subscribe("v")
+    client(log_leader(nodes)).publish_all("t", [b"x", b"x", b"x", b"y", b"y"], 1)
+    assert [message.payload for message in watcher.receive(2)] == [b"x", b"y"]
+
+
 def test_an_edit_and_a_removal_drain_the_inputs_of_all_nodes(cluster, client, faulty_receiver):
     receiver = faulty_receiver()
     nodes = cores(cluster, "a", "b", "c")

@@ -1,7 +1,9 @@
 """Stateful rules on one node: results, rejections, restarts and edits."""
 
+import itertools
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -166,6 +168,56 @@ def test_a_renamed_rule_drains_into_the_queue_that_follows_it(sluice, client, fa
     client(broker).publish("t/1", reading(42), 1)
     edit(broker, average=totals(receiver))
     assert wait_for_rows(receiver, 1)[0]["total"] == 42
+
+
+def test_a_replaced_rule_writes_its_last_rows_to_its_own_file(sluice, client):
+    broker = sluice(rules=rule_file(mean={"sql": TOTAL + YEARLY, "actions": [{"file": {"path": "a.jsonl"}}]}))
+    client(broker).publish("t/1", reading(42), 1)
+    edit(broker, other={"sql": SELECT})
+    path = broker.data / "a.jsonl"
+    assert json.loads(wait_for(lambda: path.exists() and path.read_text()))["total"] == 42
+
+
+def test_the_rows_of_a_rule_that_was_removed_during_a_stop_wait_for_it(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    broker = sluice(rules=rule_file(mean=totals(receiver)))
+    client(broker).publish("t/1", reading(42), 1)
+    broker.terminate()
+    broker.write_rules("state.yaml", rule_text())
+    broker.start()
+    wait_for(lambda: alarms(broker) == ["rule_removed/mean"], 30)
+    edit(broker, mean={"sql": SELECT, "actions": hook(receiver.url)})
+    assert wait_for_rows(receiver, 1)[0]["total"] == 42
+    wait_for(lambda: alarms(broker) == [])
+
+
+def test_edits_under_traffic_run_the_actions_once(sluice, client):
+    def rule(turn: int) -> dict:
+        action = {"republish": {"topic": f"out/{turn}", "qos": 1}}
+        return {"sql": 'SELECT payload, lag(payload) AS previous FROM "t"', "actions": [action]}
+
+    broker = sluice({"mqtt": {"max_mqueue_len": 0}}, rule_file(jump=rule(0)))
+    watcher, device = client(broker), client(broker)
+    watcher.subscribe("out/+", qos=1)
+    payloads = [b"%d" % number for number in range(20_000)]
+    with ThreadPoolExecutor() as pool:
+        sending = pool.submit(device.publish_all, "t", payloads, 1, window=50)
+        receiving = pool.submit(watcher.receive, len(payloads), 60)
+        for turn in itertools.takewhile(lambda _: not sending.done(), itertools.count(1)):
+            edit(broker, jump=rule(turn))
+        assert [message.payload for message in receiving.result()] == payloads
+
+
+def test_a_relaxed_filter_applies_to_known_keys(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    rule = {"sql": SELECT, "state": {"scope": "cluster"}, "actions": hook(receiver.url)}
+    broker = sluice(rules=rule_file(calm=rule | {"suppress": {"for": "1h"}, "throttle": {"rate": "1/h"}}))
+    client(broker).publish_all("t/1", [reading(1), reading(2)], 1)
+    wait_for_state(broker, "calm", inputs=2)
+    wait_for_rows(receiver, 1)
+    edit(broker, calm=rule | {"suppress": {"for": "1s"}, "throttle": {"rate": "9/s"}})
+    client(broker).publish("t/1", reading(3), 1)
+    assert [row["temp"] for row in wait_for_rows(receiver, 2)] == [1, 3]
 
 
 def test_invalid_rule_files_at_a_start_leave_the_state_alone(sluice, client, faulty_receiver):
