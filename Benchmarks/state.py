@@ -53,7 +53,7 @@ def publish(nodes: list[Sluice], count: int) -> int:
     """200 clients publish 200 bytes to random keys. Returns the number of messages."""
     share = count // len(nodes)
     options = f"--json-payload --size 200 --topic w/%n --topics {KEYS} --pubs {200 // len(nodes)} --count {share}"
-    for process in [load(node, f"{options} --prefix n{index} --seed {index}") for index, node in enumerate(nodes)]:
+    for process in [load(node, f"{options} --prefix n{index}") for index, node in enumerate(nodes)]:
         report(process)
     return share * len(nodes)
 
@@ -95,14 +95,14 @@ def resident_bytes(keys_of: str) -> list[int]:
         return sizes
 
 
-def closing_latency() -> tuple[int, Any]:
-    """The windows that close at once, and another client's PUBACK latency in the three seconds around that."""
+def closing_latency() -> tuple[int, float]:
+    """The windows that close at once, and the p99 of other clients' PUBACKs in the three seconds around that."""
     with brokers(mean("ss, 20") | {"window": {"grace": "0s"}}) as [node]:
         time.sleep(20 - time.time() % 20)
         publish([node], MESSAGES)
         time.sleep(19.5 - time.time() % 20)
         latency = report(load(node, "--topic other/%i --pubs 20 --rate 2000 --warmup 0 --duration 3"))["ack_latency"]
-        return state(node)["results"], latency
+        return state(node)["results"], latency["p99_us"] / 1000
 
 
 def median(runs: list[Result]) -> str:
@@ -117,7 +117,7 @@ def main() -> None:
     sizes = [(many - one) // KEYS for many, one in zip(resident_bytes("topic"), resident_bytes("qos"), strict=True)]
     print(f"memory per key: {sizes[0]} bytes after 1,000,000 messages, {sizes[1]} after 4,000,000", flush=True)
     windows, latency = closing_latency()
-    print(f"while {windows:,} windows close, PUBACK of other clients: {latency}")
+    print(f"while {windows:,} windows close, p99 of other clients' PUBACKs: {latency:.1f} ms")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ final class Checkpointer {
     private static let maxEntries = 4096
 
     private let queues: StateQueues
+    private let body = OutputBuffer()
     private var end: UInt64 = 0
     private var inFlight: (token: UInt32, outcome: Pending<Bool>)?
     /// The position of the first checkpoint of the rewrite that is under way.
@@ -61,7 +62,7 @@ final class Checkpointer {
         }
         let token = UInt32(truncatingIfNeeded: queues.context.runtime.random())
         let changes = RowLogBatch()
-        let body = OutputBuffer()
+        body.removeAll()
         body.append(littleEndian: UInt32(cursor.offset))
         state.takeCheckpoint(into: body)
         changes.append(body.bytes, note: token, to: queues.name.queue(.checkpoints))

@@ -48,8 +48,9 @@ package final class StateChannel: Sendable {
     /// Two atomic loads.
     package var obstacle: Obstacle? {
         let conditions = log.conditions
-        if !conditions.isDisjoint(with: [.refusing, .overfull]) { return .noQuorum }
-        if conditions.intersection([.hasPeers, .hasLeases]) == .hasPeers { return .oldMember }
+        // A set's literal would allocate for each message.
+        if conditions.contains(.refusing) || conditions.contains(.overfull) { return .noQuorum }
+        if conditions.contains(.hasPeers), !conditions.contains(.hasLeases) { return .oldMember }
         return isFull.load(ordering: .relaxed) ? .full : nil
     }
 
