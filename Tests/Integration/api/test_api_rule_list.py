@@ -52,7 +52,7 @@ def test_metrics_and_the_last_error(api):
     [rule] = api.get("rules", search="hot", metrics="true")["data"]
     names = ("matched", "passed", "failed.no_result", "failed.exception")
     assert [rule["metrics"][name] for name in names] == [4, 1, 2, 1] and rule["rate"] >= 0
-    assert api.get("rules/hot")["last_error"].keys() == {"at", "error", "message", "part"}
+    assert api.get("rules/hot")["last_error"].keys() == {"at", "error", "message", "part", "clientid", "topic"}
     assert api.role("viewer").get("rules/hot")["last_error"]["message"] == ""
     assert len(api.get("rules", metrics="true", limit=1, page=2)["data"]) == 1
     saved = api.put("rules/hot", {**api.get("rules/hot"), **rule})

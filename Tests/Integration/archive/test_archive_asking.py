@@ -35,7 +35,8 @@ def node():
             with Client(node.port, f"设备-{number % 2}") as device:
                 device.publish(f't/"{number % 3}"', data, qos=1)
                 device.disconnect()
-        wait_for(lambda: len(query(node, "--event", "client.disconnected")) == len(PAYLOADS))
+            # The rows of different shards have no order among each other.
+            wait_for(lambda count=number + 1: len(query(node, "--event", "client.disconnected")) == count)
         yield node
 
 
