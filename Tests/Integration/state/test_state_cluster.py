@@ -90,7 +90,7 @@ def test_on_change_never_hides_a_change_and_is_exact_for_the_cluster(cluster, cl
 
 def test_on_change_filters_the_results_of_a_stateful_rule(cluster, client):
     files = rule_file(
-        first={"sql": 'SELECT lag(payload, 1, payload) AS payload FROM "t"', "actions": [{"republish": {"topic": "u"}}]},
+        first={"sql": 'SELECT lag(payload, 1, payload) AS payload FROM t', "actions": [{"republish": {"topic": "u"}}]},
         second={"sql": 'SELECT payload FROM "u"', "on_change": ["payload"], "actions": [{"republish": {"topic": "v"}}]},
     )
     nodes = cores(cluster, "a", "b", rules=files)
