@@ -118,8 +118,11 @@ def test_an_edit_and_a_removal_drain_the_inputs_of_all_nodes(cluster, client, fa
     assert rows(receiver) == [{"clientid": "a", "total": 6}, {"clientid": "a", "total": 60}]
     wait_for(lambda: wait_for_state(nodes[1], "sums", keys=1)["entries"][0]["values"]["sum(payload.temp)"] == 600)
     wait_for_equal_stores(nodes)
-    nodes[2].ask("rules apply", "state.yaml", rule_text())
+    nodes[1].ctl("rules", "rollback", str(nodes[1].ask("rules list")[0]["generation"] - 1))
     assert wait_for_rows(receiver, 3)[2]["total"] == 600
+    client(nodes[1], "a").publish("t/1", reading(7), 1)
+    nodes[2].ask("rules apply", "state.yaml", rule_text())
+    assert wait_for_rows(receiver, 4)[3]["total"] == 7
     assert [alarms(node) for node in nodes] == [[], [], []]
 
 

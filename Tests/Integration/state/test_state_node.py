@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -142,6 +143,17 @@ def test_edits_keep_the_state_or_drain_it(sluice, client, faulty_receiver):
     broker.write_rules("state.yaml", rule_text(mean=totals(receiver, "GROUP BY clientid, tumblingwindow(dd, 365)")))
     broker.start()
     assert [row["total"] for row in wait_for_rows(receiver, 3)] == [3, 4, 16]
+
+
+def test_a_restored_backup_continues_the_state(sluice, client, faulty_receiver):
+    files = rule_file(mean=totals(faulty_receiver()))
+    broker = sluice(rules=files)
+    client(broker, "a").publish("t/1", reading(20), 1)
+    broker.terminate()
+    restored = sluice(rules=files, run=False)
+    shutil.copytree(broker.data, restored.data, dirs_exist_ok=True)
+    client(restored.start(), "a").publish("t/1", reading(22), 1)
+    assert wait_for_state(restored, "mean", inputs=2)["entries"][0]["values"]["sum(payload.temp)"] == 42
 
 
 def test_a_removed_rule_emits_its_open_windows(sluice, client):
