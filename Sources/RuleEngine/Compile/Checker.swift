@@ -316,7 +316,7 @@ struct Checker {
             return
         }
         if entry.group == .window, !isStatement || name != fullName {
-            let problem = "\(fullName)() cannot stand here"
+            let problem = "\(fullName)() is not allowed here"
             return diagnostics.append(
                 Diagnostic(.misplacedState, nameSpan, problem, hint: "select \(name)(…) with an alias, and use that"))
         }

@@ -45,7 +45,7 @@ package final class StatefulRule: Sendable {
     /// The same rule with another compilation of its statement.
     package func with(_ compiled: CompiledRule) -> StatefulRule { StatefulRule(compiled, settings) }
 
-    /// For a statement that stands alone; nil if it has no state.
+    /// For a statement without a rule file; nil if it has no state.
     package convenience init?(_ compiled: CompiledRule) {
         guard compiled.split != nil else { return nil }
         self.init(compiled, StateSettings())

@@ -298,7 +298,7 @@ extension Parser {
             switch current.kind {
             case _ where isAtGrouping: parseGrouping()
             case .keyword(.where) where !hasWhere && grouping != nil:
-                report(.clauseOrder, "WHERE stands after GROUP BY", hint: Self.groupingOrder)
+                report(.clauseOrder, "WHERE belongs before GROUP BY", hint: Self.groupingOrder)
                 condition = parseCondition(.where)
             case .keyword(.where) where !hasWhere: condition = parseCondition(.where)
             case .keyword(.where):

@@ -10,7 +10,7 @@ extension Parser {
         let isHaving = current.isWord("HAVING")
         var clause = grouping ?? Grouping(span: current.span)
         if clause.having != nil || !isHaving && !clause.keys.isEmpty {
-            report(.clauseOrder, "\(isHaving ? "HAVING" : "GROUP BY") cannot stand here", hint: Self.groupingOrder)
+            report(.clauseOrder, "\(isHaving ? "HAVING" : "GROUP BY") is not allowed here", hint: Self.groupingOrder)
         }
         advance()
         if isHaving {

@@ -110,7 +110,7 @@ struct LagSplitter {
         guard let part = fields.statefulPart(of: expression) else { return }
         problems.append(
             Diagnostic(
-                .misplacedState, part.span, "this needs state, and only a value of the message can stand here",
+                .misplacedState, part.span, "this needs state, and only a value of the message is allowed here",
                 hint: "lag(value, 2) is the value before the previous one"))
     }
 }

@@ -114,7 +114,7 @@ struct WindowSplitter {
     private mutating func requireStateless(_ expression: Expression, _ place: String, hint: String) {
         guard let part = fields.statefulPart(of: expression) else { return }
         let what = part.stateFunction.map { "\($0.rawValue)()" } ?? "the aggregate `\(part.reference?.name ?? "")`"
-        problems.append(Diagnostic(.misplacedState, part.span, "\(what) cannot stand in \(place)", hint: hint))
+        problems.append(Diagnostic(.misplacedState, part.span, "\(what) is not allowed in \(place)", hint: hint))
     }
 
     private mutating func rewrite(_ field: Field) -> Field {
@@ -170,7 +170,7 @@ struct WindowSplitter {
         case .tumblingWindow, .hoppingWindow:
             problems.append(
                 Diagnostic(
-                    .misplacedState, call.span, "a window stands in GROUP BY",
+                    .misplacedState, call.span, "a window belongs in GROUP BY",
                     hint: "select window_start() or window_end()"))
             return call
         case .lag:
