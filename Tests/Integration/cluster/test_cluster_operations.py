@@ -403,8 +403,9 @@ def test_a_node_that_its_cluster_refuses_is_not_ready(cluster):
     wait_for_nodes(nodes, 2)
     assert http(health, "/readyz")[0] == 200
     nodes[0].ctl("cluster", "force-leave", "n2@127.0.0.1", "--live")
-    wait_for(lambda: http(health, "/readyz")[0] == 503, 10, lambda: f"no readiness: {http(health, '/readyz')}")
-    assert "its cluster refuses it" in http(health, "/readyz")[1]
+    # It may lose its vote, and with it its readiness, before it learns why.
+    wait_for(lambda: "its cluster refuses it" in http(health, "/readyz")[1], 10, lambda: str(http(health, "/readyz")))
+    assert http(health, "/readyz")[0] == 503
 
 
 def apply(node, name: str, text: str, *options) -> None:
@@ -771,8 +772,8 @@ def test_a_node_that_cannot_join_whom_it_has_found_is_not_ready(cluster):
     seeds = {"discovery_strategy": "static", "static": {"seeds": [f"n1@127.0.0.1:{first.mesh.rpartition(':')[2]}"]}}
     second = cluster("n2", role="replicant", env={"COOKIE": "0123456789abcdef" * 4},
                      config={"cluster": seeds, "health": {"listen": f"127.0.0.1:{health}"}})
-    wait_for(lambda: http(health, "/readyz")[0] == 503, 10, "no readiness")
-    assert "the cookie is not the same" in http(health, "/readyz")[1]
+    wait_for(lambda: "the cookie is not the same" in http(health, "/readyz")[1], 10, "the reason")
+    assert http(health, "/readyz")[0] == 503
     assert "the cookie is not the same" in second.ctl("cluster", "discovery").stdout
 
 
