@@ -52,6 +52,14 @@ def refusal(node, version) -> tuple[int, str | None]:
         return body[1], decode_properties(body, 2)[0].get(SERVER_REFERENCE) if version == 5 else None
 
 
+def assert_has_left(health: int) -> None:
+    """A node that leaves begins a cluster of its own, whose start may be a second reason for a moment."""
+    reason = "not ready: the node has left its cluster\n"
+    code, text = http(health, "/readyz")
+    assert code == 503 and reason in text, text
+    wait_for(lambda: http(health, "/readyz") == (503, reason), 10, lambda: str(http(health, "/readyz")))
+
+
 def test_a_replicant_knows_who_leads_and_whether_changes_are_possible(cluster):
     nodes = cores(cluster, "n1", "n2")
     replicant = cluster("r3", role="replicant")
@@ -249,7 +257,7 @@ def test_a_node_that_leaves_sends_its_clients_away_first(cluster):
     # On its own it serves whoever insists, and load balancers bring it nobody.
     with Client(nodes[1].port, unique(), version=5) as stubborn:
         stubborn.ping()
-    assert http(health, "/readyz") == (503, "not ready: the node has left its cluster\n")
+    assert_has_left(health)
     join(nodes[1], nodes[0])
     assert http(health, "/readyz")[0] == 200
     client = Client(nodes[1].port, unique(), version=5)
@@ -377,7 +385,7 @@ def test_of_two_who_have_a_node_leave_one_is_refused(cluster):
         answers = list(pool.map(lambda _: nodes[0].ctl("cluster", "leave", check=False), range(2)))
     assert sorted(answer.returncode for answer in answers) == [0, 5], answers
     assert nodes[0].ctl("cluster", "leave", check=False).returncode == 5, "it is out"
-    assert http(health, "/readyz") == (503, "not ready: the node has left its cluster\n")
+    assert_has_left(health)
     for client in clients:
         assert goodbye(client)[0] in (USE_ANOTHER_SERVER, SERVER_MOVED)
 
@@ -759,7 +767,7 @@ def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
     second.terminate()
     second.start()
     assert not second.ask("cluster discovery")["enabled"]
-    assert http(health, "/readyz") == (503, "not ready: the node has left its cluster\n")
+    assert_has_left(health)
     second.ctl("cluster", "discovery", "enable")
     wait_for_nodes([first, second], 2)
     wait_for(lambda: http(health, "/readyz")[0] == 200)
