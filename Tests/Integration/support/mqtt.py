@@ -11,6 +11,7 @@ import socket
 import struct
 import time
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from .waiting import HANG_TIMEOUT, generous
@@ -253,8 +254,12 @@ class Client:
         self.expect_other(PINGRESP)
 
     def disconnect(self) -> None:
+        """Returns once the broker has closed the connection, so the client is offline for what the test does next."""
         self.send(packet(DISCONNECT, 0, b""))
-        self.close()
+        self.sock.settimeout(generous(self.timeout))
+        with self.sock, suppress(ConnectionError):
+            while self.sock.recv(1 << 18):
+                pass
 
     def close(self) -> None:
         """Closes the socket without a DISCONNECT."""
