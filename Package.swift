@@ -58,6 +58,7 @@ let package = Package(
         .systemLibrary(
             name: "CSSL", path: "Sources/System/CSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CPostgreSQL", path: "Sources/System/CPostgreSQL", providers: [.apt(["libpq-dev"])]),
+        .systemLibrary(name: "CKafka", path: "Sources/System/CKafka", providers: [.apt(["librdkafka-dev"])]),
         // bcrypt: libxcrypt's crypt_r.
         .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
         // Unicode normalization of SCRAM passwords.
@@ -122,13 +123,21 @@ let package = Package(
             swiftSettings: settings),
         .target(name: "MQTTCodec", dependencies: ["Topics", "Buffers"], swiftSettings: settings),
         .target(
-            name: "Bench",
+            name: "MQTTClient",
             dependencies: [
-                "MQTTCodec", "TLSChannel", "TLS", "Topics", "Buffers",
+                "MQTTCodec", "TLSChannel", "TLS", "Buffers",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOWebSocket", package: "swift-nio"),
+            ],
+            swiftSettings: settings),
+        .target(
+            name: "Bench",
+            dependencies: [
+                "MQTTClient", "MQTTCodec", "TLS", "Topics", "Buffers",
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: settings),
         .target(name: "ConfigSchema", dependencies: ["CYAML", "JSONTree"], swiftSettings: settings),
@@ -153,8 +162,8 @@ let package = Package(
             name: "Sinks",
             dependencies: [
                 "Dispatcher", "RowQueue", "RuleEngine", "ConfigSchema", "Buffers", "HTTPClient", "Cryptography",
-                "CLinux", "CZlib",
-                "Archive", "CZstd", log,
+                "CLinux", "CZlib", "Archive", "CZstd", "PostgreSQL", "CKafka", "MQTTClient", "MQTTCodec", "Topics",
+                deque, log,
             ],
             swiftSettings: settings),
         .target(
@@ -229,7 +238,8 @@ let package = Package(
                 "ConfigSchema",
                 "Access",
                 "Buffers",
-                "CHangUp", "JSONTree", "Bench", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec", "Topics",
+                "CHangUp", "JSONTree", "Bench", "MQTTClient", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec",
+                "Topics",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

@@ -1,29 +1,39 @@
 import Glibc
+import MQTTClient
 import MQTTCodec
-import NIOCore
-import NIOPosix
 import TLS
 
 /// Turns failures into sentences that name the next step.
 enum Advice {
-    static let checkListener = "Check that --protocol and --port name the same listener."
+    private static let checkListener = "Check that --protocol and --port name the same listener."
 
-    static func explain(_ error: any Error) -> String {
+    static func explain(_ error: ClientError) -> String {
+        let step: String
         switch error {
-        case let error as BenchError: return error.description
-        case let error as NIOConnectionError:
-            return error.connectionErrors.last.map { explain($0.error) }
-                ?? "Cannot resolve \(error.host). Check --hostname."
-        case let error as IOError: return explain(errno: error.errnoCode)
-        case let error as ProtocolViolation:
-            return "The answer is not valid MQTT: \(error.message) \(checkListener)"
-        case ChannelError.connectTimeout: return "Connecting timed out. Check --hostname, --port and firewalls."
-        case let error as TLSError: return explain(tls: error)
-        default: return "The connection failed: \(error). \(checkListener)"
+        case .other(let error as BenchError): return error.description
+        case .other: return "The connection failed: \(error). \(checkListener)"
+        case .socket(let code): return explain(errno: code)
+        case .tls(let error): return explain(tls: error)
+        case .refused(let reason): return explain(refusal: reason)
+        case .violation(let message): return "The answer is not valid MQTT: \(message) \(checkListener)"
+        case .unresolved: step = "Check --hostname."
+        case .connectTimeout: step = "Check --hostname, --port and firewalls."
+        case .upgradeRefused: step = "Check --path."
+        case .notMQTT, .setupTimeout: step = checkListener
+        case .closed(wasAccepted: false): step = "See its log. \(checkListener)"
+        case .closed, .disconnected, .notReading: step = "See its log."
+        case .pingTimeout: step = "It is overloaded or unreachable."
         }
+        return "\(error.description.prefix(1).uppercased())\(error.description.dropFirst()). \(step)"
     }
 
-    static func explain(refusal reason: ReasonCode) -> String {
+    static func explain(_ error: Dialer.SetupError) -> String {
+        guard error.part != .context else { return "Cannot set up TLS: \(error)." }
+        let flags = error.part == .authorities ? "--ca" : "--cert and --key"
+        return "Cannot load \(flags): \(error). Name readable, unencrypted PEM files."
+    }
+
+    private static func explain(refusal reason: ReasonCode) -> String {
         let step =
             switch reason {
             case .badUserNameOrPassword, .notAuthorized: "Check --username and --password."

@@ -1,3 +1,5 @@
+package import MQTTClient
+
 /// The counts of a run, so far or final.
 package struct BenchReport: Sendable {
     package struct Connections: Sendable {

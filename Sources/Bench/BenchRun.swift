@@ -1,4 +1,5 @@
 import Dispatch
+import MQTTClient
 import MQTTCodec
 import NIOCore
 import NIOPosix
@@ -62,7 +63,7 @@ package final class BenchRun: @unchecked Sendable {
         let run = UInt32.random(in: 0...UInt32.max)
         self.options = options
         self.loop = loop
-        dialer = try Dialer(options.endpoint, loop: loop)
+        do { dialer = try Dialer(options.endpoint, loop: loop) } catch { throw BenchError(Advice.explain(error)) }
         publishers = options.publishers.map {
             PublisherPool($0, client: options.client, run: run, limit: options.limit)
         }
@@ -85,10 +86,10 @@ package final class BenchRun: @unchecked Sendable {
             counts.elapsed = shared.clock.now - openTime
         case .failed(let reason):
             counts.failed += 1
-            note("Cannot connect to \(options.endpoint.url): \(reason)")
+            note("Cannot connect to \(options.endpoint.url): \(Advice.explain(reason))")
         case .dropped(let reason):
             counts.dropped += 1
-            note("Connection lost: \(reason)")
+            note("Connection lost: \(Advice.explain(reason))")
         }
     }
 
@@ -172,7 +173,7 @@ package final class BenchRun: @unchecked Sendable {
             return finish()
         }
         phase = .running
-        start = (now, RunClock.processCPUTime)
+        start = (now, ClientClock.processCPUTime)
     }
 
     private func isOver(now: Nanoseconds) -> Bool {
@@ -218,7 +219,7 @@ package final class BenchRun: @unchecked Sendable {
         let now = shared.clock.now
         var report = BenchReport(connections: counts, publishing: publishers?.report(now: now))
         if options.subscribers != nil { report.receiving = audit.counts }
-        if let start { (report.elapsed, report.cpuTime) = (now - start.time, RunClock.processCPUTime - start.cpu) }
+        if let start { (report.elapsed, report.cpuTime) = (now - start.time, ClientClock.processCPUTime - start.cpu) }
         return report
     }
 

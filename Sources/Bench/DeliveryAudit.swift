@@ -1,3 +1,4 @@
+import MQTTClient
 import MQTTCodec
 
 /// Counts what the subscribers receive. Confined to the run's event loop.

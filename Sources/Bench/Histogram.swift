@@ -1,3 +1,5 @@
+package import MQTTClient
+
 /// Latencies in 58 KiB: 128 buckets for each power of two, so that a percentile is less than 1 % too high.
 package struct Histogram: Sendable {
     private var buckets = [Int](repeating: 0, count: 58 * 128)

@@ -1,4 +1,5 @@
 import Buffers
+import MQTTClient
 import MQTTCodec
 
 /// One publishing client: its sequence numbers and its flow control. Confined to the run's event loop.

@@ -1,4 +1,5 @@
 import Buffers
+import MQTTClient
 import MQTTCodec
 
 /// Decides when each publisher sends, and counts the results. Confined to the run's event loop.

@@ -1,21 +1,5 @@
 import Buffers
-import Glibc
-
-package typealias Nanoseconds = Int
-
-/// Unix time that advances monotonically, so that stamps compare between processes and survive a clock step.
-struct RunClock {
-    private let offset = Self.read(CLOCK_REALTIME) - Self.read(CLOCK_MONOTONIC)
-
-    var now: Nanoseconds { Self.read(CLOCK_MONOTONIC) + offset }
-    static var processCPUTime: Nanoseconds { read(CLOCK_PROCESS_CPUTIME_ID) }
-
-    private static func read(_ clock: clockid_t) -> Nanoseconds {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return time.tv_sec * 1_000_000_000 + time.tv_nsec
-    }
-}
+import MQTTClient
 
 /// The start of a generated payload, big-endian: "SLB1", run (4 bytes), publisher (4), sequence (8), send time (8).
 struct Stamp {

@@ -1,4 +1,5 @@
 import Buffers
+import MQTTClient
 import MQTTCodec
 
 /// Subscribes, acknowledges deliveries and passes them to the audit. Confined to the run's event loop.

@@ -98,7 +98,8 @@ package protocol AnyControlOperation: Sendable {
 package enum ControlOperations {
     package static let all: [any AnyControlOperation] = [
         NodeOperations.all, AlarmOperations.all, ClientOperations.all, MessageOperations.all, RuleOperations.all,
-        RuleObjectOperations.all, SinkOperations.all, DeadLetterOperations.all, AccessOperations.all,
+        RuleObjectOperations.all, SinkOperations.all, SourceOperations.all, DeadLetterOperations.all,
+        AccessOperations.all,
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
         MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
         SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,

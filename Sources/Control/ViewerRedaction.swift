@@ -15,7 +15,8 @@ enum ViewerRedaction {
     /// Keys of a definition whose members are judged one by one.
     private static let sections: Set<String> = [
         "definition", "actions", "parameters", "webhook", "http", "auth", "basic", "oauth2", "sign", "ssl", "metadata",
-        "on_error", "dead_letter", "fallback_actions",
+        "on_error", "dead_letter", "fallback_actions", "pgsql", "timescale", "kafka", "kafka_producer", "mqtt",
+        "authentication",
     ]
     /// Keys of a definition that hold no credential at any depth.
     private static let settings: Set<String> = [
@@ -26,7 +27,9 @@ enum ViewerRedaction {
         "connect_timeout", "pool_size", "pool_type", "enable_pipelining", "http_version", "allow_hosts", "verify",
         "undefined_as", "max_hops", "payload_encoding", "sample", "on_change", "suppress", "throttle", "format",
         "fsync", "max_open_files", "rotate", "retention", "folder", "filepath", "max_file_size", "max_file_number",
-        "write_mode", "template", "upload", "redact", "region", "access_method",
+        "write_mode", "template", "upload", "redact", "region", "access_method", "server", "database",
+        "bootstrap_hosts", "mechanism", "topic", "qos", "retain", "partition_strategy", "required_acks", "compression",
+        "max_batch_bytes", "proto_ver", "keepalive", "max_inflight",
     ]
 
     static func redacted<Response: ControlMessage>(response: Response) throws(ControlError) -> Response {

@@ -17,14 +17,7 @@ package final class PostgreSQLConnection {
     private let handle: OpaquePointer
 
     package init(_ server: PostgreSQLServer, deadline: Int64) throws(PostgreSQLError) {
-        let options = server.connectionOptions
-        let started = Self.withPointers(options.map { Array($0.name.utf8) }) { names in
-            Self.withPointers(options.map { Array($0.value.utf8) }) { PQconnectStartParams(names, $0, 0) }
-        }
-        guard let started else { throw PostgreSQLError(.connection, "there is no memory for a connection") }
-        handle = started
-        // libpq would write the server's notices to standard error.
-        PQsetNoticeProcessor(handle, { _, _ in }, nil)
+        handle = try server.startConnection()
         var status = PQstatus(handle) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING
         while status != PGRES_POLLING_OK {
             guard status != PGRES_POLLING_FAILED else { throw PostgreSQLError(connection: handle) }
@@ -57,7 +50,7 @@ package final class PostgreSQLConnection {
         guard !parameters.contains(where: { $0.contains(0) }) else {
             throw PostgreSQLError(.parameter, "a value contains a zero byte")
         }
-        let status = Self.withPointers(parameters, send)
+        let status = withCStrings(parameters, send)
         // Row by row, so that a result beyond the bounds is never in memory.
         if status == 1 { PQsetSingleRowMode(handle) }
         return try results(of: status, deadline)
@@ -123,21 +116,5 @@ package final class PostgreSQLConnection {
             row[String(cString: PQfname(result, column))] = String(cString: PQgetvalue(result, 0, column))
         }
         return row
-    }
-
-    /// Calls `body` with the texts as a list of C strings that ends with a null pointer.
-    private static func withPointers<Result>(
-        _ texts: [[UInt8]], _ body: (UnsafePointer<UnsafePointer<CChar>?>) -> Result
-    ) -> Result {
-        var joined: [CChar] = []
-        var offsets: [Int] = []
-        for text in texts {
-            offsets.append(joined.count)
-            joined += text.lazy.map { CChar(truncatingIfNeeded: $0) }
-            joined.append(0)
-        }
-        return joined.withUnsafeBufferPointer { buffer in
-            body(offsets.map { buffer.baseAddress?.advanced(by: $0) } + [nil])
-        }
     }
 }

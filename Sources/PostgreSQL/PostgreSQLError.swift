@@ -16,6 +16,10 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
 
     package let kind: Kind
     package let description: String
+    /// The SQLSTATE; nil if the server sent none.
+    package private(set) var state: String?
+    /// It may quote the row.
+    package private(set) var detail: String?
 
     /// Whether the connection and the statement work for other parameters.
     package var concernsValue: Bool { kind == .parameter || kind == .data }
@@ -33,6 +37,14 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         self.init(.connection, lines.first.map(String.init) ?? "the connection has ended")
     }
 
+    /// Why a connection with verbose errors was not established. libpq has the SQLSTATE only in the text.
+    init(connecting connection: OpaquePointer) {
+        let text = PostgreSQLError(connection: connection).description
+        let code = text.firstMatch(of: #/:  ([0-9A-Z]{5}): /#)
+        self.init(.connection, code.map { String(text[$0.range.upperBound...]) } ?? text)
+        state = code.map { String($0.1) } ?? (PQconnectionNeedsPassword(connection) == 1 ? "28P01" : nil)
+    }
+
     init(result: OpaquePointer, of connection: OpaquePointer) {
         func field(_ code: Unicode.Scalar) -> String? {
             PQresultErrorField(result, Int32(code.value)).map { String(cString: $0) }
@@ -46,5 +58,6 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         // From PostgreSQL 13 on, the context names the parameter, in every language as `$1`.
         let value: Kind = field("W")?.firstMatch(of: /\$\d/) == nil ? .data : .parameter
         self.init(isDisconnected ? .connection : state.hasPrefix("22") ? value : .statement, message)
+        (self.state, detail) = (state, field("D"))
     }
 }

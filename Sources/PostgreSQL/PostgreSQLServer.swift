@@ -1,3 +1,4 @@
+import CPostgreSQL
 package import ConfigSchema
 
 /// Where a database is, and how to log in to it. [EMQX postgresql]
@@ -11,7 +12,15 @@ package struct PostgreSQLServer: Sendable {
     /// False behind a pooler in transaction mode, where a connection has no state of its own.
     package let preparesStatements: Bool
 
-    private static let defaultPort = 5432
+    package static let defaultPort = 5432
+
+    package init(
+        _ address: ServerAddress, database: String, username: String, password: SecretString?, tls: ClientTLSSettings
+    ) {
+        (host, port) = (address.host, address.port)
+        (self.database, self.username, self.password, self.tls) = (database, username, password, tls)
+        preparesStatements = false
+    }
 
     package init(_ keys: KeySection) {
         let address = FieldType.nonEmptyString.limited("a host, or host:port") { Self.address($0) != nil }
@@ -28,18 +37,22 @@ package struct PostgreSQLServer: Sendable {
         keys.accept(IgnoredField("auto_reconnect", because: "connections are always reopened"))
     }
 
-    /// `db`, `db:5433` or `[::1]:5433`. A comma would make a list of hosts in libpq.
-    private static func address(_ text: String) -> (host: String, port: Int)? {
-        guard !text.contains(where: { $0 == "," || $0 == "/" || $0 == "@" || $0.isWhitespace }) else { return nil }
-        let hasPort = text.contains(":") && !text.hasSuffix("]")
-        guard !text.hasPrefix(":"), let address = BindAddress(hasPort ? text : "\(text):\(defaultPort)"),
-            address.path == nil, address.port != 0
-        else { return nil }
-        return (address.host, address.port)
+    private static func address(_ text: String) -> ServerAddress? { ServerAddress(text, defaultPort: defaultPort) }
+
+    /// Begins a connection, which `PQconnectPoll` continues. It blocks for the look-up of the host's name.
+    func startConnection() throws(PostgreSQLError) -> OpaquePointer {
+        let options = connectionOptions
+        let started = withCStrings(options.map { Array($0.name.utf8) }) { names in
+            withCStrings(options.map { Array($0.value.utf8) }) { PQconnectStartParams(names, $0, 0) }
+        }
+        guard let started else { throw PostgreSQLError(.connection, "there is no memory for a connection") }
+        // libpq would write the server's notices to standard error.
+        PQsetNoticeProcessor(started, { _, _ in }, nil)
+        return started
     }
 
     /// libpq's keywords. They name no file of the user's home, which libpq would otherwise read.
-    var connectionOptions: [(name: String, value: String)] {
+    private var connectionOptions: [(name: String, value: String)] {
         let noFile = "/nonexistent"
         let verifies = tls.isEnabled && tls.verifies
         return [

@@ -102,6 +102,15 @@ package struct ActionDefinition: Sendable {
     }
 }
 
+package struct SourceDefinition: Sendable {
+    package let source: MQTTSource
+    package let connectorID: String
+    /// Its connector's included.
+    package let content: DefinitionContent
+
+    package var id: String { source.id }
+}
+
 /// One entry of a rule's `actions`.
 package struct RuleActionUse: Sendable {
     package enum Kind: Sendable {
@@ -170,6 +179,7 @@ package struct RuleSetDefinition: Sendable {
     package private(set) var rules: [RuleDefinition] = []
     package private(set) var connectors: [ConnectorDefinition] = []
     package private(set) var actions: [ActionDefinition] = []
+    package internal(set) var sources: [SourceDefinition] = []
     /// By name.
     package internal(set) var tables: [String: TableDefinition] = [:]
     /// By id, the index of the first object that has it.
@@ -203,6 +213,7 @@ package struct RuleSetDefinition: Sendable {
         let lines =
             connectors.map { "c \($0.id) \($0.content.hash)" } + actions.map { "a \($0.id) \($0.content.hash)" }
             + rules.map { "r \($0.id) \($0.content.hash)" } + tables.map { "t \($0) \($1.content.hash)" }
+            + sources.map { "s \($0.id) \($0.content.hash)" }
         return DefinitionContent(lines.sorted().joined(separator: "\n")).hash
     }
 }

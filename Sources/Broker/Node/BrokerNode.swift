@@ -176,6 +176,7 @@ package final class BrokerNode: @unchecked Sendable {
     package func closeClients() {
         acceptor?.stop()
         certificates?.stop()
+        core.sources.stop()
         forEachShard { shard in
             shard.context.beginDraining()
             for connection in shard.connections {

@@ -73,6 +73,7 @@ package final class ActiveRules: Sendable {
     private let distributor: RuleDistributor
     private let activator: RuleActivator
     private let ruleState: StateService
+    private let sources: SourceService
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
@@ -94,6 +95,7 @@ package final class ActiveRules: Sendable {
         distributor = node.rules
         activator = RuleActivator(node)
         ruleState = node.state
+        sources = node.sources
         DeadLetterOutlets.apply(options.deadLetters, to: node)
         node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
@@ -151,6 +153,7 @@ package final class ActiveRules: Sendable {
                     RuleSnapshot(rules: state.rules, generation: generation.map { Int($0.number) } ?? state.installs),
                     of: loaded, version, installed: { installation.confirmEdits() }, drained: { installation.confirm() }
                 )
+                sources.install(loaded.definition.sources, dataDirectory: environment.dataDirectory)
                 for change in changes.backlog {
                     logger.notice(
                         "A change of the rules affects queued rows.", metadata: ["sink.change": "\(change.description)"]
@@ -222,6 +225,8 @@ package final class ActiveRules: Sendable {
             ($0.isDraining ? 1 : 0, $0.type, $0.name) < ($1.isDraining ? 1 : 0, $1.type, $1.name)
         }
     }
+
+    package var sourceStatuses: [SourceStatus] { sources.statuses }
 
     /// Sorted by id; also of the actions that are disabled or could not start.
     package var sinkDescriptions: [SinkDescription] { state.withLock { $0.descriptions } }

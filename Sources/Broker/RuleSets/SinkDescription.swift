@@ -68,6 +68,7 @@ extension CompiledRule {
             switch topic {
             case .filter(let filter), .invalid(let filter): filter
             case .event(let event): event.topics.first
+            case .source(let id): RuleTopic.sourcePrefix + id
             }
         }
     }

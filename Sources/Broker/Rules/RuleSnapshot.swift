@@ -5,6 +5,8 @@ import RuleState
 final class RuleSnapshot: Sendable {
     let rules: [InstalledRule]
     let byEvent: [EventName: [InstalledRule]]
+    /// By the source's id.
+    let bySource: [String: [InstalledRule]]
     /// As `sluice ctl cluster status` shows it.
     let generation: Int
     private let byID: [String: InstalledRule]
@@ -14,9 +16,12 @@ final class RuleSnapshot: Sendable {
         self.generation = generation
         self.rules = rules
         var byEvent: [EventName: [InstalledRule]] = [:]
+        var bySource: [String: [InstalledRule]] = [:]
         for rule in rules where rule.isEnabled {
             for event in EventName.allCases where rule.listens(to: event) { byEvent[event, default: []].append(rule) }
+            for id in rule.compiled.sources { bySource[id, default: []].append(rule) }
         }
+        self.bySource = bySource
         self.byEvent = byEvent
     }
 

@@ -47,6 +47,7 @@ final class RuleStage {
     var journaledMessages: [MessageID: Set<String>] = [:]
     private var sets: [[ObjectIdentifier]: RuleSetRunner] = [:]
     var eventSets: [EventName: RuleSetRunner] = [:]
+    private(set) var sourceSets: [String: RuleSetRunner] = [:]
     /// One of them, which may run for every message.
     private(set) var droppedSet: RuleSetRunner?
     let shard: ShardContext
@@ -103,6 +104,7 @@ final class RuleStage {
         sets = [:]
         eventSets = [:]
         for (event, rules) in snapshot.byEvent { eventSets[event] = makeSet(rules) }
+        sourceSets = snapshot.bySource.mapValues { makeSet($0) }
         wantsDelivered = eventSets[.messageDelivered] != nil
         wantsAcked = eventSets[.messageAcked] != nil
         droppedSet = eventSets[.messageDropped]

@@ -6,6 +6,11 @@ package struct ClientTLSSettings: Sendable {
     package var keyFile: String?
     package var verifies: Bool
 
+    package init(isEnabled: Bool, verifies: Bool) {
+        self.isEnabled = isEnabled
+        self.verifies = verifies
+    }
+
     /// - Parameter isOptional: whether the key `enable` decides, rather than a URL's scheme.
     package init(_ keys: KeySection, isOptional: Bool = false) {
         isEnabled = keys.declare(

@@ -33,6 +33,8 @@ package struct MetricsReport: ControlMessage {
     package var rulesLoadedAt: Int
     package var rules: [RuleRecord]
     package var sinks: [SinkRecord]
+    /// Nil from a node of an earlier version.
+    package var sources: [SourceRecord]?
     package var connectors: [ConnectorState]
     package var deadLetters: [String: Int]
     package var deciders: MetricOperations.Deciders
@@ -112,6 +114,7 @@ package enum MetricOperations {
         let (letters, members) = (plane.rules.active.runtime.queues.deadLetters, plane.cluster?.memberCounts)
         let (size, losses, snapshots) = (letters.size, letters.losses, plane.cluster?.logSnapshots)
         let sinks = try SinkOperations.list.body(plane, caller, .init())
+        let sources = try SourceOperations.list.body(plane, caller, none)
         return MetricsReport(
             node: node.name, version: node.version, uptimeMs: Int(node.uptimeMilliseconds), host: .current,
             gauges: try statistics.body(plane, caller, none), counters: try counters.body(plane, caller, none),
@@ -123,7 +126,7 @@ package enum MetricOperations {
             rulesGeneration: summary.generation, rulesLoaded: summary.lastFailure == nil,
             rulesLoadedAt: summary.lastSuccess,
             rules: plane.rules.ruleStatuses.map { RuleRecord($0, plane, caller) }, sinks: sinks,
-            connectors: connectors(plane, sinks),
+            sources: sources, connectors: connectors(plane, sinks, sources),
             deadLetters: [
                 "count": size.count, "bytes": size.bytes, "expired": losses.expired, "over_limit": losses.overLimit,
                 "unstored": losses.unstored,
@@ -132,12 +135,15 @@ package enum MetricOperations {
             bans: access.bans.list(now: WallClock.microseconds / 1_000_000).count)
     }
 
-    /// A connector has no connection of its own: it counts as connected unless one of its actions is disconnected.
-    private static func connectors(_ plane: ControlPlane, _ sinks: [SinkRecord]) -> [MetricsReport.ConnectorState] {
+    /// A connector has no connection of its own: it counts as connected unless one of its actions or sources is disconnected.
+    private static func connectors(_ plane: ControlPlane, _ sinks: [SinkRecord], _ sources: [SourceRecord])
+        -> [MetricsReport.ConnectorState]
+    {
         let documents = plane.rules.editor.catalog.entries.values.map(\.document)
         let down = Set(sinks.filter { $0.status == "disconnected" }.map(\.id))
         let failing = Set(
-            documents.filter { $0.kind == .action && down.contains($0.typedName) }.compactMap(\.connectorID))
+            documents.filter { $0.kind == .action && down.contains($0.typedName) }.compactMap(\.connectorID)
+                + sources.filter { $0.status == "disconnected" }.map(\.connector))
         return documents.filter { $0.kind == .connector }.map {
             .init(
                 id: $0.typedName, isEnabled: $0.isEnabled, isConnected: $0.isEnabled && !failing.contains($0.typedName))

@@ -2,8 +2,9 @@ import Dispatcher
 package import JSONTree
 import RowQueue
 import RuleFiles
+import Sinks
 
-/// Tests a draft of a connector or an action. Nothing is stored, and no row is sent. [EMQX: connectors_probe, actions_probe]
+/// Tests a draft of a connector, an action or a source. Nothing is stored, and no row is sent. [EMQX: connectors_probe, actions_probe]
 package enum ProbeOperations {
     package struct Draft: ControlMessage {
         package var key: ObjectKey
@@ -19,12 +20,13 @@ package enum ProbeOperations {
 
     private static let timeout = Duration.seconds(15)
 
-    /// Checks the draft as a change would, and opens a connection to an HTTP receiver.
+    /// Checks the draft as a change would, and opens a connection to its server.
     package static let probe = ControlOperation<Draft, Done>.change("objects.probe", audit: \.key.id) {
         plane, _, draft in
         let documents = try documents(for: draft, among: APIRuleSet(plane.rules.editor.catalog).documents)
         // Other types write files, which a test must not create.
-        guard let action = try plane.rules.editor.compile(drafts: documents).actions.first, documents[0].type == "http"
+        guard let action = try plane.rules.editor.compile(drafts: documents).actions.first,
+            action.sinkType.probeParameters != nil
         else { return Done() }
         let state = try SinkRuntime.withSink(
             action.sinkDefinition(dataDirectory: "/", stores: false), logger: plane.logger
@@ -46,16 +48,22 @@ package enum ProbeOperations {
         var document = draft.key.document(draft.definition)
         document.value = try RuleSecrets.restored(draft.definition, from: stored[document.id]?.value)
         document.value["enable"] = nil
-        guard document.kind == .action else {
-            let action = ObjectKey(kind: .action, type: draft.key.type, name: "probe")
-            return [document]
-                + (document.type == "http" ? [action.document(["connector": .string(document.name)])] : [])
-        }
+        // The probe must not take over the session of the running action.
+        document.value["clientid"] = nil
+        guard document.kind != .connector else { return [document] + action(probing: document) }
         guard let name = document.value["connector"]?.string else { return [document] }
         guard var connector = stored[ObjectKey(kind: .connector, type: draft.key.type, name: name).id] else {
             throw ControlError(.rejected, "the API has no connector \(document.type):\(name)")
         }
         connector.value["enable"] = nil
-        return [document, connector]
+        return [document, connector] + (document.kind == .source ? action(probing: connector) : [])
+    }
+
+    private static func action(probing connector: RuleObjectDocument) -> [RuleObjectDocument] {
+        guard let parameters = SinkRegistry.type(named: connector.type)?.probeParameters else { return [] }
+        let action: JSONValue = [
+            "connector": .string(connector.name), "parameters": .object(parameters.mapValues(JSONValue.string)),
+        ]
+        return [RuleObjectDocument(.action, type: connector.type, name: "probe", value: action)]
     }
 }

@@ -239,10 +239,14 @@ package enum RuleObjectOperations {
         throws(ControlError)
     {
         let users = set.documents.values.filter { document in
-            object.kind == .connector
-                ? document.connectorID == object.typedName
-                : object.kind == .action
-                    && document.value["actions"]?.items?.contains(where: object.isReferenced) == true
+            switch object.kind {
+            case .connector: document.connectorID == object.typedName
+            case .action: document.value["actions"]?.items?.contains(where: object.isReferenced) == true
+            case .source:
+                document.value["sql"]?.string?.matches(of: /\$bridges\/([\w:-]+)/).contains { $0.1 == object.typedName }
+                    == true
+            case .rule, .webhook, .archive: false
+            }
         }.sorted { $0.id < $1.id }
         guard users.isEmpty || detach && object.kind == .action else {
             let next = object.kind == .action ? "change them, or add also_delete_dep_actions=true" : "delete them first"
@@ -263,10 +267,10 @@ extension RuleObjectDocument {
     /// `http:alerts`.
     var typedName: String { "\(type):\(name)" }
     var isEnabled: Bool { value["enable"]?.boolean ?? true }
-    /// Nil except for an action or an archive that names a connector.
+    /// Nil except for an action, a source or an archive that names a connector.
     var connectorID: String? {
         value["upload"]?["connector"]?.string.map { "s3:\($0)" }
-            ?? (kind == .action ? value["connector"]?.string.map { "\(type):\($0)" } : nil)
+            ?? (kind == .action || kind == .source ? value["connector"]?.string.map { "\(type):\($0)" } : nil)
     }
 
     /// Whether an entry of a rule's `actions` names this action.

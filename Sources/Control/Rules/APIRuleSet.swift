@@ -48,7 +48,8 @@ struct APIRuleSet {
         guard types.isEmpty ? document.type.isEmpty : types.contains(document.type) else {
             let names = types.isEmpty ? SinkRegistry.names : types
             throw ControlError(
-                .rejected, "actions and connectors, and nothing else, have a type: \(names.joined(separator: ", "))")
+                .rejected,
+                "actions, connectors and sources, and nothing else, have a type: \(names.joined(separator: ", "))")
         }
         let previous = try editable(document.id)
         var document = document
@@ -125,6 +126,9 @@ struct APIRuleSet {
         var options = Self.restricted(options)
         for entry in catalog.entries.values where entry.origin != nil && entry.document.kind == .action {
             options.externalActions.insert("\(entry.document.type):\(entry.document.name)")
+        }
+        for entry in catalog.entries.values where entry.origin != nil && entry.document.kind == .source {
+            options.externalActions.insert(entry.document.id)
         }
         return Self.errors(in: RuleFileLoader.load(files.map(\.source), options))
     }

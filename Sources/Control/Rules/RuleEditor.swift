@@ -128,7 +128,7 @@ package final class RuleEditor: Sendable {
     /// - Parameter actions: the ids of the existing actions that it may name.
     func load(draft: RuleObjectDocument, actions: Set<String>) -> LoadedRules {
         var options = apiOptions(in: source.state)
-        options.externalActions = actions
+        options.externalActions = actions.union(installer.definitions.sources.map { "source:\($0.id)" })
         return APIRuleSet.load([draft], options)
     }
 

@@ -7,7 +7,9 @@ import Sinks
 enum RuleSecrets {
     static let mask = TemplateMask.stars
     /// The keys that decide who receives an object's secrets.
-    private static let destinationKeys = ["url", "webhook", "http", "token_url", "connector"]
+    private static let destinationKeys = [
+        "url", "webhook", "http", "token_url", "connector", "server", "bootstrap_hosts",
+    ]
 
     static func masked(_ value: JSONValue) -> JSONValue { masked(value, key: "", isFree: false) }
 
@@ -38,7 +40,10 @@ enum RuleSecrets {
         switch value {
         case .object(var members):
             let isSame =
-                isFree || destinationKeys.allSatisfy { origin(value[$0]?.string) == origin(shown?[$0]?.string) }
+                isFree
+                || destinationKeys.allSatisfy {
+                    origin(value[$0]?.string) == origin(shown?[$0]?.string) && value[$0]?.items == shown?[$0]?.items
+                }
             for (key, member) in members {
                 members[key] = try restored(
                     member, isSame ? previous?[key] : nil, shown?[key], path: path.isEmpty ? key : "\(path).\(key)",

@@ -24,7 +24,8 @@ package enum SQLVocabulary {
     package static var events: [Event] {
         EventName.allCases.map {
             Event(
-                event: $0.rawValue, topic: $0.topics.first, title: title($0), columns: $0.columns,
+                event: $0.rawValue, topic: $0 == .bridgeMessage ? "$bridges/mqtt:*" : $0.topics.first, title: title($0),
+                columns: $0.columns,
                 example: EventExample.columns(of: $0, nowNanoseconds: WallClock.microseconds * 1000))
         }
     }
@@ -50,6 +51,7 @@ package enum SQLVocabulary {
         case .sessionUnsubscribed: "Unsubscribed"
         case .alarmActivated: "Alarm activated"
         case .alarmDeactivated: "Alarm deactivated"
+        case .bridgeMessage: "Message from an MQTT source"
         }
     }
 }

@@ -40,10 +40,21 @@ package struct WriteOutcome: Sendable, Equatable {
     package let delivered: Int
     /// The positions of those among them that have not, in ascending order.
     package let except: [Int]
-    /// Why these are not to be retried; nil if the verdict applies to them too.
-    package let refusal: String?
+    /// Those exceptions that are not to be retried, and why. The verdict applies to the others.
+    package let refusal: Refusal?
 
-    package init(_ verdict: Verdict, delivered: Int = 0, except: [Int] = [], refusal: String? = nil) {
+    package struct Refusal: Sendable, Equatable {
+        /// In ascending order.
+        let rows: [Int]
+        let reason: String
+
+        package init(rows: [Int], reason: String) {
+            self.rows = rows
+            self.reason = reason
+        }
+    }
+
+    package init(_ verdict: Verdict, delivered: Int = 0, except: [Int] = [], refusal: Refusal? = nil) {
         self.verdict = verdict
         self.delivered = delivered
         self.except = except

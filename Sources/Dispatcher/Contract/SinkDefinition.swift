@@ -47,7 +47,7 @@ package struct SinkDefinition: Sendable {
     package let renderer: any RowRenderer
     /// Called on the sink's thread, for each opening.
     package var makeSink: @Sendable (SinkContext) throws(SinkFailure) -> any Sink
-    /// Nil for a thread of its own, where a write may block.
+    /// Nil for a thread of its own, with a ``SocketPoller``, where a write may block.
     package var thread: SharedThread?
     /// Finds what would keep the sink from running on this node, before rules are activated.
     package var check: @Sendable () throws(SinkFailure) -> Void = {}

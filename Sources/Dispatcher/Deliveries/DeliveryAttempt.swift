@@ -29,7 +29,7 @@ package struct DeliveryAttempt: Sendable {
     package let verdict: Verdict
     /// The receiver's code; nil if none arrived.
     package var status: Int?
-    /// The index in `SinkDefinition.responseClasses`.
+    /// The index in `SinkDefinition.responseClasses`; 0 if no answer arrived.
     package var responseClass = 0
     /// What dead letters call a refusal, such as `HTTP 400`.
     package var cause: String?

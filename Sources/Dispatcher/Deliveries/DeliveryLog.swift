@@ -65,7 +65,7 @@ package final class DeliveryLog: Sendable {
             } else {
                 if state.failures.count == Self.capacity { state.failures.removeFirst() }
                 state.failures.append((state.sequence, attempt))
-                if attempt.status != nil || !attempt.wasSent { state.lastRefusal = attempt }
+                if attempt.responseClass != 0 || !attempt.wasSent { state.lastRefusal = attempt }
             }
         }
     }

@@ -1,9 +1,12 @@
 package import Buffers
 package import RowQueue
+package import RuleEngine
 
 /// What a sink would do with a row.
 package enum RowPreview: Sendable {
     case request(RequestPreview)
+    /// For a server that does not speak HTTP: what inline tests compare, and the same in the form of a request.
+    case record(KeyValuePairs<String, StoredValue>, RequestPreview)
     /// The path is absolute, and the text is without its line feed.
     case line(path: String, text: [UInt8])
 }
@@ -25,7 +28,9 @@ extension RowRenderer {
         let preview = preview(
             target: numbers.0.put(attempt, into: frame.target), headers: numbers.1.put(attempt, into: frame.headers),
             body: numbers.2.put(attempt, into: frame.body))
-        guard case .request(let request) = preview else { return nil }
-        return mask.masking(request)
+        switch preview {
+        case .request(let request), .record(_, let request): return mask.masking(request)
+        case .line, nil: return nil
+        }
     }
 }

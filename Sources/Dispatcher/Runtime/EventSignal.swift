@@ -5,7 +5,7 @@ package import RowQueue
 
 /// A flag that a thread waits for; an eventfd. Any thread.
 package final class EventSignal: Sendable {
-    private let descriptor: Int32
+    package let descriptor: Int32
 
     package init() throws(SinkFailure) {
         descriptor = eventfd(0, O_NONBLOCK | O_CLOEXEC)
@@ -32,15 +32,4 @@ package final class EventSignal: Sendable {
         var count: eventfd_t = 0
         eventfd_read(descriptor, &count)
     }
-}
-
-/// For a thread whose sink does no asynchronous I/O.
-extension EventSignal: Poller {
-    package func wakeUp() { signal() }
-
-    package func run(until deadline: Int64) {
-        if case let left = deadline - MonotonicClock.nanoseconds, left > 0, wait(nanoseconds: left) { clear() }
-    }
-
-    package func shutDown() {}
 }

@@ -88,7 +88,7 @@ package final class SinkRuntime: Sendable {
     private func makeLoop(for definition: SinkDefinition, _ state: inout State) throws(SinkFailure) -> SinkLoop {
         if let known = polledLoop ?? definition.thread.flatMap({ state.sharedLoops[$0.name] }) { return known }
         let poller: any Poller =
-            if let thread = definition.thread { try thread.makePoller() } else { try EventSignal() }
+            if let thread = definition.thread { try thread.makePoller() } else { try SocketPoller() }
         let loop = SinkLoop(poller, runtime: queues.runtime)
         try loop.start(threadName: definition.thread?.name ?? "sink-\(definition.name)")
         if let name = definition.thread?.name { state.sharedLoops[name] = loop }

@@ -41,10 +41,11 @@ final class Delivery {
 
     var destination: UInt64 { rows[0].destination }
 
-    /// Whether this one row keeps failing while others arrive.
+    /// Whether it keeps failing while others arrive: one row, or rows whose own target the server refuses.
     func isStuck(_ now: Int64) -> Bool {
-        rows.count == 1 && history.strikes >= 2 && batch.attempt >= 5
-            && now - (history.firstFailure ?? now) >= 5 * .second
+        guard now - (history.firstFailure ?? now) >= 5 * .second else { return false }
+        if case .obstructed = batch.lastAttempt?.verdict { return true }
+        return rows.count == 1 && history.strikes >= 2 && batch.attempt >= 5
     }
 
     /// Whether the row may join it. A batch has rows of one log, so that it can be saved there.

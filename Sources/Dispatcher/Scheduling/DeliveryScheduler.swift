@@ -122,9 +122,7 @@ final class DeliveryScheduler {
             outcome.delivered < batch.count || !outcome.except.isEmpty
         {
             endFirstRows(of: delivery, outcome)
-            if let refusal = outcome.refusal, !outcome.except.isEmpty {
-                report.failed = (outcome.except.count, refusal)
-            }
+            report.failed = outcome.refusal.map { ($0.rows.count, $0.reason) }
         }
         lastFailure = outcome.verdict.reason
         switch outcome.verdict {
@@ -139,6 +137,7 @@ final class DeliveryScheduler {
             fail(delivery, cause: nil)
         case .obstructed(let reason):
             destinations.succeeded(destination, now)
+            delivery.history.firstFailure = delivery.history.firstFailure ?? now
             retry(delivery, reason, notBefore: 0, splits: false, now, &report)
         case .retryable(let reason, _, _), .paused(let reason):
             let (asked, splits) = noteFailure(of: delivery, at: destination, outcome.verdict, now, &report)
@@ -195,7 +194,7 @@ final class DeliveryScheduler {
         report.isBreakerOpen = !destination.breaker.isClosed
         let isSuspect =
             mayBeRows && delivery.history.isSuspect || isBlamed || verdict.fault == .processing && batch.attempt >= 3
-        return (asked, isSuspect && batch.count > 1 && settings.batchesAreRequests)
+        return (asked, isSuspect && batch.count > 1 && settings.splitsFailingBatches)
     }
 
     private func retry(
@@ -236,12 +235,15 @@ final class DeliveryScheduler {
     /// The rows at the beginning have their outcome, apart from some. The others stay a batch.
     private func endFirstRows(of delivery: Delivery, _ outcome: WriteOutcome) {
         var except = outcome.except[...]
+        var refused = outcome.refusal?.rows[...] ?? []
         var ended: [(row: QueuedRow, outcome: RowOutcome)] = []
         var rest: [QueuedRow] = []
         for (index, row) in delivery.rows.enumerated() {
             let isExcepted = index == except.first
             if isExcepted { except.removeFirst() }
-            if index >= outcome.delivered || isExcepted && outcome.refusal == nil {
+            let isRefused = index == refused.first
+            if isRefused { refused.removeFirst() }
+            if index >= outcome.delivered || isExcepted && !isRefused {
                 rest.append(row)
             } else {
                 ended.append((row, isExcepted ? .failed : .delivered))

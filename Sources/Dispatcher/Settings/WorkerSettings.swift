@@ -106,6 +106,8 @@ package struct WorkerSettings: Sendable {
     package var rateLimit: Rate?
     /// Whether a batch is one request: its rows have one destination, and it keeps its id across a restart.
     package var batchesAreRequests = false
+    /// Whether a batch that keeps failing is halved, to find a row at fault.
+    package var splitsFailingBatches = false
     /// Whether rows that are refused, out of attempts or too old become dead letters.
     package var keepsDeadLetters = false
     /// Whether the rows in memory become dead letters when the action is removed.

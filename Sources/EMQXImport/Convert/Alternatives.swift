@@ -39,11 +39,8 @@ enum Alternatives {
     static func forKey(_ path: String) -> String? { keys[path] }
 
     static func forSink(type: String) -> String {
-        let advice =
-            type == "mqtt"
-            ? "Let the other broker, or a Mosquitto bridge, connect to Sluice as a client."
-            : "Send rows to a service that writes them with an http action, or to a file action."
-        return "Sluice has no integration of the type \(type). \(advice)"
+        "Sluice has no integration of the type \(type). "
+            + "Send rows to a service that writes them with an http action, or to a file action."
     }
 
     static func forArchiveMember(_ name: String) -> String {

@@ -38,12 +38,7 @@ enum HTTPOptions {
     /// Prepares an authenticator or an authorization source that may ask a service or a database.
     static func simplify(_ source: inout Setting, of kind: ChainKind, _ draft: Draft) {
         switch (source["backend"] ?? source["type"])?.text {
-        case "postgresql":
-            if source["ssl"]?["enable"]?.isTrue == true {
-                simplifyVerification(&source, draft)
-            } else {
-                source["ssl"] = nil
-            }
+        case "postgresql": simplifyOptionalTLS(&source, draft)
         case "http":
             for key in ["url", "headers", "body"] {
                 source[key] = source[key].map { escapingPlaceholders($0, kind, draft) }
@@ -65,6 +60,15 @@ enum HTTPOptions {
             return "${$}{\(name)}"
         }
         return result
+    }
+
+    /// For a server whose `ssl.enable` decides.
+    static func simplifyOptionalTLS(_ source: inout Setting, _ draft: Draft) {
+        if source["ssl"]?["enable"]?.isTrue == true {
+            simplifyVerification(&source, draft)
+        } else {
+            source["ssl"] = nil
+        }
     }
 
     private static func simplifyVerification(_ source: inout Setting, _ draft: Draft) {

@@ -1,11 +1,21 @@
 import EMQXSyntax
 import RuleFiles
 
+/// What a key of a bridge forwards without a rule.
+struct ImplicitRule {
+    /// The id of the action or source.
+    let owner: String
+    let key: String
+    let from: String
+    let place: Setting
+    let action: Setting
+}
+
 /// Converts `rule_engine.rules`.
 struct RuleConverter {
     let context: ImportContext
 
-    func convert(localTopics: [(action: String, topic: Setting)]) -> [RuleObject] {
+    func convert(adding implicit: [ImplicitRule]) -> [RuleObject] {
         let sources = context.entries(of: context.source["rule_engine"]?.take("rules"), "rule_engine.rules")
         var names = UniqueNames()
         for (id, _) in sources { names.reserve(id) }
@@ -15,11 +25,11 @@ struct RuleConverter {
             if name != id { draft.changes.append("It is named \(name), since its id is not a valid name.") }
             return rule(name, source, draft)
         }
-        for (action, topic) in localTopics {
-            let name = names.make(from: action.drop { $0 != ":" } + "-local-topic")
-            let draft = Draft("\(action).local_topic", topic, context, usesAbsolutePaths: true)
+        for made in implicit {
+            let name = names.make(from: made.owner.drop { $0 != ":" } + "-" + made.key.replacing("_", with: "-"))
+            let draft = Draft("\(made.owner).\(made.key)", made.place, context, usesAbsolutePaths: true)
             draft.changes.append("It is the rule \(name).")
-            let source = Setting.map(["sql": .text("SELECT * FROM \"\(topic.text)\""), "actions": .text(action)])
+            let source = Setting.map(["sql": .text("SELECT * FROM \"\(made.from)\""), "actions": .list([made.action])])
             rules.append(rule(name, source, draft))
         }
         return rules

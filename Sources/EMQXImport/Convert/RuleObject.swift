@@ -1,8 +1,8 @@
 import EMQXSyntax
 
-/// A converted connector, action or rule.
+/// A converted connector, action, source or rule.
 struct RuleObject {
-    enum Kind: String { case connectors, actions, rules }
+    enum Kind: String { case connectors, actions, sources, rules }
 
     /// An entry of a rule's `actions` or of an action's `fallback_actions`.
     enum Target {
@@ -26,11 +26,15 @@ struct RuleObject {
         switch kind {
         case .connectors: "connector:\(type):\(name)"
         case .actions: "\(type):\(name)"
+        case .sources: "source:\(type):\(name)"
         case .rules: "rule:\(name)"
         }
     }
 
-    var connectorID: String? { kind == .actions ? "connector:\(type):\(value["connector"]?.text ?? "")" : nil }
+    var connectorID: String? {
+        kind == .actions || kind == .sources ? "connector:\(type):\(value["connector"]?.text ?? "")" : nil
+    }
+    var sourceIDs: [String] { value["sql"]?.text.matches(of: /\$bridges\/([\w:-]+)/).map { "source:\($0.1)" } ?? [] }
     var actionIDs: [String] { targets.compactMap { if case .action(let id) = $0 { id } else { nil } } }
 
     /// The object below its roots in a rule file.

@@ -16,7 +16,7 @@ final class RuleSetConverter {
     func convert() throws -> [OutputFile] {
         let sinks = SinkConverter(context)
         sinks.convert()
-        objects = sinks.objects + RuleConverter(context: context).convert(localTopics: sinks.localTopics)
+        objects = sinks.objects + RuleConverter(context: context).convert(adding: sinks.implicitRules)
         while true {
             removeBlocked()
             let files = render()
@@ -63,7 +63,7 @@ final class RuleSetConverter {
 
     /// Blocks the first kind of object that has errors; the errors of later kinds may only follow from those.
     private func block(by loaded: LoadedRules) throws {
-        for kind in [RuleObject.Kind.connectors, .actions, .rules] {
+        for kind in [RuleObject.Kind.connectors, .actions, .sources, .rules] {
             let broken = objects.filter { $0.kind == kind && loaded.broken[$0.id]?.isEmpty == false }
             for object in broken {
                 object.draft.blockers += loaded.broken[object.id, default: []].prefix(3).map(\.sentence)
@@ -103,7 +103,7 @@ final class RuleSetConverter {
         func place(_ id: String, in file: String) { files[id] = files[id] ?? file == file ? file : Self.sharedFile }
         for rule in objects where rule.kind == .rules {
             let file = names.make(from: rule.name)
-            for id in [rule.id] + rule.actionIDs { place(id, in: file) }
+            for id in [rule.id] + rule.actionIDs + rule.sourceIDs { place(id, in: file) }
         }
         for action in objects where action.kind == .actions {
             for id in action.actionIDs { files[id] = Self.sharedFile }

@@ -6,14 +6,22 @@ import Sinks
 final class SinkConverter {
     private let context: ImportContext
     private(set) var objects: [RuleObject] = []
-    /// By action id, the `local_topic` of a bridge, which forwards without a rule.
-    private(set) var localTopics: [(action: String, topic: Setting)] = []
-    /// By id, the headers of the converted connectors.
-    private var connectorHeaders: [String: Setting] = [:]
+    private(set) var implicitRules: [ImplicitRule] = []
+    /// By id, as converted.
+    private var connectors: [String: Setting] = [:]
 
-    private static let types = ["http": "http", "webhook": "http", "disk_log": "disk_log"]
+    /// By EMQX's name. MatrixDB speaks PostgreSQL's protocol.
+    private static let types = [
+        "http": "http", "webhook": "http", "disk_log": "disk_log", "pgsql": "pgsql", "timescale": "pgsql",
+        "matrix": "pgsql",
+        "kafka": "kafka_producer", "kafka_producer": "kafka_producer", "mqtt": "mqtt",
+    ]
+    private static let servers: Set = ["pgsql", "kafka_producer", "mqtt"]
     private static let policy = KeyPolicy(
-        inert: ["resource_opts", "retry_interval", "max_retries", "request_timeout", "pool_type", "direction"],
+        inert: [
+            "resource_opts", "retry_interval", "max_retries", "request_timeout", "pool_type", "direction",
+            "prepare_statement",
+        ],
         optional: HTTPOptions.optionalKeys + ["description", "tags", "pool_size", "connect_timeout", "rotation"])
 
     init(_ context: ImportContext) { self.context = context }
@@ -24,11 +32,8 @@ final class SinkConverter {
     func convert() {
         each("connectors") { type, name, source, draft in addConnector(type, name, source, draft) }
         each("actions") { type, name, source, draft in addAction(type, name, source, draft) }
-        each("bridges") { _, name, source, draft in addBridge(name, source, draft) }
-        each("sources") { _, _, _, draft in
-            draft.blockers.append("Sluice has no sources. Publish the messages to it with an MQTT client.")
-            draft.reject()
-        }
+        each("sources", addSource)
+        each("bridges", addBridge)
     }
 
     private func each(_ root: String, _ body: (_ type: String, _ name: String, Setting, Draft) -> Void) {
@@ -52,9 +57,14 @@ final class SinkConverter {
     private func addConnector(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
         guard let fields = SinkRegistry.type(named: type)?.connectorFields else { return }
         var source = original
-        HTTPOptions.simplify(&source, draft)
+        if Self.servers.contains(type) {
+            ServerOptions.simplify(connector: &source, draft)
+        } else {
+            HTTPOptions.simplify(&source, draft)
+        }
+        let address = source["url"] ?? source["server"] ?? source["bootstrap_hosts"]
         if let name = source["ssl"]?.take("server_name_indication"), !name.isBlank, name.text != "auto",
-            source["url"]?.text.split(whereSeparator: "/:".contains).dropFirst().first != name.text[...]
+            address?.text.split(whereSeparator: "/:".contains).prefix(2).contains(name.text[...]) != true
         {
             draft.omit("ssl.server_name_indication", "The URL's host is sent as the server's name.", at: name.place)
         }
@@ -62,7 +72,7 @@ final class SinkConverter {
         if source["pool_size"]?.text == "8" { source["pool_size"] = nil }
         let value = draft.convert(source, by: fields, Self.policy)
         let connector = RuleObject(kind: .connectors, type: type, name: name, draft: draft, value: value)
-        connectorHeaders[connector.id] = value["headers"] ?? .map()
+        connectors[connector.id] = value
         objects.append(connector)
     }
 
@@ -71,10 +81,11 @@ final class SinkConverter {
         var source = original
         var action = RuleObject(kind: .actions, type: type, name: name, draft: draft)
         if let headers = source["parameters"]?["headers"] {
-            let inherited = connectorHeaders["connector:\(type):\(source["connector"]?.text ?? "")"]
+            let inherited = connectors["connector:\(type):\(source["connector"]?.text ?? "")"]?["headers"]
             source["parameters"]?["headers"] = HTTPOptions.headers(headers, over: inherited)
         }
-        if type == "http" {
+        if Self.servers.contains(type) { ServerOptions.simplify(action: &source, type: type, draft) }
+        if type != "disk_log" {
             convertBuffer(&source, draft)
             let fallbacks = source.take("fallback_actions")?.elements ?? []
             action.targets = RuleConverter.targets(fallbacks, key: "fallback_actions", draft)
@@ -83,7 +94,11 @@ final class SinkConverter {
                     "fallback_actions is dead_letter. It gets a row when the row is refused or expires.")
             }
         }
-        if let topic = source.take("local_topic"), !topic.isBlank { localTopics.append((action.id, topic)) }
+        if let topic = source.take("local_topic"), !topic.isBlank {
+            implicitRules.append(
+                ImplicitRule(
+                    owner: action.id, key: "local_topic", from: topic.text, place: topic, action: .text(action.id)))
+        }
         action.value = draft.convert(source, by: fields, Self.policy)
         objects.append(action)
     }
@@ -108,20 +123,40 @@ final class SinkConverter {
         source["resource_opts"] = options
     }
 
-    /// A bridge becomes a connector and an action of its name.
-    private func addBridge(_ name: String, _ original: Setting, _ draft: Draft) {
-        guard connectorHeaders["connector:http:\(name)"] == nil, !objects.contains(where: { $0.id == "http:\(name)" })
-        else {
+    /// A source's `local` republishes its messages without a rule.
+    private func addSource(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
+        guard type == MQTTSource.typeName else {
+            draft.blockers.append("Sluice has only MQTT sources.")
+            return draft.reject()
+        }
+        var source = original
+        var object = RuleObject(kind: .sources, type: type, name: name, draft: draft)
+        if let local = source.take("local") ?? source["parameters"]?.take("local"), local["topic"]?.isBlank == false {
+            var arguments = Setting.map([
+                "qos": .text("${qos}"), "retain": .text("${retain}"), "payload": .text("${.}"),
+            ])
+            arguments.merge(local)
+            implicitRules.append(
+                ImplicitRule(
+                    owner: "\(type):\(name)", key: "local", from: "$bridges/\(type):\(name)", place: local,
+                    action: .map(["function": .text("republish"), "args": arguments])))
+        }
+        ServerOptions.simplify(
+            source: &source, connector: connectors["connector:\(type):\(source["connector"]?.text ?? "")"], draft)
+        object.value = draft.convert(source, by: MQTTSource.fields, Self.policy)
+        objects.append(object)
+    }
+
+    private func addBridge(_ type: String, _ name: String, _ original: Setting, _ draft: Draft) {
+        guard !objects.contains(where: { $0.type == type && $0.name == name }) else {
             draft.blockers.append("A connector or action of this name replaces it.")
             return draft.reject()
         }
-        var connector = original
-        var action = Setting.map(["connector": .text(name), "parameters": .map()])
-        for key in ["method", "path", "body", "max_retries"] { action["parameters"]?[key] = connector.take(key) }
-        for key in ["enable", "local_topic", "resource_opts"] { action[key] = connector.take(key) }
-        if let timeout = connector.take("request_timeout") { action["timeout"] = .map(["total": timeout]) }
-        draft.changes.append("It is the connector and the action http:\(name).")
-        addConnector("http", name, connector, draft)
-        addAction("http", name, action, draft)
+        let bridge = BridgeForm(original, type: type, name: name)
+        let parts = ["connector"] + (bridge.action == nil ? [] : ["action"]) + (bridge.source == nil ? [] : ["source"])
+        draft.changes.append("It is the \(parts.joined(separator: " and the ")) \(type):\(name).")
+        addConnector(type, name, bridge.connector, draft)
+        if let action = bridge.action { addAction(type, name, action, draft) }
+        if let source = bridge.source { addSource(type, name, source, draft) }
     }
 }

@@ -81,8 +81,11 @@ struct RESTDocument {
             if object["bind"] != nil {
                 "listeners"
             } else if object["connector"] != nil {
-                "actions"
-            } else if type == "webhook" || object["method"] != nil {
+                // Only an action has `retain`.
+                type == "mqtt" && object["parameters"]?["retain"] == nil ? "sources" : "actions"
+            } else if type == "webhook"
+                || ["method", "sql", "kafka", "ingress", "egress"].contains(where: { object[$0] != nil })
+            {
                 "bridges"
             } else {
                 "connectors"

@@ -116,7 +116,8 @@ enum RouteTable {
         ("Authentication", ChainRoutes.authenticators + UserRoutes.all),
         ("Authorization", ChainRoutes.sources + AccessRuleRoutes.all), ("Bans", BanRoutes.all),
         ("Rules", RuleRoutes.all),
-        ("Connectors, actions and webhooks", ObjectRoutes.all + BridgeRoutes.all), ("Deliveries", DeliveryRoutes.all),
+        ("Connectors, actions, sources and webhooks", ObjectRoutes.all + BridgeRoutes.all),
+        ("Deliveries", DeliveryRoutes.all),
         ("Archive", ArchiveRoutes.all), ("Operations", OperationRoutes.all),
     ]
 }

@@ -180,6 +180,8 @@ enum MetricHelp {
         "rule.actions.dropped": "Rows that the rule's actions dropped",
         "rule.actions.discarded": "Rows that the rule's actions dropped",
         "rule.actions.queued": "Rows that wait in the rule's actions",
+        "source.status": "1 if the source is connected on this node",
+        "source.received": "Messages of the source whose rules have run",
         "action.enable": "1 for each running sink",
         "action.status": "1 if the sink is connected",
         "action.paused": "1 if the sink is paused",

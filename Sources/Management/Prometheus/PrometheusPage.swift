@@ -172,9 +172,13 @@ private struct MetricWriter {
                 add("action.responses", .counter, count, labels + [("class", name)])
             }
             page.addHistogram(
-                "sluice_action_request_duration_seconds", help: "Duration of a webhook's requests.", labels,
+                "sluice_action_request_duration_seconds", help: "Duration of a sink's requests.", labels,
                 bounds: requests.bounds,
                 counts: requests.buckets, sum: requests.totalSeconds)
+        }
+        for source in report.sources ?? [] {
+            add("source.status", source.status == "connected", [("id", source.id)])
+            add("source.received", .counter, source.received, [("id", source.id)])
         }
         add("dead_letters", .gauge, report.deadLetters["count"] ?? 0)
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)

@@ -2,7 +2,7 @@ import Control
 import JSONTree
 import RuleFiles
 
-/// Connectors, actions and webhooks. A body has the keys that the object has in a rule file, plus `name` and, but for webhooks, `type`.
+/// Connectors, actions, sources and webhooks. A body has the keys that the object has in a rule file, plus `name` and, but for webhooks, `type`.
 enum ObjectRoutes {
     struct Identity: ControlMessage {
         var type: String?
@@ -14,11 +14,13 @@ enum ObjectRoutes {
 
     /// Members of responses that clients send back.
     static let derived = [
-        "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions", "revision",
+        "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions", "sources",
+        "revision",
     ]
 
     static let all =
-        routes(.connector) + [probe(.connector)] + routes(.action) + [probe(.action)]
+        routes(.connector) + [probe(.connector)] + routes(.action) + [probe(.action)] + routes(.source)
+        + [probe(.source), SourceRoutes.metrics]
         + routes(.webhook).map { $0.with(\.isStrict, true) } + [
             Route.send(.post, "/webhooks_test", "Send one real request from a draft", body: Objects.WebhookTest.self) {
                 request, test in
@@ -77,7 +79,7 @@ enum ObjectRoutes {
         }.with(\.bodyType, Identity.self)
     }
 
-    private static func key(_ kind: Kind, _ request: APIRequest) throws(ControlError) -> ObjectKey {
+    static func key(_ kind: RuleObjectDocument.Kind, _ request: APIRequest) throws(ControlError) -> ObjectKey {
         guard kind != .webhook else { return ObjectKey(kind: kind, name: request["name"]) }
         let parts = request["id"].split(separator: ":", maxSplits: 1).map(String.init)
         guard parts.count == 2 else { throw ControlError(.notFound, "an id is written type:name, such as http:alerts") }
@@ -100,6 +102,8 @@ enum ObjectRoutes {
 
     /// The definitions, with the state of their sinks on all nodes.
     static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
+        guard objects.first?.kind != .source else { return try SourceRoutes.described(objects, request) }
+        let sources = objects.contains { $0.kind == .connector } ? try SourceRoutes.records(request) : []
         let nodes = try request.gather(SinkOperations.list, .init(probes: true))
         let actions = objects.first?.kind == .connector ? try request.run(Objects.list, .init(kinds: [.action])) : []
         return objects.map { object in
@@ -114,8 +118,10 @@ enum ObjectRoutes {
             }
             let sinks = nodes.map { $0.value.filter { !$0.draining && belongs($0) } }
             // Requests open connections when they need them, so whatever has not failed counts as connected.
+            let readers = sources.filter { $0.connector == object.id }
+            let failing = readers.first { $0.status == "disconnected" }
             let statuses = sinks.map {
-                isEnabled ? $0.first { $0.status != "connected" }?.status ?? "connected" : "stopped"
+                isEnabled ? failing?.status ?? $0.first { $0.status != "connected" }?.status ?? "connected" : "stopped"
             }
             var result = object.definition.adding([
                 "id": .string(object.id), "name": .string(object.name), "enable": .boolean(isEnabled),
@@ -123,10 +129,15 @@ enum ObjectRoutes {
                 "status": .string(status(statuses)),
                 "node_status": .array(zip(nodes, statuses).map { ["node": .string($0.node), "status": .string($1)] }),
             ])
-            result["status_reason"] = sinks.joined().compactMap(\.statusReason).first.map(JSONValue.string)
+            result["status_reason"] = (failing?.statusReason ?? sinks.joined().compactMap(\.statusReason).first).map(
+                JSONValue.string)
             if object.kind == .webhook { result["revision"] = object.revision.map(JSONValue.string) }
             if object.kind != .webhook { result["type"] = .string(object.type) }
-            if object.kind == .connector { result["actions"] = .array(users.map { .string($0.name) }) }
+            if object.kind == .connector {
+                result["actions"] = .array(users.map { .string($0.name) })
+                result["sources"] = .array(
+                    Set(readers.map { $0.id.dropFirst(object.type.count + 1) }).sorted().map { .string(String($0)) })
+            }
             if object.kind == .action {
                 result["rules"] = .array(Set(sinks.joined().flatMap(\.rules).map(\.id)).sorted().map(JSONValue.string))
             }

@@ -75,9 +75,7 @@ struct Checker {
                         hint: "name the topics, or choose with WHERE"))
             }
         }
-        for topic in topics {
-            if case .event(let event) = topic { events.insert(event) } else { events.insert(.messagePublish) }
-        }
+        events.formUnion(topics.map(\.event))
         for event in events { known.formUnion(event.columns) }
         known.insert("metadata")
         return topics

@@ -71,15 +71,7 @@ extension CompiledRule {
     static func columns(_ statement: Statement) -> Set<String>? {
         let topics = statement.topics.flatMap { RuleTopic.resolve($0).topics }
         guard !topics.isEmpty else { return nil }
-        var names: Set<String> = ["metadata"]
-        for topic in topics {
-            if case .event(let event) = topic {
-                names.formUnion(event.columns)
-            } else {
-                names.formUnion(EventName.messagePublish.columns)
-            }
-        }
-        return names
+        return Set(topics.flatMap(\.event.columns) + ["metadata"])
     }
 }
 

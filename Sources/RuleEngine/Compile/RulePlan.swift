@@ -80,6 +80,7 @@ extension Compiler {
             switch topic {
             case .filter(let filter), .invalid(let filter): plan.filters.append(filter)
             case .event(let event): plan.events.append(event.rawValue)
+            case .source(let id): plan.events.append(RuleTopic.sourcePrefix + id)
             }
         }
         plan.columns = columns.sorted()

@@ -8,19 +8,32 @@ package enum RuleTopic: Hashable, Sendable {
     /// Text that is not a topic filter. It matches nothing.
     case invalid(String)
     case event(EventName)
+    /// The messages of a source, by its id: `mqtt:name`.
+    case source(String)
+
+    package static let sourcePrefix = "$bridges/"
+
+    /// The event whose columns it gives.
+    package var event: EventName {
+        switch self {
+        case .filter, .invalid: .messagePublish
+        case .event(let event): event
+        case .source: .bridgeMessage
+        }
+    }
 }
 
 extension RuleTopic {
     /// What an entry of FROM stands for, and what there is to say about it.
     ///
-    /// Differs from EMQX: an unknown event, `$bridges/…` and wildcards over `$events/` have a meaning or a message.
+    /// Differs from EMQX: an unknown event and wildcards over `$events/` have a meaning or a message.
     static func resolve(_ topic: Topic) -> (topics: [RuleTopic], diagnostic: Diagnostic?) {
         let text = topic.text
-        if text == "$bridges" || text.hasPrefix("$bridges/") {
-            let problem = "`\(text)`: a rule cannot read from a bridge"
-            return (
-                [], Diagnostic(.bridgeTopic, topic.span, problem, hint: "let the bridge publish, and read its topic")
-            )
+        if text == "$bridges" || text.hasPrefix(sourcePrefix) {
+            let id = text.dropFirst(sourcePrefix.count)
+            if id.wholeMatch(of: /mqtt:[A-Za-z0-9_-]+/) != nil { return ([.source(String(id))], nil) }
+            let problem = "`\(text)` names no MQTT source"
+            return ([], Diagnostic(.bridgeTopic, topic.span, problem, hint: "write $bridges/mqtt:<name>"))
         }
         if text.hasPrefix("$events/") { return resolveEvent(text, topic.span) }
         let isValid = bytes(of: text, TopicSyntax.isFilter)
@@ -122,4 +135,9 @@ extension RuleTopic {
     package static func matches(filter: String, topic: String) -> Bool {
         bytes(of: filter) { filter in bytes(of: topic) { TopicSyntax.matches(filter: filter, topic: $0) } }
     }
+}
+
+extension CompiledRule {
+    /// The ids of the sources that FROM names.
+    package var sources: [String] { topics.compactMap { if case .source(let id) = $0 { id } else { nil } } }
 }

@@ -1,7 +1,21 @@
 // One entry an event. [EMQX rule-sql: events and columns]
 extension EventDeclaration {
     /// All events, in the order of the reference page.
-    package static let all: [EventDeclaration] = messages + clients + access + sessions + alarms
+    package static let all: [EventDeclaration] = messages + clients + access + sessions + alarms + [bridge]
+
+    private static let bridge = EventDeclaration(
+        .bridgeMessage, [],
+        "A source has received a message from another broker. `event` is the source's name in FROM.",
+        [
+            identity, EventColumn("server", .text, "The other broker's host and port."),
+            EventColumn("topic", .text, "The topic at the other broker."),
+            EventColumn("payload", .text, "The payload, as it came."),
+            EventColumn("qos", .integer, "The QoS at which it was received."),
+            EventColumn("dup", .boolean, "Whether the other broker may have sent it before."),
+            EventColumn("retain", .boolean, "Whether it is a retained message."),
+            EventColumn("pub_props", .object, "The PUBLISH's properties by their MQTT names."),
+            EventColumn("message_received_at", .integer, "When the source got it (ms)."),
+        ])
 
     // MARK: Messages
 

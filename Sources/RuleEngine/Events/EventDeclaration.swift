@@ -48,6 +48,9 @@ package struct EventDeclaration: Sendable {
         columnNames = self.columns.map(\.name)
     }
 
+    /// For people: what FROM writes if there are no ``topics``.
+    package var selector: String { event == .bridgeMessage ? "$bridges/mqtt:<source>" : "any topic filter" }
+
     /// What every event has.
     static let common = [
         EventColumn("event", .word, "The event's name."),

@@ -16,18 +16,22 @@ package enum EventName: String, Sendable, CaseIterable {
     case sessionUnsubscribed = "session.unsubscribed"
     case alarmActivated = "alarm.activated"
     case alarmDeactivated = "alarm.deactivated"
+    /// FROM names a source instead; see ``RuleTopic/source(_:)``.
+    case bridgeMessage = "bridge.message"
 }
 
 extension EventName {
     package var declaration: EventDeclaration { EventDeclaration.of(self) }
 
-    /// What FROM writes for this event, the usual spelling first; none for a publish, which is any topic filter.
+    /// What FROM writes for this event, the usual spelling first; none for a publish and a source's message.
     package var topics: [String] { declaration.topics }
 
     /// The names of the event's columns, those that every event has at the front.
     package var columns: [String] { declaration.columnNames }
 
-    package static func named(topic: String) -> EventName? { byTopic[topic] }
+    package static func named(topic: String) -> EventName? {
+        topic.hasPrefix(RuleTopic.sourcePrefix) ? .bridgeMessage : byTopic[topic]
+    }
 
     static let byTopic: [String: EventName] = {
         var table: [String: EventName] = [:]

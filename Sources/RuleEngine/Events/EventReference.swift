@@ -22,7 +22,7 @@ package enum EventReference {
 
         * **Wildcards** choose all events of which one spelling matches: `$events/#` is every event, `$events/session/+` both of
           sessions, `$events/+` all that have a spelling with one level. Publishes are not among them. EMQX takes them from 5.10 on.
-        * **Refused**, each with a message of its own (`SQL103`, `SQL104`): names that no event has, `$bridges/…`,
+        * **Refused**, each with a message of its own (`SQL103`, `SQL104`): names that no event has, sources other than MQTT,
           `$events/message_publish` (a publish is chosen by its topic), and the events of schema validation and message
           transformation, which do not exist here.
         * `$SYS/…` messages set off no message event while `rule_engine.ignore_sys_message` is true, the default.
@@ -39,7 +39,8 @@ package enum EventReference {
         for declaration in EventDeclaration.all {
             let names = declaration.topics.map { "`\($0)`" }.joined(separator: "<br>")
             text += "| [\(declaration.event.rawValue)](#\(anchor(declaration))) | "
-            text += "\(names.isEmpty ? "any topic filter" : names) | \(declaration.doc) |\n"
+            text +=
+                "\(names.isEmpty ? declaration.selector.replacing("<", with: "\\<") : names) | \(declaration.doc) |\n"
         }
         return text
     }

@@ -96,8 +96,8 @@ extension Diagnostic.Code {
                 "Use the name of the hint.", example: "event-misspelt")
         case .bridgeTopic:
             Reference(
-                "Bridge in FROM", "Rules of EMQX can read from a bridge by `$bridges/…`; here they cannot.",
-                "Let the bridge publish to a topic, and read that.", example: "bridge-topic")
+                "Unknown kind of source", "`$bridges/…` names one source, and MQTT is the only type.",
+                "Write `$bridges/mqtt:<name>`, without wildcards.", example: "bridge-topic")
         case .foreachStar:
             Reference(
                 "FOREACH without an array", "FOREACH goes through the elements of one array; `*` is none.",

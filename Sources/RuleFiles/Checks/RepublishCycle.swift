@@ -1,7 +1,8 @@
 import ConfigSchema
 import RuleEngine
+import Sinks
 
-/// Finds rules whose republished messages come back to them, by way of their own FROM or of other rules.
+/// Finds rules whose republished messages come back to them, by way of their own FROM, of other rules or of another broker.
 ///
 /// A WHERE that breaks the cycle is not seen: what is reported can happen, it need not. A topic of which nothing is known
 /// until a message comes is not followed.
@@ -13,20 +14,24 @@ struct RepublishCycle {
         let topic: YAMLNode
         /// The filter that takes it.
         let filter: String
+        /// The source through which it comes back from another broker.
+        var source: String?
     }
 
+    private let definition: RuleSetDefinition
     private let rules: [RuleDefinition]
     private var edges: [[Edge]] = []
     /// The search is quadratic where many rules feed each other, so its work is bounded.
     private var steps: Int
 
     static func problems(_ definition: RuleSetDefinition) -> [ConfigProblem] {
-        var search = RepublishCycle(definition.rules.filter(\.isEnabled))
+        var search = RepublishCycle(definition)
         return search.problems()
     }
 
-    private init(_ rules: [RuleDefinition]) {
-        self.rules = rules
+    private init(_ definition: RuleSetDefinition) {
+        self.definition = definition
+        rules = definition.rules.filter(\.isEnabled)
         steps = 250_000 + 50 * rules.count
         let filters = rules.map(Self.filters)
         var tree = FilterTree()
@@ -35,8 +40,22 @@ struct RepublishCycle {
                 tree.add(filter, FilterTree.Place(rule: rule, filter: number))
             }
         }
-        for rule in rules {
-            let found = edges(of: rule, filters, tree)
+        let sources = rules.map { rule in
+            definition.sources.map(\.source).filter { $0.isEnabled && rule.compiled.sources.contains($0.id) }
+        }
+        var remote: [String: FilterTree] = [:]
+        for (rule, sources) in sources.enumerated() {
+            for (number, source) in sources.enumerated() {
+                remote[source.connector.broker, default: FilterTree()].add(
+                    source.topics, FilterTree.Place(rule: rule, filter: number))
+            }
+        }
+        for (index, rule) in rules.enumerated() {
+            // What `${topic}` can be, if the statement selects the column as it is.
+            let topics = CompiledRule.selectsTopic(ofSQL: rule.sql) ? filters[index] + sources[index].map(\.topics) : []
+            let found =
+                republishes(of: rule, topics, isBridged: !sources[index].isEmpty, filters, tree)
+                + publications(of: rule, topics, sources, remote)
             edges.append(found)
         }
     }
@@ -45,30 +64,51 @@ struct RepublishCycle {
         rule.compiled.topics.compactMap { if case .filter(let filter) = $0 { filter } else { nil } }
     }
 
-    private mutating func edges(of rule: RuleDefinition, _ filters: [[String]], _ tree: FilterTree) -> [Edge] {
+    private mutating func republishes(
+        of rule: RuleDefinition, _ topics: [String], isBridged: Bool, _ filters: [[String]], _ tree: FilterTree
+    ) -> [Edge] {
         rule.actions.flatMap { use -> [Edge] in
             guard case .republish(let arguments) = use.kind,
                 let node = (use.node["args"] ?? use.node["republish"])?["topic"]
             else { return [] }
             if case .boolean(true) = arguments.directDispatch { return [] }
-            let patterns = TopicPattern.patterns(
-                arguments.topic, extensions: arguments.extensions, topics: topics(of: rule))
-            // Of each rule the first filter that takes it.
-            var taken: [Int: Int] = [:]
-            for pattern in patterns where !pattern.isUnknown {
-                for place in tree.matches(pattern, steps: &steps) {
-                    taken[place.rule] = min(place.filter, taken[place.rule] ?? .max)
-                }
-            }
-            return taken.sorted { $0.key < $1.key }.map { index, filter in
-                Edge(to: index, topic: node, filter: filters[index][filter])
+            return takers(of: arguments.topic, extensions: arguments.extensions, topics, isBridged: isBridged, in: tree)
+                .map { Edge(to: $0.rule, topic: node, filter: filters[$0.rule][$0.filter]) }
+        }
+    }
+
+    /// The messages that its actions send to brokers from which sources read.
+    private mutating func publications(
+        of rule: RuleDefinition, _ topics: [String], _ sources: [[MQTTSource]], _ trees: [String: FilterTree]
+    ) -> [Edge] {
+        guard !trees.isEmpty else { return [] }
+        return rule.actions.flatMap { use -> [Edge] in
+            guard case .action(let id) = use.kind, let action = definition.action(id), action.isEnabled,
+                let (broker, node) = action.sinkType.publication(action.configuration), let tree = trees[broker]
+            else { return [] }
+            return takers(of: node.text ?? "", extensions: action.extensions, topics, isBridged: true, in: tree).map {
+                let source = sources[$0.rule][$0.filter]
+                return Edge(to: $0.rule, topic: node, filter: source.topics, source: source.id)
             }
         }
     }
 
-    /// What `${topic}` can be: FROM's filters, if the statement selects the column as it is.
-    private func topics(of rule: RuleDefinition) -> [String] {
-        CompiledRule.selectsTopic(ofSQL: rule.sql) ? Self.filters(rule) : []
+    /// Of each rule, the first filter that takes a topic of the template.
+    /// - Parameter isBridged: a bridge of all topics is followed too, since no `max_hops` would end its loop.
+    private mutating func takers(
+        of template: String, extensions: Bool, _ topics: [String], isBridged: Bool, in tree: FilterTree
+    )
+        -> [FilterTree.Place]
+    {
+        let takesAll = isBridged && !topics.isEmpty && ["${topic}", "${.topic}"].contains(template)
+        var taken: [Int: Int] = [:]
+        for pattern in TopicPattern.patterns(template, extensions: extensions, topics: topics)
+        where takesAll || !pattern.isUnknown {
+            for place in tree.matches(pattern, steps: &steps) {
+                taken[place.rule] = min(place.filter, taken[place.rule] ?? .max)
+            }
+        }
+        return taken.sorted { $0.key < $1.key }.map { FilterTree.Place(rule: $0.key, filter: $0.value) }
     }
 
     private mutating func problems() -> [ConfigProblem] {
@@ -111,7 +151,10 @@ struct RepublishCycle {
         let names = ([start] + cycle.map(\.to)).map { rules[$0].id }.joined(separator: " → ")
         var hint = "publish to a topic outside of \"\(first.filter)\", or leave it out with WHERE"
         let message: String
-        if cycle.count == 1 {
+        if let source = cycle.compactMap(\.source).first {
+            message = "bridged messages come back through the source \(source), and go in a loop: \(names)"
+            hint += "; neither max_hops nor no_local ends it"
+        } else if cycle.count == 1 {
             message = "the rule takes what it republishes: \"\(topic)\" can match its own FROM \"\(first.filter)\""
             hint += "; the rule does not republish its own messages again, other actions run"
         } else {

@@ -14,7 +14,9 @@ package struct RuleSample: Sendable {
     package static func ofTests(_ rule: RuleDefinition, defaults: YAMLNode?) -> RuleSample? {
         for (index, node) in rule.tests.enumerated() {
             var context = ReadContext(path: ["tests"])
-            guard let test = RuleTestFields.read(node, number: index + 1, defaults: defaults, &context) else {
+            guard
+                let test = RuleTestFields.read(node, number: index + 1, of: rule.compiled, defaults: defaults, &context)
+            else {
                 continue
             }
             for input in test.inputs where !input.isRestart {
@@ -35,7 +37,7 @@ package struct RuleSample: Sendable {
         guard !parsed.problems.hasErrors, let node = parsed.documents.first else { return (nil, parsed.problems) }
         var context = ReadContext(path: ["sample"])
         let now: Int64 = 1_767_225_600_000_000_000
-        guard let input = RuleTestInput.read(node, over: nil, now: now, &context) else {
+        guard let input = RuleTestInput.read(node, over: nil, now: now, source: nil, &context) else {
             return (nil, parsed.problems + context.problems)
         }
         let sample = RuleSample(columns: input.columns, event: input.event, now: now + input.at, origin: origin)
@@ -50,7 +52,7 @@ package struct RuleSample: Sendable {
     package func isListenedTo(by rule: CompiledRule) -> Bool {
         rule.topics.contains { entry in
             switch entry {
-            case .event(let event): return event == self.event
+            case .event, .source: return entry.event == event
             case .invalid: return false
             case .filter(let filter):
                 guard event == .messagePublish,

@@ -18,9 +18,10 @@ enum ActionItem {
     }
 }
 
-/// Reads the forms that an entry of `actions` can have, and splits short objects into connector and action.
+/// Reads the forms that an entry of `actions` can have.
 enum ActionSugar {
-    private static let inlineForms = ["webhook", "http", "file", "archive"]
+    private static let inlineForms =
+        SinkRegistry.all.filter(\.hasInlineForm).flatMap { $0.aliases + [$0.name] }
     private static let forms = ["use", "function"] + inlineForms + ["republish", "console"]
 
     /// Takes the `name` out of an inline action, where it stands beside its form or inside it.
@@ -75,10 +76,14 @@ enum ActionSugar {
         case "function": return function(form.value, node, templates, &context)
         case "republish": return .republish(form.value, templates: templates, node: node)
         case "console": return .console(form.value, node: node)
-        case "file":
-            return .inline(type: "file", action: withTemplates(form.value, templates), connector: nil, node: node)
-        case "archive": return .inline(type: "archive", action: form.value, connector: nil, node: node)
-        default: return webhook(form.value, templates, node, &context)
+        default:
+            guard let type = SinkRegistry.type(named: form.name),
+                let inline = InlineAction(form.value, of: type, &context)
+            else { return nil }
+            let hasTemplates = type.actionFields.field(named: DeliveryFields.templates.name) != nil
+            return .inline(
+                type: type.name, action: withTemplates(inline.action, hasTemplates ? templates : nil),
+                connector: inline.connector, node: node)
         }
     }
 
@@ -117,68 +122,5 @@ enum ActionSugar {
             return nil
         }
         return .reference(type: type.name, name: parts[1], node: node)
-    }
-
-    /// A URL or a mapping of connector, parameter and action keys side by side.
-    static func webhook(
-        _ value: YAMLNode, _ templates: YAMLNode?, _ node: YAMLNode, _ context: inout ReadContext
-    ) -> ActionItem? {
-        if value.kind == .scalar, !value.isNull {
-            let object = value.made(.mapping([])).adding("url", value)
-            return webhook(object, templates, node, &context)
-        }
-        guard let entries = value.entries else {
-            context.reportWrongType(value, "a URL or a mapping")
-            return nil
-        }
-        var connector = value.made(.mapping([]), style: .block)
-        var parameters: [YAMLEntry] = []
-        var action: [YAMLEntry] = []
-        for entry in entries {
-            if entry.name == "parameters", let own = entry.value.entries {
-                parameters += own
-            } else if HTTPParameterFields.all.field(named: entry.name) != nil {
-                parameters.append(entry)
-            } else if HTTPActionFields.all.field(named: entry.name) == nil,
-                HTTPConnectorFields.all.field(named: entry.name) != nil
-            {
-                connector.content = .mapping((connector.entries ?? []) + [entry])
-            } else {
-                action.append(entry)
-            }
-        }
-        splitURL(&connector, &parameters)
-        var result = value
-        result.content = .mapping(action)
-        result = result.adding("parameters", value.made(.mapping(parameters), style: .block))
-        return .inline(type: "http", action: withTemplates(result, templates), connector: connector, node: node)
-    }
-
-    /// The connector keeps the origin, the rest of the URL is the action's path.
-    private static func splitURL(_ connector: inout YAMLNode, _ parameters: inout [YAMLEntry]) {
-        guard let entries = connector.entries, let index = entries.firstIndex(where: { $0.name == "url" }),
-            let text = entries[index].value.text, !parameters.contains(where: { $0.name == "path" }),
-            let slashes = text.firstRange(of: "://")?.upperBound,
-            let slash = text[slashes...].firstIndex(where: { $0 == "/" || $0 == "?" })
-        else { return }
-        var changed = entries
-        changed[index].value = part(text[..<slash], of: entries[index].value)
-        connector.content = .mapping(changed)
-        let path = part(text[slash...], of: entries[index].value)
-        parameters.append(YAMLEntry(key: entries[index].key.made(.scalar("path")), value: path))
-    }
-
-    /// A part of a scalar, which still knows the bytes that references have brought into it.
-    private static func part(_ text: Substring, of node: YAMLNode) -> YAMLNode {
-        let start = text.base[..<text.startIndex].utf8.count
-        var part = node
-        part.content = .scalar(String(text))
-        part.replacements = node.replacements.compactMap { replacement in
-            let kept = replacement.value.clamped(to: start..<start + text.utf8.count)
-            var replacement = replacement
-            replacement.value = kept.lowerBound - start..<kept.upperBound - start
-            return kept.isEmpty ? nil : replacement
-        }
-        return part
     }
 }

@@ -23,12 +23,15 @@ struct RawObject {
     var takesOnlyDenials = false
 
     /// What `LoadedRules.broken` calls it.
-    var id: String { kind == .rule ? "rule:\(name)" : "\(type):\(name)" }
+    var id: String { kind == .rule ? "rule:\(name)" : (kind == .source ? "source:" : "") + "\(type):\(name)" }
+
+    /// Its key in ``RuleDocuments/defaults``.
+    var defaultsKey: String { type.isEmpty ? "rules" : "\(kind.root).\(type)" }
 
     /// The keys to it, for messages.
     var path: [String] {
         switch kind {
-        case .connector: ["connectors", type, name]
+        case .connector, .source: [kind.root, type, name]
         case .action: owner == nil ? ["actions", type, name] : ["actions", name]
         case .rule: ["rules", name]
         case .webhook: ["webhooks", name]
@@ -54,7 +57,7 @@ struct RuleDocuments {
 
     private static let roots = [
         "version", "vars", "defaults", "connectors", "actions", "sinks", "rules", "rule_engine", "webhooks", "archive",
-        "test_defaults", "tables",
+        "test_defaults", "tables", "sources",
     ]
 
     init(_ sources: [SourceFile]) {
@@ -92,6 +95,7 @@ struct RuleDocuments {
         case "defaults": addDefaults(entry.value)
         case "test_defaults": addTestDefaults(entry)
         case "connectors": addTyped(.connector, entry.value, extensions)
+        case "sources": addTyped(.source, entry.value, extensions)
         case "actions", "sinks": addTyped(.action, entry.value, extensions)
         case "rules": addNamed(.rule, entry.value, extensions)
         case "rule_engine": addRuleEngine(entry.value, extensions)
@@ -222,7 +226,7 @@ struct RuleDocuments {
             if let type = kind.typeName(typed.name) {
                 for entry in entries(typed.value, "\(root).\(typed.name)") { add(kind, type, entry, extensions) }
             } else if SinkRegistry.type(named: typed.name) != nil {
-                problems.append(typed.key.problem(.unknownKey, "the type \"\(typed.name)\" has no connectors"))
+                problems.append(typed.key.problem(.unknownKey, "the type \"\(typed.name)\" has no \(root)"))
             } else {
                 unknown(typed.key, typed.name, root, kind.typeNames)
             }

@@ -13,6 +13,7 @@ package struct RuleFileLoader {
     private let tables: RuleTables
     /// What could be read of rules that have errors: all that is wrong with them is told at once.
     private var incomplete: [RuleDefinition] = []
+    private var declaredSources = DeclaredNames([])
     /// The ids that some `dead_letter` names.
     private var deadLetterActions: Set<String> = []
 
@@ -27,7 +28,7 @@ package struct RuleFileLoader {
         package var acceptsLiteralSecrets = false
         /// Who else has an action of that id, where these files can't use it.
         package var actionsElsewhere: [String: String] = [:]
-        /// Ids of actions that other files define and these rules may use.
+        /// Ids of the actions, and after `source:` of the sources, that other files define and these rules may use.
         package var externalActions: Set<String> = []
         /// Tables that other files define. They take the place of these files' tables of the same name.
         package var tables: [String: TableDefinition] = [:]
@@ -79,6 +80,9 @@ package struct RuleFileLoader {
         connectors.forEach { readConnector($0) }
         let (declared, declaredConnectors) = (DeclaredNames(actions), DeclaredNames(connectors))
         actions.forEach { readAction($0, declaredConnectors, declared) }
+        let sources = documents.objects.filter { $0.kind == .source }
+        sources.forEach { readSource($0, declaredConnectors) }
+        declaredSources = DeclaredNames(sources)
         prepared.forEach { readRule($0, declared) }
         for rule in prepared where options.isRestricted {
             problems +=
@@ -86,8 +90,11 @@ package struct RuleFileLoader {
                 + rule.items.compactMap(\.when).flatMap { HostAccess.problems(in: $0, key: "when") }
         }
         documents.refused.forEach { lookAt($0, declared) }
-        warnAboutUnused(connectors, actions, prepared)
-        warnAboutSharedFiles()
+        let read = (result.definition.rules + incomplete).flatMap(\.compiled.sources).map { "source:\($0)" }
+        problems += UseCheck.unused(
+            actions + sources + connectors, used: deadLetterActions.union(prepared.flatMap(\.references) + read))
+        problems +=
+            RetentionOverlap.problems(in: result.definition.actions) + UseCheck.sharedFiles(result.definition.actions)
         let known = Dictionary(result.definition.actions.map { ($0.id, $0) }) { first, _ in first }
         for rule in result.definition.rules + incomplete {
             problems += TemplateCheck.problems(rule, known)
@@ -118,7 +125,7 @@ package struct RuleFileLoader {
     private mutating func allRules() -> [RawObject] {
         var rules: [RawObject] = []
         var keys: [String: YAMLNode] = [:]
-        for object in documents.objects where object.kind != .connector && object.kind != .action {
+        for object in documents.objects where object.type.isEmpty {
             var context = ReadContext(path: object.path)
             defer { problems += context.problems }
             guard let rule = object.kind == .rule ? object : RootSugar.rule(object, &context) else { continue }
@@ -137,14 +144,8 @@ package struct RuleFileLoader {
 
     /// The object's node with its type's defaults under it and its references replaced; a rule's tests are left as they are.
     private func interpolated(_ object: RawObject, _ problems: inout [ConfigProblem]) -> YAMLNode {
-        let root: String
-        switch object.kind {
-        case .connector: root = "connectors.\(object.type)"
-        case .action: root = "actions.\(object.type)"
-        default: root = "rules"
-        }
         let node = object.node.isNull ? object.key.made(.mapping([]), style: .block) : object.node
-        var defaults = documents.defaults[root]
+        var defaults = documents.defaults[object.defaultsKey]
         if let copied = defaults, !interpolator.expansion.take(copyOf: copied) {
             problems.append(ExpansionBudget.problem(at: object.key))
             defaults = nil
@@ -230,15 +231,42 @@ package struct RuleFileLoader {
             result.broken[object.id] = [problem]
             return
         }
+        let found = type.problems(action.configuration)
+        guard !found.hasErrors else {
+            problems += found
+            return result.broken[object.id] = found.filter { $0.severity == .error }
+        }
         do {
             _ = try action.sinkDefinition(dataDirectory: options.dataDirectory)
             result.definition.add(action)
-            problems += type.warnings(action.configuration)
+            problems += found
         } catch {
             let problem = values.node.problem(.badValue, "\(object.path.joined(separator: ".")): \(error.reason)")
             problems.append(problem)
             result.broken[object.id] = [problem]
         }
+    }
+
+    private mutating func readSource(_ object: RawObject, _ connectors: DeclaredNames) {
+        var context = ReadContext(path: object.path)
+        var missing: [ConfigProblem] = []
+        let node = interpolated(object, &missing)
+        missing.forEach { context.report($0) }
+        let values = MQTTSource.fields.read(node, &context)
+        let reference = SinkRegistry.type(named: object.type)?.connectorReference(in: node)
+        let connector = reference.flatMap { self.connector($0, connectors, &context) }
+        problems += context.problems
+        let errors = context.problems.filter { $0.severity == .error }
+        guard let values, let connector, errors.isEmpty else {
+            let inherited = result.broken["connector:\(object.type):\(reference?.node.text ?? "")"] ?? []
+            return result.broken[object.id] = errors.isEmpty ? inherited : errors
+        }
+        let source = MQTTSource(name: object.name, values, connector: connector.values)
+        problems += source.warnings
+        result.definition.sources.append(
+            SourceDefinition(
+                source: source, connectorID: connector.id,
+                content: DefinitionContent(node.removing("description").0.canonicalJSON, connector.content.hash)))
     }
 
     private func judgeSecrets(_ context: inout ReadContext) {
@@ -260,7 +288,7 @@ package struct RuleFileLoader {
 
     private mutating func readRule(_ rule: PreparedRule, _ declared: DeclaredNames) {
         var reader = RuleReader(
-            rule, declared: declared, tables: tables, external: options.externalActions,
+            rule, declared: declared, sources: declaredSources, tables: tables, external: options.externalActions,
             elsewhere: options.actionsElsewhere)
         let definition = reader.read()
         problems += reader.context.problems
@@ -280,52 +308,16 @@ package struct RuleFileLoader {
         switch object.kind {
         case .rule:
             let rule = PreparedRule(object, &problems, interpolator, interpolated: interpolated)
-            var reader = RuleReader(rule, declared: declared, tables: tables)
+            var reader = RuleReader(rule, declared: declared, sources: declaredSources, tables: tables)
             _ = reader.read()
             problems += reader.context.problems
         case .connector:
             _ = SinkRegistry.connector(named: object.type)?.fields.read(interpolated(object, &problems), &context)
         case .action:
             _ = SinkRegistry.type(named: object.type)?.actionFields.read(interpolated(object, &problems), &context)
+        case .source: _ = MQTTSource.fields.read(interpolated(object, &problems), &context)
         case .webhook, .archive: _ = RootSugar.rule(object, &context)
         }
         problems += context.problems
-    }
-
-    /// Each file has one writer: of two actions with the same path one would wait for ever.
-    private mutating func warnAboutSharedFiles() {
-        problems += RetentionOverlap.problems(in: result.definition.actions)
-        var writers: [String: String] = [:]
-        for action in result.definition.actions where action.isEnabled {
-            guard let node = action.sinkType.exclusivePath(action.configuration), let path = node.text else { continue }
-            guard let first = writers[path] else {
-                writers[path] = action.id
-                continue
-            }
-            problems.append(
-                node.problem(
-                    .conflict,
-                    "\(first) writes \"\(path)\" already, and a file has one writer: this action's lines wait",
-                    severity: .warning,
-                    hint:
-                        "define the action once, below actions.file, and name it in both rules; or give it another path"
-                ))
-        }
-    }
-
-    private mutating func warnAboutUnused(_ connectors: [RawObject], _ actions: [RawObject], _ rules: [PreparedRule]) {
-        let named = deadLetterActions.union(rules.flatMap(\.references))
-        for action in actions where action.owner == nil && !named.contains(action.id) {
-            problems.append(
-                action.key.problem(.unusedDefinition, "no rule uses the action \"\(action.id)\"", severity: .warning))
-        }
-        let connected = Set(
-            actions.compactMap { SinkRegistry.type(named: $0.type)?.connectorReference(in: $0.node) }
-                .map { "\($0.type):\($0.node.text ?? "")" })
-        for connector in connectors where connector.owner == nil && !connected.contains(connector.id) {
-            problems.append(
-                connector.key.problem(
-                    .unusedDefinition, "no action uses the connector \"\(connector.id)\"", severity: .warning))
-        }
     }
 }

@@ -25,7 +25,7 @@ package enum RuleIndex {
         }
         return tables
             + documents.objects.map { object in
-                let (rest, _) = object.node.merged(over: documents.defaults[defaultsKey(object)]).removing("tests")
+                let (rest, _) = object.node.merged(over: documents.defaults[object.defaultsKey]).removing("tests")
                 let says = rest.canonicalJSON
                 var text = "\(object.kind.rawValue)\n\(object.extensions)\n\(says)"
                 if says.contains("${var:") { text += "\n\(variables)" }
@@ -37,14 +37,6 @@ package enum RuleIndex {
 
     /// What files define and no other file may define again: objects, variables, defaults.
     package static func definitions(_ sources: [SourceFile]) -> Set<String> { RuleDocuments(sources).definitions }
-
-    private static func defaultsKey(_ object: RawObject) -> String {
-        switch object.kind {
-        case .connector: "connectors.\(object.type)"
-        case .action: "actions.\(object.type)"
-        default: "rules"
-        }
-    }
 
     private static func fnv(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
@@ -81,7 +73,7 @@ package struct RuleFileSet: Sendable {
     }
 
     fileprivate func accepts(broken id: String) -> Bool {
-        if id.hasPrefix("rule:") || id.hasPrefix("table:") { return accepted.contains(id) }
+        if ["rule:", "table:", "source:"].contains(where: id.hasPrefix) { return accepted.contains(id) }
         let name = String(id.split(separator: ":").last ?? "")
         return accepts(name: name, otherwise: id.hasPrefix("connector:") ? id : "action:\(id)")
     }
@@ -103,6 +95,7 @@ extension RuleFileLoader {
             if set.isFromAPI {
                 options.isRestricted = true
                 options.externalActions = Set(result.definition.actions.map(\.id)).union(result.broken.keys)
+                    .union(result.definition.sources.map { "source:\($0.id)" })
             }
             let loaded = load(set.sources, options)
             let definition = loaded.definition
@@ -111,6 +104,7 @@ extension RuleFileLoader {
             for connector in definition.connectors where set.accepts(connector: connector) {
                 result.definition.add(connector)
             }
+            result.definition.sources += definition.sources.filter { set.accepted.contains("source:\($0.id)") }
             for (id, problems) in loaded.broken where set.accepts(broken: id) { result.broken[id] = problems }
             result.problems += loaded.problems
             result.files += loaded.files

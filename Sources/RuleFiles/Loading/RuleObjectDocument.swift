@@ -5,24 +5,31 @@ import Sinks
 /// An object of a rule file as it is written: without defaults, and with its references unresolved.
 package struct RuleObjectDocument: Sendable {
     package enum Kind: String, Sendable, Codable, CaseIterable {
-        case rule, action, connector, webhook, archive
+        case rule, action, connector, source, webhook, archive
 
         /// Its key at the root of a rule file.
         package var root: String { self == .archive ? "archive" : rawValue + "s" }
 
         /// The types that objects of this kind have.
         package var typeNames: [String] {
-            self == .action ? SinkRegistry.names : self == .connector ? SinkRegistry.connectors.map(\.name) : []
+            switch self {
+            case .action: SinkRegistry.names
+            case .connector: SinkRegistry.connectors.map(\.name)
+            case .source: [MQTTSource.typeName]
+            case .rule, .webhook, .archive: []
+            }
         }
 
         /// The one of ``typeNames`` that a name or an alias means.
         package func typeName(_ written: String) -> String? {
-            self == .connector ? SinkRegistry.connector(named: written)?.name : SinkRegistry.type(named: written)?.name
+            guard self != .source else { return typeNames.first { $0 == written } }
+            return self == .connector
+                ? SinkRegistry.connector(named: written)?.name : SinkRegistry.type(named: written)?.name
         }
     }
 
     package let kind: Kind
-    /// Empty except for actions and connectors.
+    /// Empty except for actions, connectors and sources.
     package let type: String
     package let name: String
     /// Without its tests.
@@ -38,7 +45,7 @@ package struct RuleObjectDocument: Sendable {
     /// As ``RuleIndexEntry/id``. A short form has the id of the rule that it becomes.
     package var id: String {
         switch kind {
-        case .connector, .action: "\(kind.rawValue):\(type):\(name)"
+        case .connector, .action, .source: "\(kind.rawValue):\(type):\(name)"
         case .rule: "rule:\(name)"
         case .webhook, .archive: "rule:\(name)\(RootSugar.suffix(kind))"
         }

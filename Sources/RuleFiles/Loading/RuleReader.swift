@@ -5,6 +5,7 @@ import RuleEngine
 struct RuleReader {
     private let rule: PreparedRule
     private let declared: DeclaredNames
+    private let sources: DeclaredNames
     private let external: Set<String>
     private let elsewhere: [String: String]
     private let tables: RuleTables
@@ -13,12 +14,14 @@ struct RuleReader {
     private var outputs: Set<String>?
 
     init(
-        _ rule: PreparedRule, declared: DeclaredNames, tables: RuleTables, external: Set<String> = [],
+        _ rule: PreparedRule, declared: DeclaredNames, sources: DeclaredNames, tables: RuleTables,
+        external: Set<String> = [],
         elsewhere: [String: String] = [:]
     ) {
         self.tables = tables
         self.rule = rule
         self.declared = declared
+        self.sources = sources
         self.external = external
         self.elsewhere = elsewhere
         context = ReadContext(path: rule.object.path)
@@ -37,7 +40,7 @@ struct RuleReader {
         outputs = node["sql"]?.text.flatMap { CompiledRule.outputs(ofSQL: $0) }
         if StateReader.hasAlarm(node) { outputs?.formUnion(StateReader.alarmOutputs) }
         let uses = rule.items.compactMap { use($0) }
-        let cases = self.tests(tests)
+        let cases = self.tests(tests, of: compiled)
         if let values, case .deadLetter(let id) = values[RuleFields.onError], !declared.contains(id) {
             reportUndefined(id, values.node(RuleFields.onError) ?? node)
         }
@@ -75,10 +78,18 @@ struct RuleReader {
         guard let sql = node.text, !sql.isEmpty else { return nil }
         let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: rule.object.name, options: options)
         for diagnostic in diagnostics { context.report(diagnostic.problem(in: node)) }
+        for id in compiled?.sources ?? [] where !sources.contains("source:\(id)") && !external.contains("source:\(id)")
+        {
+            context.report(
+                node.problem(
+                    .unknownReference, "the source \"\(id)\" is not defined",
+                    hint: sources.nearest(toID: id).map { "did you mean \"\($0)\"?" } ?? "define it below sources.mqtt")
+            )
+        }
         return compiled
     }
 
-    private mutating func tests(_ node: YAMLNode?) -> [YAMLNode] {
+    private mutating func tests(_ node: YAMLNode?, of compiled: CompiledRule?) -> [YAMLNode] {
         guard let node, !node.isNull else { return [] }
         guard let items = node.items else {
             context.report(node.problem(.wrongType, "tests is a list, not \(node.kindInWords)"))
@@ -87,7 +98,9 @@ struct RuleReader {
         // What they say is looked at when they run.
         context.under("tests") { context in
             for (index, item) in items.enumerated() {
-                context.under("\(index + 1)") { _ = RuleTestFields.read(item, number: index + 1, defaults: nil, &$0) }
+                context.under("\(index + 1)") {
+                    _ = RuleTestFields.read(item, number: index + 1, of: compiled, defaults: nil, &$0)
+                }
             }
         }
         return items

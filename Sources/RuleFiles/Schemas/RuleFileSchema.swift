@@ -9,6 +9,7 @@ package enum RuleFileSchema {
 
     private static var roots: FieldSet {
         let rules = key("rules", .map(rule), "Rules by id.")
+        let sources = key(MQTTSource.typeName, .map(.object(MQTTSource.fields)), "MQTT sources by name.")
         return FieldSet(
             "rule file",
             [
@@ -20,6 +21,7 @@ package enum RuleFileSchema {
                 key("webhooks", .map(rootWebhook), "The short form of a rule with one webhook."),
                 key("archive", .map(rootArchive), "The short form of a rule that archives messages."),
                 key("tables", .map(.object(TableFields.all)), "Tables for `lookup`, by name."),
+                key("sources", .object(named: "sources", [sources]), "Subscriptions at other brokers, by type."),
                 rules,
             ] + sinks { .map($0) })
     }
@@ -67,15 +69,12 @@ package enum RuleFileSchema {
         guard let type = SinkRegistry.type(named: type) else {
             preconditionFailure("Short forms name registered types.")
         }
-        return described(type.actionFields).filter { $0.name != DeliveryFields.connector.name } + [inlineName]
+        return described(type.actionFields) + [inlineName] + (InlineAction.parameterFields(of: type)?.fields ?? [])
+            + (type.connectorFields?.fields ?? [])
     }
 
     private static let inlineName = key(
         "name", .scalar, "Names an inline action, so that its queued rows follow it through any edit.")
-
-    private static var webhookKeys: [any ConfigField] {
-        HTTPParameterFields.all.fields + inline("http") + HTTPConnectorFields.all.fields
-    }
 
     // MARK: Rules
 
@@ -90,13 +89,14 @@ package enum RuleFileSchema {
     }
 
     private static var action: ValueShape {
-        let webhook = ValueShape.anyOf([.scalar, .object(named: "webhook", webhookKeys)])
-        let forms = [
-            key("webhook", webhook, aliases: ["http"], "A URL, or the keys of a connector and an action together."),
-            key("file", .object(named: "file", inline("file")), "Writes each row to a file."),
-            key("archive", .object(named: "archive", inline("archive")), "Writes each row to an archive."),
-            key("console", .object(ConsoleFields.all), "Prints each row."),
-        ]
+        let sinks = SinkRegistry.all.filter(\.hasInlineForm).map { type in
+            let keys = ValueShape.object(named: "inline.\(type.name)", inline(type.name))
+            let takesURL = type.connectorFields?.field(named: "url") != nil
+            return key(
+                type.name, takesURL ? .anyOf([.scalar, keys]) : keys, aliases: type.aliases,
+                "An action of type \(type.name), with the keys of its parameters and its connector.")
+        }
+        let forms = sinks + [key("console", .object(ConsoleFields.all), "Prints each row.")]
         return .anyOf([.scalar, .object(named: "action", commonActionKeys + forms + [inlineName])])
     }
 
@@ -118,7 +118,7 @@ package enum RuleFileSchema {
 
     private static let shortFormKeys: [any ConfigField] = [RootSugar.trigger, RootSugar.enable, RootSugar.description]
 
-    private static var rootWebhook: ValueShape { .object(named: "webhooks", shortFormKeys + [when] + webhookKeys) }
+    private static var rootWebhook: ValueShape { .object(named: "webhooks", shortFormKeys + [when] + inline("http")) }
 
     /// A managed archive, or plain files when it has a `path`.
     private static var rootArchive: ValueShape {

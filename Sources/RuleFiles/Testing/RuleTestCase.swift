@@ -13,7 +13,6 @@ struct RuleTestCase {
     }
 
     var name: String
-    var environment: [String: String]
     /// Nanoseconds since 1970.
     var now: Int64
     var inputs: [Input]
@@ -30,6 +29,7 @@ struct RuleExpectation {
     var outputContains: YAMLNode?
     var error: YAMLNode?
     var requests: YAMLNode?
+    var records: YAMLNode?
     var published: YAMLNode?
     var lines: YAMLNode?
     var passes: YAMLNode?
@@ -51,21 +51,19 @@ enum RuleTestFields {
     static let all = FieldSet("tests", [name, now, env, input, inputs, until, expect])
 
     private static let any: [any ConfigField] = [
-        "matched", "output", "output_contains", "error", "requests", "published", "lines", "passes",
+        "matched", "output", "output_contains", "error", "requests", "records", "published", "lines", "passes",
     ].map { Field($0, .any, doc: "") }
     static let expectFields = FieldSet("expect", any)
 
     /// - Parameter defaults: `test_defaults`: `env` for all tests, the rest under every input.
-    static func read(_ node: YAMLNode, number: Int, defaults: YAMLNode?, _ context: inout ReadContext) -> RuleTestCase?
-    {
+    static func read(
+        _ node: YAMLNode, number: Int, of rule: CompiledRule?, defaults: YAMLNode?, _ context: inout ReadContext
+    ) -> RuleTestCase? {
         guard let values = all.read(node, &context) else {
             if let wanted = node["expect"] { _ = expectFields.read(wanted, &context) }
             return nil
         }
-        let (inputDefaults, environmentDefaults) = defaults.map { $0.removing("env") } ?? (nil, nil)
-        var environment: [String: String] = [:]
-        for entry in environmentDefaults?.entries ?? [] { environment[entry.name] = entry.value.text }
-        for entry in values[env] { environment[entry.name] = entry.value }
+        let inputDefaults = defaults?.removing("env").rest
         let nodes: [YAMLNode]
         switch (values[input], values[inputs]) {
         case (let one?, nil): nodes = [one]
@@ -74,8 +72,9 @@ enum RuleTestFields {
             context.report(node.problem(.badTest, "a test needs either \"input\" or \"inputs\""))
             return nil
         }
+        let source = rule?.topics.contains { $0.event == .messagePublish } == true ? nil : rule?.sources.first
         let read = nodes.map { node in
-            RuleTestInput.read(node, over: inputDefaults, now: values[now], &context)
+            RuleTestInput.read(node, over: inputDefaults, now: values[now], source: source, &context)
         }
         let events = read.compactMap { $0 }
         guard events.count == read.count, let expect = expectation(values[expect], &context) else { return nil }
@@ -86,8 +85,14 @@ enum RuleTestFields {
             return nil
         }
         return RuleTestCase(
-            name: values[name] ?? "\(number)", environment: environment, now: values[now], inputs: events, until: end,
+            name: values[name] ?? "\(number)", now: values[now], inputs: events, until: end,
             expect: expect)
+    }
+
+    /// What `${env:…}` finds in a test.
+    static func environment(of test: YAMLNode, defaults: YAMLNode?) -> [String: String] {
+        let entries = [defaults, test].flatMap { $0?[env.name]?.entries ?? [] }
+        return Dictionary(entries.compactMap { entry in entry.value.text.map { (entry.name, $0) } }) { $1 }
     }
 
     private static func expectation(_ node: YAMLNode, _ context: inout ReadContext) -> RuleExpectation? {
@@ -98,7 +103,8 @@ enum RuleTestFields {
         }
         return RuleExpectation(
             node: node, matched: node["matched"], output: node["output"], outputContains: node["output_contains"],
-            error: node["error"], requests: node["requests"], published: node["published"], lines: node["lines"],
+            error: node["error"], requests: node["requests"], records: node["records"], published: node["published"],
+            lines: node["lines"],
             passes: node["passes"])
     }
 }

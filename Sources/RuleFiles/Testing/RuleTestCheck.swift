@@ -26,7 +26,10 @@ struct RuleTestCheck {
         if let node = expect.output { checkOutput(node, ValueMatcher(allowsMore: false)) }
         if let node = expect.outputContains { checkOutput(node, ValueMatcher(allowsMore: true)) }
         if let node = expect.requests {
-            check(node, "request", seen.requests.map(Self.value), at: seen.requests.map(\.time))
+            check(node, "request", seen.httpRequests.map(Self.value), at: seen.httpRequests.map(\.time))
+        }
+        if let node = expect.records {
+            check(node, "record", seen.records.map(Self.value), at: seen.records.map(\.time))
         }
         if let node = expect.published {
             check(node, "message", seen.messages.map(Self.value), at: seen.messages.map(\.time))
@@ -124,17 +127,33 @@ struct RuleTestCheck {
             return
         }
         var actual = member.value
-        let isJSON = ["body", "payload", "json"].contains(name)
+        let isJSON = Self.jsonMembers.contains(name)
         if isJSON, entry.value.kind != .scalar || name == "json", case .string(let bytes) = actual {
             guard let decoded = Self.decoded(bytes) else {
                 return fail(entry.value, "\(what).\(name) is not JSON: \(ValueMatcher.show(actual))")
             }
             actual = decoded
         }
+        if name == "parameters" { actual = Self.typed(parameters: actual, like: entry.value) }
         let matcher = ValueMatcher(allowsMore: ["headers", "json", "user_properties"].contains(name))
         if let difference = matcher.difference(entry.value, actual, "\(what).\(name)") {
             fail(difference.node, difference.text)
         }
+    }
+
+    static let jsonMembers = ["body", "payload", "json", "value"]
+
+    /// A statement's parameters are text. One compares as JSON where the test wants anything but a text.
+    static func typed(parameters: StoredValue, like wanted: YAMLNode) -> StoredValue {
+        guard case .array(let values) = parameters, let items = wanted.items, items.count == values.count else {
+            return parameters
+        }
+        return .array(
+            zip(values, items).map { value, item in
+                if case .string = item.scalar { return value }
+                guard case .string(let bytes) = value, !item.isNull else { return value }
+                return decoded(bytes) ?? value
+            })
     }
 
     static func decoded(_ bytes: [UInt8]) -> StoredValue? {
@@ -157,7 +176,8 @@ struct RuleTestCheck {
     private static func text(_ text: String) -> StoredValue { .string(Array(text.utf8)) }
 
     static func value(_ request: RuleTrialResult.Request) -> StoredValue {
-        object([
+        if let record = request.record { return object([("action", text(request.action))] + record.map { ($0, $1) }) }
+        return object([
             ("action", text(request.action)), ("method", text(request.method)), ("url", text(request.url)),
             ("headers", object(request.headers.map { ($0.name, text($0.value)) })),
             ("body", request.body.map { .string($0) } ?? .null),

@@ -6,16 +6,20 @@ enum RuleTestInput {
     /// Short forms that are no columns.
     private static let extras = ["event", "at", "restart", "retain", "dup", "user_properties"]
 
-    /// - Parameter defaults: columns that the event has are taken from them.
+    /// - Parameters:
+    ///   - defaults: columns that the event has are taken from them.
+    ///   - source: an input without `event` is a message of that source; nil for a publish.
     static func read(
-        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, _ context: inout ReadContext
+        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, source: String?, _ context: inout ReadContext
     ) -> RuleTestCase.Input? {
         let node = own.merged(over: defaults)
         guard let entries = node.entries else {
             context.report(node.problem(.wrongType, "an input is a mapping of columns, not \(node.kindInWords)"))
             return nil
         }
-        guard let event = event(node["event"], &context), let at = offset(node["at"], &context) else { return nil }
+        guard let event = node["event"] == nil && source != nil ? .bridgeMessage : event(node["event"], &context),
+            let at = offset(node["at"], &context)
+        else { return nil }
         if let restart = own["restart"] {
             guard restart.scalar == .bool(true),
                 own.entries?.allSatisfy({ ["at", "restart"].contains($0.name) }) == true
@@ -26,7 +30,8 @@ enum RuleTestInput {
             return RuleTestCase.Input(at: at, event: event, columns: [], isRestart: true)
         }
         let before = context.errorCount
-        var columns = fixedColumns(of: event, now + at)
+        let named = node["event"]?.text?.wholeMatch(of: /\$bridges\/(.*)/).map { String($0.1) }
+        var columns = fixedColumns(of: event, now + at, source: named ?? source)
         for entry in entries where !extras.contains(entry.name) && !entry.name.hasPrefix("x-") {
             guard event.columns.contains(entry.name) else {
                 let isOfOthers =
@@ -86,7 +91,7 @@ enum RuleTestInput {
 
     // MARK: Columns
 
-    static func fixedColumns(of event: EventName, _ now: Int64) -> [String: StoredValue] {
+    static func fixedColumns(of event: EventName, _ now: Int64, source: String? = nil) -> [String: StoredValue] {
         let milliseconds = StoredValue.integer(Int(now / 1_000_000))
         let noProperties = StoredValue.object(members(["User-Property": .object([])]))
         let fixed: [String: StoredValue] = [
@@ -108,12 +113,15 @@ enum RuleTestInput {
             "action": word("publish"), "authz_source": word("default"), "result": word("allow"),
             "name": text("alarm"), "details": .object([]), "message": text("something is wrong"),
             "activated_at": milliseconds, "deactivated_at": milliseconds,
+            "server": text("127.0.0.1:1883"), "dup": .boolean(false), "retain": .boolean(false),
+            "message_received_at": milliseconds,
         ]
         var columns: [String: StoredValue] = [
             "event": word(event.rawValue), "timestamp": milliseconds, "node": text("sluice@127.0.0.1"),
         ]
         for column in event.columns { if let value = fixed[column] { columns[column] = value } }
         switch event {
+        case .bridgeMessage: columns["event"] = word(RuleTopic.sourcePrefix + (source ?? "mqtt:test"))
         case .messageDropped: columns["reason"] = word("no_subscribers")
         case .deliveryDropped: columns["reason"] = word("queue_full")
         case .clientDisconnected: columns["reason"] = word("normal")
@@ -129,11 +137,10 @@ enum RuleTestInput {
     ) {
         for flag in ["retain", "dup"] {
             guard let given = node[flag], !given.isNull,
-                let value = context.under(flag, { FieldType<Bool>.bool.read(given, &$0) }),
-                case .object(let flags) = columns["flags"]
-            else {
-                continue
-            }
+                let value = context.under(flag, { FieldType<Bool>.bool.read(given, &$0) })
+            else { continue }
+            if columns[flag] != nil { columns[flag] = .boolean(value) }
+            guard case .object(let flags) = columns["flags"] else { continue }
             columns["flags"] = .object(
                 flags.map { $0.key == Array(flag.utf8) ? StoredMember(key: $0.key, value: .boolean(value)) : $0 })
         }

@@ -121,11 +121,14 @@ package struct RuleTestRunner {
         _ rule: String, _ node: YAMLNode, _ number: Int, _ defaults: YAMLNode?
     ) -> (failures: [ConfigProblem], expect: RuleExpectation?, seen: RuleTrialResult?) {
         var context = ReadContext(path: ["rules", rule, "tests", "\(number)"])
-        guard let test = RuleTestFields.read(node, number: number, defaults: defaults, &context) else {
+        let rules = rules(RuleTestFields.environment(of: node, defaults: defaults))
+        let definition = rules.definition.rule(rule)
+        guard
+            let test = RuleTestFields.read(node, number: number, of: definition?.compiled, defaults: defaults, &context)
+        else {
             return (context.problems, nil, nil)
         }
-        let rules = rules(test.environment)
-        guard let definition = rules.definition.rule(rule) else {
+        guard let definition else {
             return (rules.broken["rule:\(rule)"] ?? [node.problem(.badTest, "the rule cannot be read")], nil, nil)
         }
         let compiled = coverage?.compiled(definition) ?? definition.compiled

@@ -63,11 +63,13 @@ struct RuleTrial {
 extension CompiledRule {
     /// Whether FROM lets the event through. Broker statistics are left out, as with `rule_engine.ignore_sys_message`,
     /// whose default is true.
-    func listens(to event: EventName, topic: Bytes) -> Bool {
+    /// - Parameter source: the id of a message's source; nil for any.
+    func listens(to event: EventName, topic: Bytes, source: String? = nil) -> Bool {
         if event == .messagePublish, topic.starts(with: "$SYS/".utf8) { return false }
         return topics.contains { entry in
             switch entry {
             case .event(let entry): return entry == event
+            case .source(let id): return event == .bridgeMessage && source ?? id == id
             case .invalid: return false
             case .filter(let filter):
                 guard event == .messagePublish else { return false }
@@ -86,6 +88,8 @@ struct RuleTrialResult {
         var url: String
         var headers: [(name: String, value: String)]
         var body: [UInt8]?
+        /// Nil for an HTTP request.
+        var record: KeyValuePairs<String, StoredValue>?
         /// Nanoseconds since 1970, like the other `time`s.
         var time: Int64
     }
@@ -119,4 +123,7 @@ struct RuleTrialResult {
     var lines: [Line] = []
     /// Why actions could not be rendered, by action.
     var unrendered: [(action: String, reason: String)] = []
+
+    var httpRequests: [Request] { requests.filter { $0.record == nil } }
+    var records: [Request] { requests.filter { $0.record != nil } }
 }

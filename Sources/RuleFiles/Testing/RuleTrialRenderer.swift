@@ -90,12 +90,15 @@ struct RuleTrialRenderer {
         let use = RuleUse(
             ruleID: definition.id, undefinedAs: definition.undefinedAs, payloadEncoding: templates.payloadEncoding)
         let parts = try renderer.render(row: row, use: use, into: output, context: templates)
-        switch renderer.preview(parts, of: output) {
-        case .request(let request):
+        func add(_ request: RequestPreview, record: KeyValuePairs<String, StoredValue>?) {
             seen.requests.append(
                 RuleTrialResult.Request(
                     action: action.id, method: request.method, url: request.url, headers: request.headers,
-                    body: request.body, time: context.nowNanoseconds))
+                    body: request.body, record: record, time: context.nowNanoseconds))
+        }
+        switch renderer.preview(parts, of: output) {
+        case .request(let request): add(request, record: nil)
+        case .record(let record, let request): add(request, record: record)
         case .line(let path, let text):
             let shown = path.hasPrefix(directory) ? String(path.dropFirst(directory.count)) : path
             seen.lines.append(

@@ -125,7 +125,7 @@ package struct ArchiveRun {
             offline.advance(to: time) { output, _ in receive(output) }
             if isGap, summary.fired > fired { summary.gaps += 1 }
         }
-        guard tried.rule.listens(to: event.kind, topic: event.topic) else { return }
+        guard tried.rule.listens(to: event.kind, topic: event.topic, source: event.source) else { return }
         summary.matched += 1
         let before = (summary: summary, bytes: output.count)
         let isSelected = offline.feed(event) { output, _ in receive(output) }

@@ -7,6 +7,8 @@ import RuleEngine
 final class ArchivedEvent: EventColumns {
     private(set) var kind = EventName.messagePublish
     private(set) var topic = Bytes(start: nil, count: 0)
+    /// The id of the source whose message it is.
+    private(set) var source: String?
     /// Milliseconds since 1970, when the line has a time that can be.
     private(set) var timestamp: Int?
     private(set) var present: [Column] = []
@@ -51,6 +53,7 @@ final class ArchivedEvent: EventColumns {
         present.removeAll(keepingCapacity: true)
         values.removeAll(keepingCapacity: true)
         (kind, timestamp, topic) = (.messagePublish, nil, Bytes(start: nil, count: 0))
+        source = nil
         var hasEvent = false
         for (index, member) in root.members.enumerated() {
             guard let column = column(member.key, index) else { continue }
@@ -99,7 +102,10 @@ final class ArchivedEvent: EventColumns {
     }
 
     private func readKind(_ value: Value) throws(BadLine) {
-        guard let kind = Self.kinds[Array(value.bytes)] else {
+        if value.bytes.starts(with: RuleTopic.sourcePrefix.utf8) {
+            source = String(decoding: value.bytes.dropFirst(RuleTopic.sourcePrefix.count), as: UTF8.self)
+        }
+        guard let kind = source == nil ? Self.kinds[Array(value.bytes)] : .bridgeMessage else {
             throw BadLine(reason: "there is no event \"\(String(decoding: value.bytes, as: UTF8.self))\"")
         }
         self.kind = kind

@@ -30,6 +30,7 @@ package final class StatementComparison {
             case .invalid: break
             case .filter(let filter): filters.append(filter)
             case .event(let event): events.append(event.rawValue)
+            case .source(let id): events.append(RuleTopic.sourcePrefix + id)
             }
         }
     }
@@ -44,7 +45,7 @@ package final class StatementComparison {
             return compare(id: event.text(of: .id), topic: event.text(of: .topic)) { rule, run, receive in
                 run.context.random = RandomSource(seed: seed)
                 run.advance(to: Int64(event.timestamp ?? 0) * 1_000_000, receive)
-                if rule.listens(to: event.kind, topic: event.topic) { run.feed(event, receive) }
+                if rule.listens(to: event.kind, topic: event.topic, source: event.source) { run.feed(event, receive) }
             }
         }
     }

@@ -22,7 +22,7 @@ package struct TriedRule {
 
     /// The name of an event that FROM takes: a publish if it has a topic filter, else its first event.
     package var defaultEvent: String {
-        let events = rule.topics.map { if case .event(let event) = $0 { event } else { EventName.messagePublish } }
+        let events = rule.topics.map(\.event)
         return (events.contains(.messagePublish) ? .messagePublish : events.first ?? .messagePublish).rawValue
     }
 
@@ -111,7 +111,7 @@ package struct TriedRule {
         let (event, context, rows) = (ArchivedEvent(), makeContext(0), RowList())
         return line.withUnsafeBytes { line in
             guard (try? event.read(line, in: context.arena)) != nil else { return nil }
-            guard rule.listens(to: event.kind, topic: event.topic) else {
+            guard rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
                 return .noRow(.from, "FROM does not take it")
             }
             context.nowNanoseconds = Int64(event.timestamp ?? 0) * 1_000_000
@@ -163,6 +163,7 @@ package struct TriedRule {
             case .filter(let filter): "\"\(filter)\""
             case .invalid(let text): "nothing for the invalid filter \"\(text)\""
             case .event(let event): "the event \(event.rawValue)"
+            case .source(let id): "the source \(id)"
             }
         }.joined(separator: ", ")
         let given =

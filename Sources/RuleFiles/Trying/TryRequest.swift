@@ -36,7 +36,7 @@ package struct TryRequest: Sendable {
 
     func resolved(for rule: CompiledRule) throws(Mistake) -> Resolved {
         let event = try eventName(rule)
-        var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds)
+        var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds, source: rule.sources.first)
         if event.columns.contains("topic"), let topic = Self.topic(rule) { columns["topic"] = Self.text(topic) }
         if let topic, topic.isEmpty || topic.contains(where: { $0 == "+" || $0 == "#" }) {
             throw Mistake(description: "--topic: a message's topic is not empty and has no wildcards")
@@ -47,7 +47,11 @@ package struct TryRequest: Sendable {
         if let clientID { given.append(("clientid", "--clientid", Self.text(clientID))) }
         if let username { given.append(("username", "--username", Self.text(username))) }
         if let qos { given.append(("qos", "--qos", .integer(qos))) }
-        if isRetained { given.append(("flags", "--retain", Self.flags(retain: true))) }
+        if isRetained {
+            given.append(
+                event == .bridgeMessage
+                    ? ("retain", "--retain", .boolean(true)) : ("flags", "--retain", Self.flags(retain: true)))
+        }
         for (column, option, value) in given {
             guard event.columns.contains(column) else {
                 throw Mistake(description: "\(option): \(event.rawValue) has no column \"\(column)\"")
@@ -69,11 +73,9 @@ package struct TryRequest: Sendable {
             }
             return found
         }
-        var events: [EventName] = []
-        for topic in rule.topics {
-            guard case .event(let event) = topic else { return .messagePublish }
-            events.append(event)
-        }
+        let events = rule.topics.map(\.event)
+        if events.contains(.messagePublish) { return .messagePublish }
+        if events.contains(.bridgeMessage) { return .bridgeMessage }
         return topic == nil && payload == nil ? events.first ?? .messagePublish : .messagePublish
     }
 

@@ -25,7 +25,7 @@ enum S3Fields {
         group: "transport_options",
         FieldSet(
             "transport_options",
-            [HTTPConnectorFields.tls, HTTPConnectorFields.connectTimeout, requestTimeout]
+            [ConnectorFields.tls, HTTPConnectorFields.connectTimeout, requestTimeout]
                 + ["pool_size", "pool_type", "enable_pipelining", "max_retries", "ipv6_probe"].map {
                     IgnoredField($0, because: "files are uploaded one at a time, and retried until they arrive")
                 }),
@@ -39,8 +39,8 @@ enum S3Fields {
         ]
     ) { values, context in
         if values[secret].isEmpty { context.report(values.problem(.badValue, "the secret is empty", at: secret)) }
-        HTTPConnectorFields.TLS.checkServerName(
-            values[transport][HTTPConnectorFields.tls], authority: values[host], &context)
+        ConnectorFields.TLS.checkServerName(
+            values[transport][ConnectorFields.tls], authority: values[host], &context)
     }
 
     static let connectorName = Field("connector", .nonEmptyString, .required, doc: "The name of an s3 connector.")
@@ -53,9 +53,9 @@ enum S3Fields {
     static let upload = FieldSet("upload", [connectorName, bucket, prefix])
 
     static func target(_ upload: ConfigValues, connector: ConfigValues) throws(SinkFailure) -> UploadTarget {
-        let ssl = connector[transport][HTTPConnectorFields.tls]
+        let ssl = connector[transport][ConnectorFields.tls]
         let isSecure =
-            ssl.isSet(HTTPConnectorFields.TLS.enable) ? ssl[HTTPConnectorFields.TLS.enable] : connector[port] == 443
+            ssl.isSet(ConnectorFields.TLS.enable) ? ssl[ConnectorFields.TLS.enable] : connector[port] == 443
         let isInPath = connector[accessMethod] == "path"
         let name =
             connector[host].contains(":") && !connector[host].hasPrefix("[") ? "[\(connector[host])]" : connector[host]

@@ -57,13 +57,10 @@ package enum DeliveryFields {
             "respect_retry_after", .bool, default: true, doc: "Whether the server may name the pause.")
         package static let maximumRetryAfter = Field(
             "max_retry_after", .duration, default: .seconds(3600), doc: "The longest it may name.")
-        static let all = FieldSet(
-            "retry",
-            [
-                onStatus, onNetworkError, onAuthError, initial, maximum, multiplier, jitter, maximumAttempts, skipAfter,
-                respectRetryAfter,
-                maximumRetryAfter,
-            ]
+        static let all = schedule.adding([onStatus, onNetworkError, onAuthError, respectRetryAfter, maximumRetryAfter])
+        /// Without the keys that concern HTTP.
+        static let schedule = FieldSet(
+            "retry", [initial, maximum, multiplier, jitter, maximumAttempts, skipAfter]
         ) { values, context in
             if values[initial] > values[maximum] {
                 context.report(values.problem(.conflict, "\"initial\" is longer than \"max\"", at: initial))
@@ -111,9 +108,19 @@ package enum DeliveryFields {
         package static let maximumWait = Field("max_wait", .duration, doc: "For a batch that is not full.")
         package static let format = Field(
             "format", FieldType<BatchSettings.Format>.choice, default: .jsonArray, doc: "Of a request's body.")
-        static let all = FieldSet("batch", [maximumMessages, maximumBytes, maximumWait, format])
+        static let limits = FieldSet("batch", [maximumMessages, maximumBytes, maximumWait])
+        static let all = limits.adding([format])
     }
     package static let batch = Field(group: "batch", Batch.all, hotReload: true, doc: "Several records in one write.")
+
+    package enum Timeout {
+        package static let connect = Field("connect", .duration, doc: "Default: the connector's connect_timeout.")
+        package static let total = Field(
+            "total", .duration(.milliseconds(10)...(.seconds(86_400))), default: .seconds(30), doc: "Of one request.")
+        static let all = FieldSet("timeout", [connect, total])
+    }
+    package static let timeout = Field(
+        group: "timeout", Timeout.all, hotReload: true, doc: "How long a request may take.")
 
     package enum Breaker {
         package static let failures = Field("failures", .int(0...1_000_000), default: 10, doc: "In a row; 0 is off.")

@@ -93,20 +93,24 @@ package struct ConnectorReference {
 package protocol SinkType: Sendable {
     var name: String { get }
     var aliases: [String] { get }
+    /// Whether a rule may define its action in place, under its name or an alias.
+    var hasInlineForm: Bool { get }
     /// Nil if its actions need no connector. Includes ``DeliveryFields/enable``.
     var connectorFields: FieldSet? { get }
     /// Includes ``DeliveryFields/enable``, and ``DeliveryFields/connector`` if there are connector fields.
     var actionFields: FieldSet { get }
     /// The action's keys that hold a condition in rule SQL, each with the columns that it may use.
     var conditions: [(key: String, columns: Set<String>)] { get }
+    /// The `parameters` of an action with which a connector alone is probed; nil if the type cannot be probed.
+    var probeParameters: [String: String]? { get }
 
     /// Nil if the action, as it is written, names none.
     func connectorReference(in action: YAMLNode) -> ConnectorReference?
     /// The values that hold templates, to be checked against what a rule selects.
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?]
     func expectedJSON(_ action: SinkConfiguration) -> ExpectedJSON?
-    /// What is legal but probably not meant, beyond what the fields check.
-    func warnings(_ action: SinkConfiguration) -> [ConfigProblem]
+    /// Errors, and what is legal but probably not meant, beyond what the fields check.
+    func problems(_ action: SinkConfiguration) -> [ConfigProblem]
     /// The path of a file that only one action may write.
     func exclusivePath(_ action: SinkConfiguration) -> YAMLNode?
     /// The path, or path template, of the files that the action writes.
@@ -117,6 +121,8 @@ package protocol SinkType: Sendable {
     func credentials(_ action: SinkConfiguration) -> String
     /// Where the action sends its requests, with placeholders as written and secrets masked.
     func maskedURL(_ action: SinkConfiguration) -> String?
+    /// For an action that publishes to an MQTT broker: which one, and the topic's template.
+    func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode)?
     /// The limits on what the action keeps, as written.
     func retention(_ action: SinkConfiguration) -> String?
     /// For `rules explain`.
@@ -127,16 +133,19 @@ package protocol SinkType: Sendable {
 
 extension SinkType {
     package var aliases: [String] { [] }
+    package var hasInlineForm: Bool { true }
     package var connectorFields: FieldSet? { nil }
     package var conditions: [(key: String, columns: Set<String>)] { [] }
+    package var probeParameters: [String: String]? { nil }
     package func connectorReference(in action: YAMLNode) -> ConnectorReference? {
         guard connectorFields != nil, let node = action[DeliveryFields.connector.name] else { return nil }
         return ConnectorReference(type: name, node: node, isEssential: true)
     }
-    package func warnings(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
+    package func problems(_ action: SinkConfiguration) -> [ConfigProblem] { [] }
     package func destination(_ action: SinkConfiguration) -> String { outputPath(action)?.writtenJSON ?? "" }
     package func credentials(_ action: SinkConfiguration) -> String { "" }
     package func maskedURL(_ action: SinkConfiguration) -> String? { nil }
+    package func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode)? { nil }
     package func retention(_ action: SinkConfiguration) -> String? { nil }
     package func outputPath(_ action: SinkConfiguration) -> YAMLNode? { nil }
     package func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? { nil }

@@ -4,6 +4,19 @@ import RuleEngine
 
 /// Reads ``DeliveryFields``. A sink type calls the methods for the fields that it has.
 extension WorkerSettings {
+    /// All keys of an action that sends to a server: its queue is on disk and replicated unless they say otherwise.
+    mutating func readDelivery(_ action: SinkConfiguration, _ environment: SinkEnvironment) {
+        let buffer = action.values[DeliveryFields.replicableBuffer]
+        isStored = environment.hasStore && buffer[DeliveryFields.Buffer.mode] != "memory"
+        replication = buffer[DeliveryFields.Buffer.replicate]
+        // In memory as much as EMQX gives each of its workers.
+        maxBytes = isStored ? 1 << 30 : 256 << 20
+        keepsDeadLetters = environment.hasStore
+        readResourceOptions(action.values)
+        readScheduling(action.values, extensions: action.extensions)
+        readBufferAndBatch(action.values, environment)
+    }
+
     /// EMQX's `resource_opts`.
     mutating func readResourceOptions(_ values: ConfigValues) {
         typealias Fields = DeliveryFields.Resource

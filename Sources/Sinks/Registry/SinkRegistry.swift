@@ -2,6 +2,9 @@
 package enum SinkRegistry {
     package static let all: [any SinkType] = [
         WebhookSinkType(),
+        PostgreSQLSinkType(),
+        KafkaSinkType(),
+        MQTTSinkType(),
         FileSinkType(),
         DiskLogSinkType(),
         ArchiveSinkType(),

@@ -4,15 +4,7 @@ import RuleEngine
 
 /// `connectors.http.<name>`. [EMQX http connector]
 package enum HTTPConnectorFields {
-    package enum Verify: String, Sendable, CaseIterable {
-        case none = "verify_none"
-        case peer = "verify_peer"
-    }
-
     package static let url = Field("url", .httpURL, .required, hotReload: true, doc: "scheme://host[:port][/base]")
-    package static let description = Field(
-        "description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
-    package static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "For searching.")
     package static let headers = Field(
         "headers", .headers, default: [], hotReload: true, doc: "Templates, for all actions.")
     package static let connectTimeout = Field(
@@ -43,48 +35,6 @@ package enum HTTPConnectorFields {
             default: nil
             }
         }, default: 0, hotReload: true, doc: "How many redirects within the same origin are followed.")
-
-    package enum TLS {
-        package static let enable = Field("enable", .bool, default: false, doc: "Implied by https.")
-        package static let verify = Field(
-            "verify", FieldType<Verify>.choice, default: .peer, doc: "Differs from EMQX: verify_peer.")
-        package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM; default the system's.")
-        package static let certificate = Field("certfile", .nonEmptyString, doc: "PEM: this side's certificate.")
-        package static let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
-        private static let serverName = Field(
-            "server_name_indication", .string, default: "auto", doc: "`auto`, or the server's host, which is the same.")
-        static let all = FieldSet(
-            "ssl",
-            [
-                enable, verify, ca, certificate, key, UnsupportedField("password"),
-                serverName,
-                IgnoredField("versions", because: "TLS 1.2 and 1.3 are used"), UnsupportedField("ciphers"),
-                UnsupportedField("depth", accepts: "10"), UnsupportedField("partial_chain", accepts: "false"),
-                UnsupportedField("verify_peer_ext_key_usage"),
-            ]
-                + ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"].map {
-                    IgnoredField($0, because: "it is about Erlang's TLS")
-                }
-        ) { values, context in
-            if values[certificate] == nil, values[key] != nil {
-                context.report(values.problem(.missingKey, "keyfile needs \"certfile\"", at: key))
-            }
-            if values[certificate] != nil, values[key] == nil {
-                context.report(values.problem(.missingKey, "certfile needs \"keyfile\"", at: certificate))
-            }
-        }
-
-        /// - Parameter authority: the host that is connected to, with or without a port.
-        static func checkServerName(_ values: ConfigValues, authority: String, _ context: inout ReadContext) {
-            let name = values[serverName].lowercased()
-            guard !["auto", ""].contains(name), !(authority.lowercased() + ":").hasPrefix(name + ":") else { return }
-            context.report(
-                values.problem(
-                    .notSupported, "a server_name_indication other than the host is not supported", hint: "write auto",
-                    at: serverName))
-        }
-    }
-    package static let tls = Field(group: "ssl", TLS.all, hotReload: true, doc: "TLS to the server.")
 
     package enum Basic {
         package static let username = Field("username", .string, .required, doc: "User.")
@@ -123,38 +73,17 @@ package enum HTTPConnectorFields {
     }
     package static let auth = Field(group: "auth", Auth.all, hotReload: true, doc: "Credentials.")
 
-    private static let resource = FieldSet(
-        "resource_opts",
-        [
-            Field(
-                "health_check_interval", .duration, default: .seconds(15), noEffect: "deliveries themselves tell",
-                doc: "Read for EMQX's files."),
-            Field(
-                "start_timeout", .duration, default: .seconds(5), noEffect: "starting never waits",
-                doc: "Read for EMQX's files."),
-            Field("start_after_created", .bool, default: true, noEffect: "always", doc: "Read for EMQX's files."),
-            IgnoredField("health_check_interval_jitter", because: "deliveries themselves tell"),
-            IgnoredField("health_check_timeout", because: "deliveries themselves tell"),
-        ])
-
     package static let all = FieldSet(
         "connectors.http",
         [
-            url, DeliveryFields.enable, description, tags, headers, connectTimeout, poolSize, poolType, pipelining,
-            version, proxy,
-            tls, auth, allowHosts,
-            Field(group: "resource_opts", resource, doc: "Read for EMQX's files."), DeliveryFields.createdAt,
+            url, DeliveryFields.enable, DeliveryFields.description, DeliveryFields.tags, headers, connectTimeout,
+            poolSize, poolType, pipelining, version, proxy, ConnectorFields.tls, auth, allowHosts,
+            ConnectorFields.resource, DeliveryFields.createdAt,
             DeliveryFields.modifiedAt, IgnoredField("max_inactive", because: "libcurl looks after idle connections"),
             followRedirects, UnsupportedField("health_check"),
         ]
     ) { values, context in
-        TLS.checkServerName(values[tls], authority: values[url].authority, &context)
-        if values[url].isSecure, values[tls][TLS.verify] == .none {
-            context.report(
-                values[tls].problem(
-                    .unverifiedPeer, "the server's certificate is not verified", severity: .warning,
-                    hint: "set cacertfile for a private CA", at: TLS.verify))
-        }
+        ConnectorFields.checkTLS(values, authority: values[url].authority, isSecure: values[url].isSecure, &context)
     }
 }
 
@@ -184,15 +113,6 @@ package enum HTTPActionFields {
         doc: "Statuses that count as delivered.")
     package static let idempotency = Field(
         "idempotency", .bool, default: true, hotReload: true, doc: "Whether requests carry their delivery id.")
-
-    package enum Timeout {
-        package static let connect = Field("connect", .duration, doc: "Default: the connector's connect_timeout.")
-        package static let total = Field(
-            "total", .duration(.milliseconds(10)...(.seconds(86_400))), default: .seconds(30), doc: "Of one request.")
-        static let all = FieldSet("timeout", [connect, total])
-    }
-    package static let timeout = Field(
-        group: "timeout", Timeout.all, hotReload: true, doc: "How long a request may take.")
 
     static let successWhen = Field(
         "success_when", .nonEmptyString, hotReload: true,
@@ -229,7 +149,7 @@ package enum HTTPActionFields {
         "actions.http",
         [
             DeliveryFields.connector, DeliveryFields.enable, parameters, successStatus, successWhen, idempotency,
-            timeout,
+            DeliveryFields.timeout,
             sign, compress, DeliveryFields.description, DeliveryFields.tags, DeliveryFields.createdAt,
             DeliveryFields.modifiedAt, DeliveryFields.retry, DeliveryFields.replicableBuffer, DeliveryFields.order,
             DeliveryFields.orderKey, DeliveryFields.batch, DeliveryFields.breaker, DeliveryFields.resource,

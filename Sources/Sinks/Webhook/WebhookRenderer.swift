@@ -3,7 +3,6 @@ package import Dispatcher
 import HTTPClient
 package import RowQueue
 package import RuleEngine
-import Synchronization
 
 /// Renders rows into records, and records into requests. The wire, `rules test` and dead letters all use it.
 package final class WebhookRenderer: RowRenderer {
@@ -59,18 +58,5 @@ package final class WebhookRenderer: RowRenderer {
             RequestPreview(
                 method: settings.method.rawValue.uppercased(), url: url.description, headers: lines.fields,
                 body: settings.method.hasBody ? Array(body) : nil))
-    }
-}
-
-/// Builds a mask on first use. Checking rule files builds a renderer per action and needs no mask.
-private final class LazyMask: Sendable {
-    private let mask = Mutex<SecretMask?>(nil)
-
-    func value(_ make: () -> SecretMask) -> SecretMask {
-        mask.withLock { mask in
-            let made = mask ?? make()
-            mask = made
-            return made
-        }
     }
 }

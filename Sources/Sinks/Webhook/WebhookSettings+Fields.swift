@@ -24,8 +24,9 @@ extension WebhookSettings {
         let (connector, values) = (action.requiredConnector, action.values)
         readConnection(connector)
         readAuthentication(connector[Connector.auth])
-        connectTimeout = values[Action.timeout][Action.Timeout.connect] ?? connector[Connector.connectTimeout]
-        totalTimeout = values[Action.timeout][Action.Timeout.total]
+        connectTimeout =
+            values[DeliveryFields.timeout][DeliveryFields.Timeout.connect] ?? connector[Connector.connectTimeout]
+        totalTimeout = values[DeliveryFields.timeout][DeliveryFields.Timeout.total]
         let retry = values[DeliveryFields.retry]
         policy.success = HTTPStatusSet(values[Action.successStatus])
         policy.retried = HTTPStatusSet(retry[DeliveryFields.Retry.onStatus])
@@ -47,7 +48,7 @@ extension WebhookSettings {
         proxy = connector[Connector.proxy]
         allowHosts = connector[Connector.allowHosts]
         maxRedirects = connector[Connector.followRedirects]
-        tls = ClientTLS(connector[Connector.tls])
+        tls = ClientTLS(connector[ConnectorFields.tls])
     }
 
     private mutating func readAuthentication(_ values: ConfigValues) {
@@ -72,34 +73,5 @@ extension HTTPBodySource {
     /// A text template, or a tree that becomes JSON or a form.
     init(_ node: YAMLNode?) {
         self = node.map { node in node.text.map(Self.text) ?? .json(JSONTemplateNode(node)) } ?? .row
-    }
-}
-
-extension JSONTemplateNode {
-    init(_ node: YAMLNode) {
-        switch node.content {
-        case .sequence(let items): self = .array(items.map { JSONTemplateNode($0) })
-        case .mapping(let entries): self = .object(entries.map { ($0.name, JSONTemplateNode($0.value)) })
-        case .scalar(let text):
-            switch node.scalar {
-            case .null, nil: self = .literal(.null)
-            case .bool(let value): self = .literal(.boolean(value))
-            case .int(let value): self = .literal(.integer(Int(value)))
-            case .bigInteger(let digits): self = .literal(StoredValue(integer: digits))
-            case .float(let value) where value.isFinite: self = .literal(.float(value.bitPattern))
-            case .float, .string: self = .template(text)
-            }
-        }
-    }
-}
-
-extension ClientTLS {
-    /// - Parameter values: of ``HTTPConnectorFields/tls``.
-    init(_ values: ConfigValues) {
-        self.init()
-        verifies = values[HTTPConnectorFields.TLS.verify] == .peer
-        caFile = values[HTTPConnectorFields.TLS.ca]
-        certificateFile = values[HTTPConnectorFields.TLS.certificate]
-        keyFile = values[HTTPConnectorFields.TLS.key]
     }
 }

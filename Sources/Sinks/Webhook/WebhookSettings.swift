@@ -186,6 +186,7 @@ extension WorkerSettings {
         var settings = WorkerSettings()
         settings.inflightWindow = 512
         settings.batchesAreRequests = true
+        settings.splitsFailingBatches = true
         settings.keepsDeadLetters = true
         return settings
     }()

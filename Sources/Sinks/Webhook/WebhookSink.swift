@@ -192,9 +192,9 @@ final class WebhookSink: Sink {
         }
         guard let split = request.split else { return WriteOutcome(attempt.verdict) }
         switch attempt.verdict {
-        case .delivered: request.split?.advance(isRefused: false)
+        case .delivered: request.split?.advance(refusal: nil)
         // Unsendable rows of one batch share their URL and headers, so splitting them cannot help.
-        case .permanent where attempt.wasSent: request.split?.advance(isRefused: true)
+        case .permanent(let reason) where attempt.wasSent: request.split?.advance(refusal: reason)
         default: return split.outcome(rest: attempt.verdict, batchCount: batch.count)
         }
         return sendNextPart(request, batch)

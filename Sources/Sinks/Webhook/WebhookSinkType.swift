@@ -11,6 +11,7 @@ struct WebhookSinkType: SinkType {
     let aliases = ["webhook"]
     var connectorFields: FieldSet? { HTTPConnectorFields.all }
     var actionFields: FieldSet { HTTPActionFields.all }
+    let probeParameters: [String: String]? = [:]
     let conditions = [(key: HTTPActionFields.successWhen.name, columns: HTTPActionFields.responseColumns)]
 
     func templateNodes(_ action: SinkConfiguration) -> [YAMLNode?] {
@@ -29,7 +30,7 @@ struct WebhookSinkType: SinkType {
     }
 
     /// Where the body disagrees with the method or the content type.
-    func warnings(_ action: SinkConfiguration) -> [ConfigProblem] {
+    func problems(_ action: SinkConfiguration) -> [ConfigProblem] {
         let settings = WebhookSettings(request: action)
         var problems: [ConfigProblem] = []
         func warn(_ node: YAMLNode?, _ message: String, _ hint: String) {
@@ -101,15 +102,7 @@ struct WebhookSinkType: SinkType {
 
     func definition(_ action: SinkConfiguration, _ environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         var worker = WorkerSettings.webhook
-        let mode = action.values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode]
-        worker.isStored = environment.hasStore && mode != "memory"
-        worker.replication = action.values[DeliveryFields.replicableBuffer][DeliveryFields.Buffer.replicate]
-        // In memory as much as EMQX gives each of its workers.
-        worker.maxBytes = worker.isStored ? 1 << 30 : 256 << 20
-        worker.keepsDeadLetters = environment.hasStore
-        worker.readResourceOptions(action.values)
-        worker.readScheduling(action.values, extensions: action.extensions)
-        worker.readBufferAndBatch(action.values, environment)
+        worker.readDelivery(action, environment)
         return try .webhook(action.name, WebhookSettings(action), worker: worker)
     }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Bench
 import Logging
+import MQTTClient
 import MQTTCodec
 import Topics
 

@@ -1,6 +1,7 @@
 import Bench
 import Control
 import JSONTree
+import MQTTClient
 
 /// A run's final report as text or JSON.
 struct BenchPrinter {

@@ -20,7 +20,7 @@ extension Rules {
             for declaration in shown {
                 print(declaration.event.rawValue)
                 print(
-                    "  FROM: \(declaration.topics.isEmpty ? "any topic filter" : declaration.topics.joined(separator: ", "))"
+                    "  FROM: \(declaration.topics.isEmpty ? declaration.selector : declaration.topics.joined(separator: ", "))"
                 )
                 print("  columns: \(declaration.columnNames.joined(separator: ", "))")
             }

@@ -5,7 +5,7 @@ import FoundationEssentials
 
 struct SinkCommands: ParsableCommand {
     static let configuration = group(
-        "sinks", "Webhooks, files and archives that rules write to.",
+        "sinks", "Webhooks, databases, brokers, files and archives that rules write to.",
         [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Skip.self, Test.self])
 
     private static let idHelp: ArgumentHelp =
@@ -29,7 +29,7 @@ struct SinkCommands: ParsableCommand {
     }
 
     struct Deliveries: NodeCommand {
-        static let configuration = command("deliveries", "List a webhook's latest requests.")
+        static let configuration = command("deliveries", "List a sink's latest requests.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 

@@ -36,7 +36,8 @@ struct ExpectedValues {
         if let node = expect.passes { update(node, .array(seen.passes.map { .boolean($0) }), "passes") }
         if let node = expect.output { updateRows(node, seen.rows, "output", allowsMore: false) }
         if let node = expect.outputContains { updateRows(node, seen.rows, "output_contains", allowsMore: true) }
-        if let node = expect.requests { updateEffects(node, seen.requests.map(RuleTestCheck.value), "requests") }
+        if let node = expect.requests { updateEffects(node, seen.httpRequests.map(RuleTestCheck.value), "requests") }
+        if let node = expect.records { updateEffects(node, seen.records.map(RuleTestCheck.value), "records") }
         if let node = expect.published { updateEffects(node, seen.messages.map(RuleTestCheck.value), "published") }
         if let node = expect.lines { updateEffects(node, seen.lines.map(RuleTestCheck.value), "lines") }
     }
@@ -94,11 +95,12 @@ struct ExpectedValues {
         for entry in entries {
             let name = entry.name == "file" ? "action" : entry.name
             guard var value = members.first(where: { $0.key.elementsEqual(name.utf8) })?.value else { continue }
-            if ["body", "payload", "json"].contains(name), entry.value.kind != .scalar || name == "json",
+            if RuleTestCheck.jsonMembers.contains(name), entry.value.kind != .scalar || name == "json",
                 case .string(let bytes) = value
             {
                 value = RuleTestCheck.decoded(bytes) ?? value
             }
+            if name == "parameters" { value = RuleTestCheck.typed(parameters: value, like: entry.value) }
             update(entry.value, value, "\(path).\(name)", ["headers", "json", "user_properties"].contains(name))
         }
     }
@@ -111,10 +113,11 @@ struct ExpectedValues {
             members.compactMap { member in
                 let name = String(decoding: member.key, as: UTF8.self)
                 switch (name, member.value) {
-                case ("headers", _), ("body", .null), ("retain", .boolean(false)), ("user_properties", .object([])):
+                case ("headers", _), ("sql", _), ("body", .null), ("retain", .boolean(false)),
+                    ("user_properties", .object([])):
                     return nil
                 case ("json", _) where isLine: return nil
-                case ("body", .string(let bytes)), ("payload", .string(let bytes)):
+                case ("body", .string(let bytes)), ("payload", .string(let bytes)), ("value", .string(let bytes)):
                     return StoredMember(key: member.key, value: structure(bytes) ?? member.value)
                 default: return member
                 }

@@ -1,9 +1,9 @@
-import Buffers
-import MQTTCodec
-import NIOCore
+package import Buffers
+package import MQTTCodec
+package import NIOCore
 
 /// What a client does besides staying connected.
-protocol ClientRole: AnyObject {
+package protocol ClientRole: AnyObject {
     /// The broker has accepted the CONNECT.
     /// - Returns: whether the client is established without a further answer.
     func start(_ connection: ClientConnection, limits: Properties) throws -> Bool
@@ -15,38 +15,41 @@ protocol ClientRole: AnyObject {
 
 /// One MQTT connection: CONNECT, framing, keep alive and DISCONNECT. It does not reconnect.
 ///
-/// Owned by the run's event loop.
-final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
-    typealias InboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
+/// `@unchecked Sendable`: it is confined to its channel's event loop.
+package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
+    package typealias InboundIn = ByteBuffer
+    package typealias OutboundOut = ByteBuffer
 
-    enum Event {
+    package enum Event {
         case established(after: Nanoseconds)
-        case failed(String)
-        case dropped(String)
+        case failed(ClientError)
+        case dropped(ClientError)
         /// The packets of one read have been handled.
         case read
     }
 
-    /// What all connections of a run share. Each one empties `output` before another one writes.
-    final class Shared {
-        let clock = RunClock()
-        let output = OutputBuffer(capacity: 1 << 17)
+    /// What connections on one event loop may share. Each one empties `output` before another one writes.
+    package final class Shared {
+        package let clock = ClientClock()
+        package let output = OutputBuffer(capacity: 1 << 17)
         fileprivate var outgoing = ByteBuffer()
-        var notify: (Event) -> Void = { _ in }
+        package var notify: (Event) -> Void = { _ in }
+
+        package init() {}
     }
 
     private enum State { case connecting, starting, established, closed }
 
-    static var setupTimeout: Nanoseconds { 20_000_000_000 }
     /// Bytes of acknowledgements that may queue for a broker that does not read.
     private static var maxBacklog: Int { 4 << 20 }
 
-    let version: ProtocolVersion
-    let output: OutputBuffer
-    private(set) var unansweredPings = 0
+    package let version: ProtocolVersion
+    package let output: OutputBuffer
+    package private(set) var unansweredPings = 0
     /// Whether the broker has made a session for it.
-    private(set) var wasAccepted = false
+    package private(set) var wasAccepted = false
+    /// From the start of connecting until it is established.
+    let setupTimeout: Nanoseconds
     private let shared: Shared
     private let role: (any ClientRole)?
     private let connect: ConnectPacket
@@ -61,8 +64,12 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// When a ping was sent after which nothing has arrived.
     private var silentSince: Nanoseconds?
     private var backlog = 0
+    private var isReading = true
 
-    init(_ connect: ConnectPacket, role: (any ClientRole)?, shared: Shared) {
+    package init(
+        _ connect: ConnectPacket, role: (any ClientRole)?, shared: Shared, setupTimeout: Nanoseconds = 20_000_000_000
+    ) {
+        self.setupTimeout = setupTimeout
         self.connect = connect
         self.role = role
         self.shared = shared
@@ -72,9 +79,10 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         openTime = shared.clock.now
     }
 
-    var clientID: String { connect.clientID }
-    var isEstablished: Bool { state == .established }
-    var isWritable: Bool { state == .established && channel?.isWritable == true }
+    package var now: Nanoseconds { shared.clock.now }
+    package var clientID: String { connect.clientID }
+    package var isEstablished: Bool { state == .established }
+    package var isWritable: Bool { state == .established && channel?.isWritable == true }
 
     /// - Returns: false, after closing the channel, if the connection has ended in the meantime.
     func attach(_ channel: any Channel) -> Bool {
@@ -84,23 +92,22 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         self.channel = channel
         channel.closeFuture.whenComplete { [self] _ in
-            let step = state == .connecting ? "See its log. \(Advice.checkListener)" : "See its log."
-            fail(BenchError("The broker closed the connection. \(step)"))
+            fail(ClientError.closed(wasAccepted: wasAccepted))
         }
         return true
     }
 
-    func handlerAdded(context: ChannelHandlerContext) {
+    package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         connect.encode(to: output)
         flush(now: shared.clock.now)
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(error) }
-    func channelWritabilityChanged(context: ChannelHandlerContext) { role?.writabilityChanged() }
+    package func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(error) }
+    package func channelWritabilityChanged(context: ChannelHandlerContext) { role?.writabilityChanged() }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let now = shared.clock.now
         silentSince = nil
         do {
@@ -121,7 +128,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Sends `output` in one write.
-    func flush(now: Nanoseconds) {
+    package func flush(now: Nanoseconds) {
         guard !output.isEmpty else { return }
         guard let context else { return output.removeAll() }
         backlog = context.channel.isWritable ? 0 : backlog + output.count
@@ -130,40 +137,46 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         output.removeAll()
         lastWrite = now
         context.writeAndFlush(Self.wrapOutboundOut(shared.outgoing), promise: nil)
-        if backlog > Self.maxBacklog { fail(BenchError("The broker does not read acknowledgements. See its log.")) }
+        if backlog > Self.maxBacklog { fail(ClientError.notReading) }
     }
 
-    func ping(now: Nanoseconds) {
+    package func ping(now: Nanoseconds) {
         unansweredPings += 1
         silentSince = silentSince ?? now
         PingEncoder.appendRequest(to: output)
         flush(now: now)
     }
 
+    /// Back-pressure. Pings are still sent while it does not read.
+    package func setReading(_ reads: Bool) {
+        guard exchange(&isReading, with: reads) != reads else { return }
+        silentSince = nil
+        do { try channel?.syncOptions?.setOption(.autoRead, value: reads) } catch { fail(error) }
+    }
+
     /// Enforces the set-up timeout and the keep alive. [MQTT-3.1.2-20]
-    func checkTimers(now: Nanoseconds) {
-        if state == .connecting || state == .starting, now - openTime > Self.setupTimeout {
-            let seconds = Self.setupTimeout / 1_000_000_000
-            return fail(BenchError("The broker did not answer within \(seconds) s. \(Advice.checkListener)"))
+    package func checkTimers(now: Nanoseconds) {
+        if state == .connecting || state == .starting, now - openTime > setupTimeout {
+            return fail(ClientError.setupTimeout(seconds: setupTimeout / 1_000_000_000))
         }
         guard state == .established, keepAlive > 0 else { return }
-        if let silentSince, now - silentSince > max(keepAlive, Self.setupTimeout) {
-            fail(BenchError("The broker did not answer a ping. It is overloaded or unreachable."))
+        if isReading, let silentSince, now - silentSince > max(keepAlive, setupTimeout) {
+            fail(ClientError.pingTimeout)
         } else if now - lastWrite > keepAlive / 4 * 3 - 250_000_000 {
             ping(now: now)
         }
     }
 
-    func fail(_ error: any Error) {
+    package func fail(_ error: any Error) {
         guard state != .closed else { return }
-        let (wasEstablished, reason) = (isEstablished, Advice.explain(error))
+        let (wasEstablished, reason) = (isEstablished, ClientError(error))
         state = .closed
         channel?.close(promise: nil)
         shared.notify(wasEstablished ? .dropped(reason) : .failed(reason))
     }
 
     /// - Returns: a future that completes when the socket is closed.
-    func disconnect() -> EventLoopFuture<Void>? {
+    package func disconnect() -> EventLoopFuture<Void>? {
         let wasEstablished = isEstablished
         state = .closed
         if wasEstablished {
@@ -179,7 +192,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         var offset = 0
         while state != .closed, let header = try FrameHeader.read(Bytes(rebasing: bytes[offset...]), version: version) {
             guard state != .connecting || header.type == .connack else {
-                throw BenchError("The answer is not an MQTT CONNACK. \(Advice.checkListener)")  // [MQTT-3.2.0-1]
+                throw ClientError.notMQTT  // [MQTT-3.2.0-1]
             }
             let start = offset + header.headerLength
             guard start + header.remainingLength <= bytes.count else { break }
@@ -197,9 +210,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             let format = header.type == .connack && body.count == 2 && body[1] == 1 ? .v311 : version
             switch try Packet.decode(header: header, body: body, version: format, from: .server) {
             case .connack(let connack) where state == .connecting: try accept(connack, now: now)
-            case .disconnect(let packet):
-                throw BenchError("The broker disconnected the client: \(packet.reason.eventName). See its log.")
-            default: throw BenchError("The broker sent a second CONNACK.")  // [MQTT-3.2.0-2]
+            case .disconnect(let packet): throw ClientError.disconnected(packet.reason)
+            default: throw ClientError.violation("A second CONNACK arrived.")  // [MQTT-3.2.0-2]
             }
         default:
             if try role?.receive(header, body: body, on: self, now: now) == true { establish(now: now) }
@@ -207,7 +219,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func accept(_ connack: ConnackPacket, now: Nanoseconds) throws {
-        guard !connack.reason.isError else { throw BenchError(Advice.explain(refusal: connack.reason)) }
+        guard !connack.reason.isError else { throw ClientError.refused(connack.reason) }
         // [MQTT-3.2.2-21]
         if let seconds = connack.properties.serverKeepAlive { keepAlive = Int(seconds) * 1_000_000_000 }
         state = .starting

@@ -17,7 +17,7 @@ final class WebSocketStreamHandler: ChannelDuplexHandler {
         case .pong: break
         case .connectionClose: context.close(promise: nil)
         // [MQTT-6.0.0-1]
-        default: context.fireErrorCaught(BenchError("The broker sent a WebSocket frame that is not binary."))
+        default: context.fireErrorCaught(ClientError.violation("A WebSocket frame is not binary."))
         }
     }
 
@@ -40,7 +40,7 @@ final class UpgradeRefusalHandler: ChannelInboundHandler, RemovableChannelHandle
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard case .head(let head) = Self.unwrapInboundIn(data) else { return }
-        connection.fail(BenchError("The WebSocket upgrade was answered with HTTP \(head.status.code). Check --path."))
+        connection.fail(ClientError.upgradeRefused(status: head.status.code))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.fail(error) }

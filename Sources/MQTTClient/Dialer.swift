@@ -1,26 +1,35 @@
-import NIOCore
+package import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOWebSocket
 import TLS
 import TLSChannel
 
-/// Opens TCP connections and puts TLS and WebSocket under a ``ClientConnection``. Confined to the run's event loop.
-final class Dialer {
+/// Opens TCP connections and puts TLS and WebSocket under a ``ClientConnection``. Confined to its event loop.
+package final class Dialer {
+    /// TLS cannot be set up.
+    package struct SetupError: Error, CustomStringConvertible {
+        package enum Part: Sendable { case authorities, identity, context }
+
+        package let part: Part
+        package let reason: String
+        package var description: String { reason }
+    }
+
     private let endpoint: Endpoint
     private let loop: any EventLoop
     private let tls: TLSContext?
     /// The address that answered first, so that the host name is resolved once.
     private var address: SocketAddress?
 
-    init(_ endpoint: Endpoint, loop: any EventLoop) throws(BenchError) {
+    package init(_ endpoint: Endpoint, loop: any EventLoop) throws(SetupError) {
         self.endpoint = endpoint
         self.loop = loop
         tls = endpoint.scheme.usesTLS ? try Self.context(endpoint) : nil
     }
 
-    func open(_ connection: ClientConnection) {
-        let bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(Int64(ClientConnection.setupTimeout)))
+    package func open(_ connection: ClientConnection) {
+        let bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(Int64(connection.setupTimeout)))
         let opened =
             address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: endpoint.host, port: endpoint.port)
         opened.assumeIsolated().whenComplete { [self] result in
@@ -52,23 +61,21 @@ final class Dialer {
         channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
     }
 
-    private static func context(_ endpoint: Endpoint) throws(BenchError) -> TLSContext {
+    static func context(_ endpoint: Endpoint) throws(SetupError) -> TLSContext {
         var settings = TLSSettings(.client, identity: nil, trust: endpoint.verifiesServer ? .system : .unverified)
         if let path = endpoint.caFile {
-            let roots = try load("--ca") { try TLSFile(path).certificates() }
+            let roots = try load(.authorities) { try TLSFile(path).certificates() }
             if endpoint.verifiesServer { settings.trust = .anchors(roots) }
         }
         if let certificateFile = endpoint.certificateFile, let keyFile = endpoint.keyFile {
-            settings.identity = try load("--cert and --key") {
+            settings.identity = try load(.identity) {
                 try TLSIdentity(certificateFile: certificateFile, keyFile: keyFile)
             }
         }
-        do { return try TLSContext(settings) } catch { throw BenchError("Cannot set up TLS: \(error).") }
+        return try load(.context) { try TLSContext(settings) }
     }
 
-    private static func load<T>(_ flags: String, _ read: () throws -> T) throws(BenchError) -> T {
-        do { return try read() } catch {
-            throw BenchError("Cannot load \(flags): \(error). Name readable, unencrypted PEM files.")
-        }
+    private static func load<T>(_ part: SetupError.Part, _ read: () throws -> T) throws(SetupError) -> T {
+        do { return try read() } catch { throw SetupError(part: part, reason: "\(error)") }
     }
 }

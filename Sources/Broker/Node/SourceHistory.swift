@@ -1,0 +1,43 @@
+import Buffers
+import ConfigSchema
+import JSONTree
+
+/// What a node's sources may have left at other brokers: the file `sources.json` of the data directory. A persistent session
+/// keeps a subscription until it is unsubscribed, also if the source was edited while the node was down.
+struct SourceHistory {
+    /// Of each source.
+    private static let maxFilters = 16
+    /// Beyond it, the sources that no longer exist are forgotten.
+    private static let maxSources = 1024
+
+    /// Part of the client ids of a node without a cluster.
+    let instance: UInt32
+    private let path: String
+    /// By source id, oldest first.
+    private var filters: [String: [String]] = [:]
+
+    /// A missing or damaged file gives a new instance.
+    init(directory: String) {
+        path = directory + "/sources.json"
+        let stored = FileReading.bytes(ofFile: path).flatMap { JSONValue($0) }
+        instance = stored?["instance"]?.string.flatMap { UInt32($0, radix: 16) } ?? .random(in: 0...UInt32.max)
+        filters = stored?["filters"]?.members?.mapValues { $0.items?.compactMap(\.string) ?? [] } ?? [:]
+    }
+
+    func earlierFilters(of id: String) -> [String] { filters[id]?.dropLast() ?? [] }
+
+    /// - Parameter current: the filters by source id.
+    mutating func record(_ current: [String: String]) throws(WholeFile.Failure) {
+        var next = filters.count > Self.maxSources ? filters.filter { current[$0.key] != nil } : filters
+        for (id, filter) in current {
+            next[id] = (next[id, default: []].filter { $0 != filter } + [filter]).suffix(Self.maxFilters)
+        }
+        guard next != filters else { return }
+        let json: JSONValue = [
+            "instance": .string(String(instance, radix: 16)),
+            "filters": .object(next.mapValues { .array($0.map(JSONValue.string)) }),
+        ]
+        filters = next
+        try WholeFile.write(Array(json.text.utf8), to: path)
+    }
+}

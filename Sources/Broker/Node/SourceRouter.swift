@@ -1,0 +1,69 @@
+import Buffers
+import MQTTCodec
+import RowQueue
+import Sinks
+
+/// Takes the sources' messages to a shard, which runs their rules. Any thread. [ADR-0041]
+struct SourceRouter: SourceHost {
+    let rules: RuleDistributor
+    let alarms: AlarmTable
+    /// Its leader subscribes. Nil for a node without one, which has no cluster either.
+    let log: SharedRowLog?
+    /// Tells a node without a cluster from others.
+    let nodeInstance: UInt32
+
+    var instance: UInt32? {
+        guard !rules.shards.isEmpty, log.map({ $0.leadership != nil }) ?? true else { return nil }
+        let cluster = log?.clusterID ?? 0
+        return cluster == 0 ? nodeInstance : UInt32(truncatingIfNeeded: cluster)
+    }
+
+    func take(_ messages: SourceMessages, done: @escaping @Sendable (SourceOutcome) -> Void) {
+        let (shards, leadership) = (rules.shards, log.map(\.leadership) ?? 0)
+        guard !shards.isEmpty else { return done(.postponed) }
+        // Always the same one, which keeps a source's rows in order.
+        shards[Int(stableHash(text: messages.source.id) % UInt64(shards.count))].execute {
+            Self.run(messages, on: $0, leadership: leadership, done)
+        }
+    }
+
+    func report(disconnected reason: String?, source id: String) {
+        let name = "source_disconnected/\(id)"
+        guard let reason else { return _ = alarms.deactivate(name) }
+        alarms.activate(
+            name, details: ["source_id": .text(id)],
+            message: "the source \(id) is disconnected: \(reason). Next: check the other broker and the connector")
+    }
+
+    private static func run(
+        _ messages: SourceMessages, on shard: Shard, leadership: Int?,
+        _ done: @escaping @Sendable (SourceOutcome) -> Void
+    ) {
+        let stage = shard.rules
+        guard let set = stage.sourceSets[messages.source.id], !set.refusesMessages, !stage.isCongested(set),
+            !stage.delaysRows, shard.persistence?.canPublishDelayed != false
+        else { return done(.postponed) }
+        stage.evaluateBacklog()
+        let event = SourceEvent(messages)
+        // An archive traces them as it does publishes.
+        (stage.event.kind, stage.event.receiver) = (.messagePublish, nil)
+        messages.forEach { packet in
+            let message = MessageView(
+                topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
+                traits: MessageTraits(
+                    receivedAt: messages.receivedAt, publisherID: 0, qos: packet.qos.rawValue,
+                    isRetained: packet.isRetained),
+                id: shard.context.nextMessageID(), publisher: nil)
+            event.message = (packet, message.id)
+            stage.presence.beginResults(of: leadership, now: stage.context.uptimeNanoseconds)
+            stage.run(set, event: event, message: message, clientID: event.sender, topic: packet.topic)
+            stage.presence.endResults()
+        }
+        shard.pipeline.publishDeferred()
+        stage.awaitsRows = true
+        if set.requiresReplication { stage.awaitsReplication = true }
+        stage.storeRows()
+        guard let persistence = shard.persistence else { return done(.committed) }
+        persistence.whenCommitted { done($0 ? .committed : .unknown) }
+    }
+}

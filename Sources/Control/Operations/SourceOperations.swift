@@ -1,0 +1,26 @@
+import Broker
+
+/// A source with one node's state.
+package struct SourceRecord: ControlMessage {
+    package var id: String
+    package var connector: String
+    /// `connected`, `connecting`, `disconnected`, `stopped`, or `standby` while another node subscribes.
+    package var status: String
+    @Nullable package var statusReason: String?
+    /// Messages since the node started.
+    package var received: Int
+    /// The enabled rules that read it.
+    package var rules: [String]
+}
+
+package enum SourceOperations {
+    static let all: [any AnyControlOperation] = [list]
+
+    package static let list = ControlOperation<Empty, [SourceRecord]>.query("sources.list") { plane, _, _ in
+        plane.rules.active.sourceStatuses.map {
+            SourceRecord(
+                id: $0.id, connector: $0.connectorID, status: $0.status, statusReason: $0.reason, received: $0.received,
+                rules: $0.rules)
+        }
+    }
+}

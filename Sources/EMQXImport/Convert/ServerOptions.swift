@@ -1,0 +1,44 @@
+import EMQXSyntax
+
+/// Where EMQX's defaults for PostgreSQL, Kafka and MQTT differ from Sluice's.
+enum ServerOptions {
+    private static let defaultSQL =
+        "insert into t_mqtt_msg(msgid, topic, qos, payload, arrived) "
+        + "values (${id}, ${topic}, ${qos}, ${payload}, TO_TIMESTAMP((${timestamp} :: bigint)/1000))"
+
+    static func simplify(connector: inout Setting, _ draft: Draft) {
+        if connector["server"]?.text.hasPrefix("mqtts://") == true { connector["ssl"]?["enable"] = .flag(true) }
+        HTTPOptions.simplifyOptionalTLS(&connector, draft)
+        if connector["authentication"]?.text == "none" { connector["authentication"] = nil }
+    }
+
+    static func simplify(action: inout Setting, type: String, _ draft: Draft) {
+        // EMQX's batches are those of one of its 16 workers.
+        for key in ["batch_size", "batch_time"] where action["resource_opts"]?.take(key) != nil {
+            draft.keysWithoutEffect.append("resource_opts.\(key)")
+        }
+        var parameters = action.take("parameters") ?? action.take("kafka") ?? .map()
+        switch type {
+        case "pgsql": parameters["sql"] = parameters["sql"] ?? .text(defaultSQL)
+        case "kafka_producer":
+            parameters["partition_strategy"] = parameters["partition_strategy"] ?? .text("random")
+            if parameters["partition_strategy"]?.text == "key_dispatch" {
+                draft.changes.append("Keys are hashed as in Java clients, so a key may move to another partition.")
+            }
+        default: break
+        }
+        action["parameters"] = parameters
+    }
+
+    static func simplify(source: inout Setting, connector: Setting?, _ draft: Draft) {
+        if source["parameters"]?["qos"]?.text == "2" {
+            source["parameters"]?["qos"] = nil
+            draft.changes.append("It subscribes at QoS 1.")
+        }
+        guard connector?["clean_start"]?.isTrue != true else {
+            return draft.changes.append(
+                "Its connector has clean_start, so messages are lost while it reconnects. Remove that key.")
+        }
+        draft.changes.append("It has a persistent session at the other broker.")
+    }
+}

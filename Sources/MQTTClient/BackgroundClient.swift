@@ -1,0 +1,70 @@
+package import MQTTCodec
+import NIOCore
+import NIOPosix
+
+/// Runs one connection at a time, with its timers, on a thread that all such clients share. The thread starts with the first
+/// client, and nothing on it may block.
+///
+/// `@unchecked Sendable`: all but ``execute(after:_:)`` and ``wait(for:)`` is confined to that thread.
+package final class BackgroundClient: @unchecked Sendable {
+    private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+
+    /// Nil between connections.
+    package private(set) var connection: ClientConnection?
+    private let loop = group.next()
+    private var timer: RepeatedTask?
+
+    package init() {}
+
+    /// - Returns: why the endpoint's TLS files cannot be used.
+    package static func problem(with endpoint: Endpoint) -> String? {
+        do { _ = try Dialer.context(endpoint) } catch { return error.reason }
+        return nil
+    }
+
+    package func execute(after delay: Duration = .zero, _ body: @escaping @Sendable () -> Void) {
+        if delay == .zero { loop.execute(body) } else { loop.scheduleTask(in: TimeAmount(delay), body) }
+    }
+
+    /// Runs `body` on the client's thread, and blocks another thread until it has returned.
+    package func wait<Result: Sendable>(for body: @escaping @Sendable () -> Result) -> Result {
+        do { return try loop.submit(body).wait() } catch { preconditionFailure("The loop is never shut down.") }
+    }
+
+    /// Reads the TLS files and resolves the host anew.
+    /// - Parameter notify: gets nothing after `failed`, `dropped` or ``close()``.
+    package func open(
+        _ endpoint: Endpoint, _ connect: ConnectPacket, timeout setupTimeout: Duration, role: any ClientRole,
+        notify: @escaping (ClientConnection.Event) -> Void
+    ) {
+        loop.assertInEventLoop()
+        assert(connection == nil, "The previous connection has ended.")
+        let dialer: Dialer
+        do { dialer = try Dialer(endpoint, loop: loop) } catch { return notify(.failed(.other(error))) }
+        let shared = ClientConnection.Shared()
+        let made = ClientConnection(
+            connect, role: role, shared: shared, setupTimeout: Int(TimeAmount(setupTimeout).nanoseconds))
+        shared.notify = { [self, weak made] event in
+            guard let made, made === connection else { return }
+            switch event {
+            case .failed, .dropped: forget()
+            case .established, .read: break
+            }
+            notify(event)
+        }
+        connection = made
+        timer = loop.scheduleRepeatedTask(initialDelay: .milliseconds(500), delay: .milliseconds(500)) { _ in
+            made.checkTimers(now: made.now)
+        }
+        dialer.open(made)
+    }
+
+    package func close() { _ = forget()?.disconnect() }
+
+    @discardableResult
+    private func forget() -> ClientConnection? {
+        loop.assertInEventLoop()
+        timer.take()?.cancel()
+        return connection.take()
+    }
+}

@@ -1,0 +1,43 @@
+import Control
+import JSONTree
+import RuleFiles
+
+/// The state of sources, for ``ObjectRoutes``. One node subscribes for the cluster, and the others are on standby.
+enum SourceRoutes {
+    static let metrics = Route.get("/sources/{id}/metrics", "Show a source's counters") { request -> JSONValue in
+        let source = try request.run(RuleObjectOperations.show, ObjectRoutes.key(.source, request))
+        let nodes = try request.gather(SourceOperations.list, Empty()).map { answer in
+            (node: answer.node, received: answer.value.first { $0.id == source.id }?.received ?? 0)
+        }
+        return [
+            "id": .string(source.id), "metrics": ["received": .integer(nodes.reduce(0) { $0 + $1.received })],
+            "node_metrics": .array(
+                nodes.map { ["node": .string($0.node), "metrics": ["received": .integer($0.received)]] }),
+        ]
+    }
+
+    /// Of all nodes. Those of an earlier version are asked only if there are sources, which they cannot run.
+    static func records(_ request: APIRequest) throws -> [SourceRecord] {
+        try request.run(SourceOperations.list, Empty()).isEmpty
+            ? [] : request.gather(SourceOperations.list, Empty()).flatMap(\.value)
+    }
+
+    static func described(_ objects: [ObjectRecord], _ request: APIRequest) throws -> [JSONValue] {
+        let nodes = try request.gather(SourceOperations.list, Empty())
+        return objects.map { object in
+            let records = nodes.map { $0.value.first { $0.id == object.id } }
+            let active = records.compactMap { $0 }.first { $0.status != "standby" }
+            var result = object.definition.adding([
+                "id": .string(object.id), "type": .string(object.type), "name": .string(object.name),
+                "enable": .boolean(object.definition["enable"]?.boolean ?? true),
+                "origin": .string(object.origin ?? "API"),
+                "status": .string(active?.status ?? "connecting"),
+                "node_status": .array(
+                    zip(nodes, records).map { ["node": .string($0.node), "status": .string($1?.status ?? "stopped")] }),
+                "rules": .array(Set(records.flatMap { $0?.rules ?? [] }).sorted().map(JSONValue.string)),
+            ])
+            result["status_reason"] = active?.statusReason.map(JSONValue.string)
+            return result
+        }
+    }
+}

@@ -1,0 +1,129 @@
+package import ConfigSchema
+package import MQTTClient
+import MQTTCodec
+package import RowQueue
+
+/// `connectors.mqtt.<name>`: another broker. [EMQX mqtt connector]
+package struct MQTTConnector: Sendable {
+    package let endpoint: Endpoint
+    package let connectTimeout: Duration
+    package let maxInflight: Int
+    /// Without a client id.
+    let connect: ConnectPacket
+    let password: SecretString?
+    private let prefix: String
+
+    package init(_ values: ConfigValues) {
+        let tls = ClientTLSSettings(connector: values)
+        var endpoint = Self.endpoint(values)
+        (endpoint.caFile, endpoint.certificateFile, endpoint.keyFile) = (
+            tls.caCertificateFile, tls.certificateFile, tls.keyFile
+        )
+        endpoint.verifiesServer = tls.verifies
+        self.endpoint = endpoint
+        connectTimeout = values[Self.connectTimeoutField]
+        maxInflight = values[Self.maxInflightField]
+        password = values[Self.passwordField].flatMap { $0.isEmpty ? nil : $0 }
+        prefix = values[Self.prefixField].isEmpty ? "sluice" : values[Self.prefixField]
+        let version: ProtocolVersion = ["v3": .v31, "v5": .v5][values[Self.version]] ?? .v311
+        var connect = ConnectPacket(
+            version: version, clientID: "", cleanStart: values[Self.cleanStart],
+            keepAlive: UInt16(values[Self.keepAlive].components.seconds),
+            username: values[Self.username].flatMap { $0.isEmpty ? nil : $0 },
+            password: password.map { Array($0.revealed.utf8) })
+        connect.isBridge = values[Self.bridgeMode] && version != .v5
+        self.connect = connect
+    }
+
+    /// Equal for connectors that name the same broker.
+    package var broker: String {
+        let host = endpoint.host.lowercased()
+        return "\(["localhost", "::1"].contains(host) ? "127.0.0.1" : host):\(endpoint.port)"
+    }
+
+    static func shownURL(_ values: ConfigValues) -> String {
+        "\(endpoint(values).scheme)://" + values.shown(server).replacing(/^mqtts?:\/\//, with: "")
+    }
+
+    /// What depends on the node.
+    package func check() throws(SinkFailure) {
+        guard endpoint.scheme.usesTLS, let problem = BackgroundClient.problem(with: endpoint) else { return }
+        throw SinkFailure(problem)
+    }
+
+    /// - Parameter instance: tells apart the sites that run the same rules against one broker.
+    func clientID(_ name: String, instance: UInt32) -> String {
+        "\(prefix):\(name.replacing("~", with: "-")):\(String(instance, radix: 16))"
+    }
+
+    private static func endpoint(_ values: ConfigValues) -> Endpoint {
+        let (scheme, address) = values[server]
+        let isSecure = scheme == .mqtts || values[ConnectorFields.tls][ConnectorFields.TLS.enable]
+        let used: Endpoint.Scheme = isSecure ? .mqtts : .mqtt
+        let resolved = ServerAddress(address, defaultPort: used.defaultPort)
+        return Endpoint(scheme: used, host: resolved?.host ?? address, port: resolved?.port ?? used.defaultPort)
+    }
+
+    // MARK: Keys
+
+    static let server = Field(
+        "server",
+        FieldType<(scheme: Endpoint.Scheme?, address: String)>.scalar(
+            "a host or host:port, perhaps after mqtt:// or mqtts://"
+        ) {
+            text, _ in
+            let scheme = [Endpoint.Scheme.mqtt, .mqtts].first { text.hasPrefix("\($0)://") }
+            let address = String(text.dropFirst(scheme.map { $0.rawValue.count + 3 } ?? 0))
+            return ServerAddress(address, defaultPort: 1883).map { _ in (scheme, address) }
+        }, .required, hotReload: true, doc: "The host, and the port unless it is 1883, or 8883 with TLS.")
+    static let username = Field("username", .mqttString, hotReload: true, doc: "The user.")
+    private static let passwordField = Field(
+        "password", FieldType.secret.limited("at most 65535 bytes") { $0.revealed.utf8.count <= 65_535 },
+        hotReload: true,
+        doc: "The user's password.")
+    static let version = Field(
+        "proto_ver", .choice("v3", "v4", "v5"), default: "v4", hotReload: true,
+        doc: "v4 is MQTT 3.1.1. Only with v5 can a broker refuse a single message.")
+    private static let prefixField = Field(
+        "clientid_prefix", .mqttString, default: "sluice", hotReload: true, doc: "Begins the client ids.")
+    private static let keepAlive = Field(
+        "keepalive", .durationOrSeconds(.zero...(.seconds(65_535))), default: .seconds(160), hotReload: true,
+        doc: "0 is off.")
+    private static let maxInflightField = Field(
+        "max_inflight", .int(1...65_535), default: 32, hotReload: true, doc: "An action's unacknowledged messages.")
+    private static let bridgeMode = Field(
+        "bridge_mode", .bool, default: false, hotReload: true,
+        doc: "Announces a bridge in v3 and v4, as Mosquitto does.")
+    static let cleanStart = Field(
+        "clean_start", .bool, default: false, hotReload: true,
+        doc: "For sources. Differs from EMQX: false, so that the broker queues messages during a failover.")
+    private static let connectTimeoutField = ConnectorFields.connectTimeout(default: 10)
+
+    static let fields = FieldSet(
+        "connectors.mqtt",
+        [
+            server, username, passwordField, version, prefixField, keepAlive, maxInflightField, bridgeMode, cleanStart,
+            connectTimeoutField, ServerFields.poolSize,
+            IgnoredField("retry_interval", because: "messages are sent again on a new connection"),
+            IgnoredField("reconnect_interval", because: "retry decides"), IgnoredField("mode", because: "there is one"),
+            UnsupportedField("static_clientids", instead: "write clientid in the action or the source"),
+        ] + ConnectorFields.common
+    ) { values, context in
+        let endpoint = endpoint(values)
+        ConnectorFields.checkTLS(
+            values, authority: "\(endpoint.host):\(endpoint.port)", isSecure: endpoint.scheme.usesTLS, &context)
+        // [MQTT3-3.1.2-22]
+        if values[passwordField]?.isEmpty == false, values[username] ?? "" == "", values[version] != "v5" {
+            context.report(values.problem(.missingKey, "a password needs \"username\"", at: passwordField))
+        }
+    }
+
+    static let clientID = Field(
+        "clientid", .mqttString, hotReload: true, doc: "A fixed client id, for a broker that requires one.")
+}
+
+extension FieldType where Value == String {
+    fileprivate static var mqttString: FieldType {
+        FieldType.string.limited("a text of at most 1024 bytes") { $0.utf8.count <= 1024 && !$0.utf8.contains(0) }
+    }
+}

@@ -1,0 +1,52 @@
+import Dispatcher
+import MQTTClient
+import RowQueue
+import Synchronization
+
+/// Lends each transfer to a publisher on the MQTT clients' thread. Confined to the sink's thread.
+final class MQTTWriter: ServerConnection {
+    /// What the publisher tells the sink's thread.
+    final class Mailbox: Sendable {
+        fileprivate let ended = Mutex<(transfer: Transfer, error: ServerError?)?>(nil)
+        fileprivate let signal: EventSignal
+        let isConnected = Atomic(false)
+        let progress = Atomic(0)
+
+        fileprivate init() throws(SinkFailure) { signal = try EventSignal() }
+
+        func end(_ transfer: Transfer, _ error: ServerError?) {
+            ended.withLock { $0 = (transfer, error) }
+            signal.signal()
+        }
+    }
+
+    private let publisher: MQTTPublisher
+    private let poller: SocketPoller
+    private let mailbox: Mailbox
+
+    init(_ poller: SocketPoller, makePublisher: (Mailbox) -> MQTTPublisher) throws(SinkFailure) {
+        self.poller = poller
+        mailbox = try Mailbox()
+        publisher = makePublisher(mailbox)
+    }
+
+    var status: ConnectionStatus {
+        ConnectionStatus(
+            isConnected: mailbox.isConnected.load(ordering: .relaxed),
+            progress: mailbox.progress.load(ordering: .relaxed))
+    }
+
+    func start(_ transfer: Transfer) {
+        poller.watch(mailbox.signal.descriptor) { [mailbox] in
+            mailbox.signal.clear()
+            if let (transfer, error) = mailbox.ended.withLock({ $0.take() }) { transfer.end(error) }
+        }
+        publisher.client.execute { [publisher] in publisher.start(transfer) }
+    }
+
+    func close() {
+        poller.unwatch()
+        publisher.client.wait { [publisher] in publisher.close() }
+        mailbox.ended.withLock { $0 = nil }
+    }
+}

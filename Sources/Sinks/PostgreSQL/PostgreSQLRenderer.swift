@@ -1,0 +1,86 @@
+import Buffers
+import Dispatcher
+import RowQueue
+import RuleEngine
+
+/// Renders a row into the statement's parameters, as ``RecordFields``. Objects and arrays become JSON, and missing values NULL.
+final class PostgreSQLRenderer: RecordRenderer {
+    private struct Parameter: Sendable {
+        let template: Template
+        /// The value without its filter, which tells whether it is missing; nil if it never is.
+        let value: Template?
+    }
+
+    let sql: String
+    let templates: RecordTemplates
+    let showsDeliveryID: Bool
+    let rowStorage = RowStorage.copy
+    private let url: String
+    private let parameters: [Parameter]
+
+    init(_ text: String, url: String, _ templates: RecordTemplates) throws(SinkFailure) {
+        let statement: SQLTemplate
+        do { statement = try SQLTemplate(text, extensions: templates.extensions) } catch {
+            throw SinkFailure(error.message)
+        }
+        var templates = templates
+        parameters = try statement.parameters.map { written throws(SinkFailure) in
+            let template = try templates.compile(written)
+            guard let placeholder = template.placeholders.first, placeholder.kind == .value else {
+                return Parameter(template: template, value: nil)
+            }
+            let bare = Template.compile("${\(placeholder.path.joined(separator: "."))}")
+            return Parameter(
+                template: template, value: template.isSingleValue ? template : placeholder.hasDefault ? nil : bare)
+        }
+        sql = statement.sql
+        self.url = url
+        self.templates = templates
+        showsDeliveryID = templates.placeholders.contains { $0.kind == .meta }
+    }
+
+    func render(
+        row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
+    ) throws(EvaluationError) -> RenderedParts {
+        let start = output.count
+        for parameter in parameters {
+            let value = try parameter.value?.value(row: row, context: context)
+            let isNull =
+                value?.isUndefined == true
+                ? templates.policy == .compat || templates.policy == .null : value?.kind == .null
+            guard !isNull else {
+                output.appendField(nil)
+                continue
+            }
+            try output.appendField { () throws(EvaluationError) in
+                guard let value, parameter.value === parameter.template, !value.isUndefined else {
+                    return try parameter.template.render(row: row, into: output, context: context)
+                }
+                if value.isText {
+                    output.append(value.bytes)
+                } else {
+                    try JSON.append(value, to: output, undefinedAs: .null)
+                }
+            }
+            guard output.count - start <= EvaluationLimits.outputBytes else { throw .memoryLimit }
+        }
+        return RenderedParts(headers: output.count - start)
+    }
+
+    func record(target: Bytes, headers: Bytes, body: Bytes) -> KeyValuePairs<String, StoredValue> {
+        ["sql": .string(Array(sql.utf8)), "parameters": .array(Self.values(headers).map(StoredValue.init(field:)))]
+    }
+
+    func request(target: Bytes, headers: Bytes, body: [UInt8]?) -> RequestPreview {
+        let values = Self.values(headers).map { $0.map { String(decoding: $0, as: UTF8.self) } ?? "NULL" }
+        return RequestPreview(
+            method: "EXECUTE", url: url, headers: values.enumerated().map { ("$\($0 + 1)", $1) }, body: Array(sql.utf8))
+    }
+
+    private static func values(_ bytes: Bytes) -> [Bytes?] {
+        var fields = RecordFields(bytes)
+        var values: [Bytes?] = []
+        while !fields.isAtEnd { values.append(fields.next()) }
+        return values
+    }
+}

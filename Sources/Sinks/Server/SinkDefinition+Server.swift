@@ -1,0 +1,36 @@
+import ConfigSchema
+import Dispatcher
+import HTTPClient
+import RowQueue
+
+extension SinkDefinition {
+    /// An action with ``ServerFields``.
+    /// - Parameter origin: the server's URL.
+    init(
+        _ action: SinkConfiguration, _ environment: SinkEnvironment, type: String, renderer: some RecordRenderer,
+        origin: String, connectTimeout: Duration,
+        connect: @escaping @Sendable (SocketPoller, ServerSink.Timeouts) throws(SinkFailure) -> any ServerConnection
+    ) {
+        var worker = WorkerSettings()
+        worker.batch.maxMessages = 1000
+        worker.splitsFailingBatches = true
+        worker.readDelivery(action, environment)
+        // MQTT has no more packet identifiers.
+        worker.batch.maxMessages = min(worker.batch.maxMessages, 65_535)
+        let limits = action.values[DeliveryFields.timeout]
+        let timeouts = ServerSink.Timeouts(
+            connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
+            answer: limits[DeliveryFields.Timeout.total])
+        self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
+            guard let poller = context.poller as? SocketPoller else { throw SinkFailure("it has no thread of its own") }
+            return ServerSink(try connect(poller, timeouts), AttemptRecorder(renderer, context.log), timeouts)
+        }
+        responseClasses = AttemptRecorder.responseClasses
+        self.origin = origin
+        let tls = ClientTLS(action.requiredConnector[ConnectorFields.tls])
+        guard action.requiredConnector[ConnectorFields.tls][ConnectorFields.TLS.enable] else { return }
+        check = { () throws(SinkFailure) in
+            do throws(HTTPSetupError) { try tls.checkFiles() } catch { throw SinkFailure(error.reason) }
+        }
+    }
+}
