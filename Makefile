@@ -216,6 +216,13 @@ bench-state: build $(VENV)/ready ## measure a tumbling average of 100,000 keys, 
 	@$(MAKE) --silent -C .build-bench/webhooks all
 	$(PYTHON) Benchmarks/state.py
 
+.PHONY: bench-servers
+bench-servers: build $(VENV)/ready ## measure the PostgreSQL, Kafka and MQTT actions, each beside its reference
+	@scripts/setup.sh test
+	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
+	@$(MAKE) --silent -C .build-bench/webhooks all pq_loop
+	$(PYTHON) Benchmarks/servers.py
+
 # One seed, or the first and the last.
 SEEDS ?= 1 $(LAST_TEST_SEED)
 TRACE ?=

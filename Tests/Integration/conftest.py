@@ -1,5 +1,6 @@
 """Fixtures: brokers with a configuration of their own, clients and HTTP receivers; all are ended after the test."""
 
+import contextlib
 import os
 
 import pytest
@@ -92,6 +93,13 @@ def opened(shared_broker, client):
 def certificates(tmp_path_factory):
     """The folder of the test authority and what it signed."""
     return make_certificates(tmp_path_factory.mktemp("tls"))
+
+
+@pytest.fixture
+def closing():
+    """Closes a server after the test: `closing(Mosquitto()).start()`."""
+    with contextlib.ExitStack() as stack:
+        yield lambda server: stack.enter_context(contextlib.closing(server))
 
 
 @pytest.fixture

@@ -5,6 +5,11 @@ import Sinks
 
 /// Takes the sources' messages to a shard, which runs their rules. Any thread. [ADR-0041]
 struct SourceRouter: SourceHost {
+    private static let maxMessagesPerTick = 1024
+    private static let stepBytes = 16 << 10
+    /// About what a row has besides its payload.
+    private static let rowOverhead = 512
+
     let rules: RuleDistributor
     let alarms: AlarmTable
     /// Its leader subscribes. Nil for a node without one, which has no cluster either.
@@ -40,30 +45,42 @@ struct SourceRouter: SourceHost {
         _ done: @escaping @Sendable (SourceOutcome) -> Void
     ) {
         let stage = shard.rules
-        guard let set = stage.sourceSets[messages.source.id], !set.refusesMessages, !stage.isCongested(set),
+        guard let set = stage.sourceSets[messages.source.id], !set.refusesMessages, !set.isCongested,
             !stage.delaysRows, shard.persistence?.canPublishDelayed != false
         else { return done(.postponed) }
-        stage.evaluateBacklog()
         let event = SourceEvent(messages)
-        // An archive traces them as it does publishes.
-        (stage.event.kind, stage.event.receiver) = (.messagePublish, nil)
-        messages.forEach { packet in
-            let message = MessageView(
-                topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
-                traits: MessageTraits(
-                    receivedAt: messages.receivedAt, publisherID: 0, qos: packet.qos.rawValue,
-                    isRetained: packet.isRetained),
-                id: shard.context.nextMessageID(), publisher: nil)
-            event.message = (packet, message.id)
+        let end = min(messages.count, maxMessagesPerTick)
+        let step = set.mayBlock ? stepBytes : .max
+        var count = 0
+        // A buffer with `on_full: block` drops what overshoots it by far, so it is asked after each few messages.
+        repeat {
+            stage.evaluateBacklog()
+            // An archive traces them as it does publishes.
+            (stage.event.kind, stage.event.receiver) = (.messagePublish, nil)
             stage.presence.beginResults(of: leadership, now: stage.context.uptimeNanoseconds)
-            stage.run(set, event: event, message: message, clientID: event.sender, topic: packet.topic)
+            var bytes = 0
+            while count < end, bytes < step {
+                bytes += run(messages[count], event, set, on: shard) + rowOverhead
+                count += 1
+            }
             stage.presence.endResults()
-        }
-        shard.pipeline.publishDeferred()
-        stage.awaitsRows = true
-        if set.requiresReplication { stage.awaitsReplication = true }
-        stage.storeRows()
-        guard let persistence = shard.persistence else { return done(.committed) }
-        persistence.whenCommitted { done($0 ? .committed : .unknown) }
+            shard.pipeline.publishDeferred()
+            stage.awaitsRows = true
+            if set.requiresReplication { stage.awaitsReplication = true }
+            stage.handOver()
+        } while count < end && !set.isCongested
+        guard let persistence = shard.persistence else { return done(.committed(count)) }
+        persistence.whenCommitted { [count] in done($0 ? .committed(count) : .unknown) }
+    }
+
+    /// - Returns: the payload's size.
+    private static func run(_ packet: PublishView, _ event: SourceEvent, _ set: RuleSetRunner, on shard: Shard) -> Int {
+        let message = MessageView(
+            topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
+            traits: MessageTraits(receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
+            id: shard.context.nextMessageID(), publisher: nil)
+        event.message = (packet, message.id)
+        shard.rules.run(set, event: event, message: message, clientID: event.sender, topic: packet.topic)
+        return packet.payload.count
     }
 }

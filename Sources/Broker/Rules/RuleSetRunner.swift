@@ -53,13 +53,13 @@ final class RuleSetRunner {
 
     @inline(__always)
     func isCongested(at tick: Int) -> Bool {
-        if congestion.tick != tick {
-            congestion = (
-                tick, congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
-            )
-        }
+        if congestion.tick != tick { congestion = (tick, isCongested) }
         return congestion.isCongested
     }
+
+    var isCongested: Bool { congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers) }
+    /// Whether one of its sinks has `on_full: block`.
+    var mayBlock: Bool { congestibleSinks.contains(where: \.blocks) }
 
     deinit { members.deallocate() }
 

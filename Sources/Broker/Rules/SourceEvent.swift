@@ -12,7 +12,7 @@ final class SourceEvent: EventColumns {
     var message: (packet: PublishView, id: MessageID)?
     private let name = OutputBuffer(capacity: 64)
     private let server = OutputBuffer(capacity: 64)
-    private let receivedAt: Int64
+    let receivedAt: Int64
 
     init(_ messages: SourceMessages) {
         name.append(RuleTopic.sourcePrefix + messages.source.id)

@@ -17,7 +17,8 @@ package final class SinkHandle: Sendable {
     package let mayReplicate: Bool
     /// Whether a QoS 1 or 2 message is refused while its rows cannot be replicated.
     package let requiresReplication: Bool
-    private let blocks: Bool
+    /// `on_full: block`.
+    package let blocks: Bool
 
     init(_ version: SinkVersion, _ control: WorkerControl, _ deliveries: DeliveryLog) {
         self.version = version

@@ -202,7 +202,7 @@ enum MetricHelp {
         "action.concurrency_limit": "The webhook's current limit of parallel requests",
         "action.responses": "A webhook's responses by status class",
         "connector.enable": "1 if the connector is enabled",
-        "connector.status": "1 unless one of the connector's actions is disconnected",
+        "connector.status": "1 unless one of the connector's actions or sources is disconnected",
         "dead_letters": "Stored dead letters",
         "dead_letters.bytes": "Bytes of the stored dead letters",
         "dead_letters.dropped": "Dead letters that were lost, by reason",

@@ -41,7 +41,7 @@ final class KafkaProducer {
         for (name, value) in settings.properties {
             guard rd_kafka_conf_set(configuration, name, value, &text, 512) == RD_KAFKA_CONF_OK else { throw failure() }
         }
-        rd_kafka_conf_set_events(configuration, RD_KAFKA_EVENT_DR)
+        rd_kafka_conf_set_events(configuration, RD_KAFKA_EVENT_DR | RD_KAFKA_EVENT_ERROR)
         rd_kafka_conf_set_log_cb(configuration) { _, _, _, _ in }
         if settings.dispatchesByKey { Self.partitionByKey(rd_kafka_conf_get_default_topic_conf(configuration)) }
         guard let producer = rd_kafka_new(RD_KAFKA_PRODUCER, configuration, &text, 512) else { throw failure() }

@@ -21,6 +21,7 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
     private let hasOneTopic: Bool
     private let mailbox: MQTTWriter.Mailbox
     private var limits = Properties()
+    private var oversize = OversizeDetector()
     private var transfer: Transfer?
     /// The rows before this one are sent or rejected.
     private var next = 0
@@ -63,8 +64,13 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
             mailbox.progress.add(1, ordering: .relaxed)
             advance()
         case .failed(let error), .dropped(let error):
-            let failure = ServerError(error, wasConnected: mailbox.isConnected.exchange(false, ordering: .relaxed))
-            if let transfer = transfer.take() { mailbox.end(transfer, failure) }
+            var failure = ServerError(error, wasConnected: mailbox.isConnected.exchange(false, ordering: .relaxed))
+            guard let transfer = transfer.take() else { return }
+            if connect.version != .v5, case .retryable(_, _, .processing) = failure.verdict {
+                let open = transfer.rows.indices.filter { !transfer.isConfirmed[$0] && transfer.errors[$0] == nil }
+                failure = oversize.error(closedAt: open.map { transfer.rows[$0] }) ?? failure
+            }
+            mailbox.end(transfer, failure)
         }
     }
 
@@ -149,15 +155,20 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
             default: throw error
             }
         } else {
-            transfer.confirm(index)
+            confirm(index, of: transfer)
         }
         isInflight[index] = false
         inflight -= 1
         return false
     }
 
+    private func confirm(_ row: Int, of transfer: Transfer) {
+        transfer.confirm(row)
+        oversize.noteConfirmed(transfer.rows[row])
+    }
+
     private func confirmUnacknowledged(before end: Int, of transfer: Transfer) {
-        while let row = unconfirmed.first, row < end { transfer.confirm(unconfirmed.removeFirst()) }
+        while let row = unconfirmed.first, row < end { confirm(unconfirmed.removeFirst(), of: transfer) }
     }
 
     private static func reasonString(_ body: Bytes, _ type: PacketType) -> String? {

@@ -192,28 +192,32 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
     }
 
     private func hand(_ messages: SourceMessages) {
+        // The next connection gets them again.
+        guard offered?.isAnswerable == true else { return offered = nil }
         host.take(messages) { [self] outcome in client.execute { self.finish(messages, outcome) } }
     }
 
     private func finish(_ messages: SourceMessages, _ outcome: SourceOutcome) {
-        let connection = offered?.isAnswerable == true ? client.connection : nil
-        if outcome == .postponed, connection != nil {
-            return client.execute(after: .milliseconds(20)) { self.hand(messages) }
+        guard offered?.isAnswerable == true, let connection = client.connection else {
+            offered = nil
+            return reconcile()
         }
-        offered = nil
-        if outcome == .committed { shared.withLock { $0.status.received += messages.count } }
-        guard let connection else { return reconcile() }
-        guard outcome == .committed else {
+        switch outcome {
+        case .postponed: client.execute(after: .milliseconds(20)) { self.hand(messages) }
+        case .unknown:
+            offered = nil
             client.close()
-            return retry("its messages could not be stored")
+            retry("its messages could not be stored")
+        case .committed(let count):
+            shared.withLock { $0.status.received += count }
+            for identifier in messages.removeFirst(count) {
+                AckEncoder.append(.puback, packetIdentifier: identifier, reason: .success, version: connection.version, to: connection.output)
+            }
+            connection.flush(now: connection.now)
+            guard messages.count == 0 else { return hand(messages) }
+            offered = nil
+            offer()
+            if drainEnd != nil { reconcile() }
         }
-        for identifier in messages.identifiers {
-            AckEncoder.append(
-                .puback, packetIdentifier: identifier, reason: .success, version: connection.version,
-                to: connection.output)
-        }
-        connection.flush(now: connection.now)
-        offer()
-        if drainEnd != nil { reconcile() }
     }
 }

@@ -9,13 +9,14 @@ package final class SourceMessages: @unchecked Sendable {
     /// Milliseconds since 1970, of the first.
     package let receivedAt = WallClock.microseconds / 1000
     private let bodies = OutputBuffer(capacity: 4096)
-    private var packets: [(flags: UInt8, end: Int)] = []
-    /// The packet identifiers of those that are to be acknowledged.
-    private(set) var identifiers: [UInt16] = []
+    /// The identifier is 0 at QoS 0.
+    private var packets: [(flags: UInt8, identifier: UInt16, body: Range<Int>)] = []
+    /// So many are committed.
+    private var first = 0
 
     init(_ source: MQTTSource) { self.source = source }
 
-    package var count: Int { packets.count }
+    package var count: Int { packets.count - first }
     var bytes: Int { bodies.count }
 
     func append(_ header: FrameHeader, body: Bytes) throws(ProtocolViolation) {
@@ -24,19 +25,21 @@ package final class SourceMessages: @unchecked Sendable {
         guard message.qos != .exactlyOnce, !message.topic.isEmpty else {
             throw ProtocolViolation(.protocolError, clause: "MQTT-3.8.4-8", "A message has QoS 2 or a topic alias.")
         }
+        packets.append((header.flags, message.packetIdentifier, bodies.count..<bodies.count + body.count))
         bodies.append(body)
-        packets.append((header.flags, bodies.count))
-        if message.qos == .atLeastOnce { identifiers.append(message.packetIdentifier) }
     }
 
-    package func forEach(_ body: (PublishView) -> Void) {
-        var start = 0
-        for (flags, end) in packets {
-            do { body(try parse(Bytes(rebasing: bodies.bytes[start..<end]), flags: flags)) } catch {
-                preconditionFailure("It was parsed when it arrived.")
-            }
-            start = end
+    package subscript(index: Int) -> PublishView {
+        let packet = packets[first + index]
+        do { return try parse(Bytes(rebasing: bodies.bytes[packet.body]), flags: packet.flags) } catch {
+            preconditionFailure("It was parsed when it arrived.")
         }
+    }
+
+    /// - Returns: the packet identifiers that are to be acknowledged.
+    func removeFirst(_ count: Int) -> [UInt16] {
+        first += count
+        return packets[(first - count)..<first].map(\.identifier).filter { $0 != 0 }
     }
 
     private func parse(_ body: Bytes, flags: UInt8) throws(ProtocolViolation) -> PublishView {
@@ -55,7 +58,8 @@ package protocol SourceHost: Sendable {
 }
 
 package enum SourceOutcome: Sendable {
-    case committed
+    /// So many of the first messages; the others are to be offered again.
+    case committed(Int)
     /// No rule has run; they are to be offered again.
     case postponed
     /// Their effects may or may not be stored.

@@ -22,9 +22,11 @@ REQUESTS = {
     "dlq list": lambda *options: dict(option[2:].split("=", 1) for option in options),
     "rules apply": lambda path, text: {"files": [{"path": path, "text": text}]},
     "rules test": lambda sql: {"sql": sql},
+    "sinks pause": lambda sink: {"id": sink, "paused": True},
+    "sinks resume": lambda sink: {"id": sink, "paused": False},
     "subscriptions list": lambda: LOCAL_LIST,
 }
-NAMES = {"alarms activated": "alarms.list"}
+NAMES = {"alarms activated": "alarms.list", "sinks resume": "sinks.pause"}
 # By command: the member of the response that `--json` prints.
 MEMBERS = {
     "clients list": "data",

@@ -48,9 +48,10 @@ class Postgres:
         wait_for(lambda: self._run("SELECT 1").returncode == 0, what="PostgreSQL to start")
         return self
 
-    def stop(self):
+    def stop(self, how=signal.SIGINT):
+        """With SIGQUIT it ends as in a crash."""
         if self.process:
-            self.process.send_signal(signal.SIGINT)
+            self.process.send_signal(how)
             self.process.wait(60)
             self.process = None
 

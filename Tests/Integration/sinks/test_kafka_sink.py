@@ -1,0 +1,145 @@
+"""The kafka_producer action against librdkafka's mock cluster, read back by kafka-python."""
+
+import json
+
+import pytest
+from kafka.partitioner import murmur2
+
+from support import kafka as errors
+from support.certificates import server_context
+from support.cluster import alarms
+from support.kafka import MockKafka
+from support.kafka_gate import KafkaGate
+from support.servers import KafkaTarget, alarm, letters, rule_file, wait_for_counters
+from support.waiting import wait_for
+
+SINK = "kafka_producer:out~1"
+
+
+@pytest.fixture
+def target(closing):
+    return closing(KafkaTarget())
+
+
+def publish(publisher, numbers, topic="in/a"):
+    publisher.publish_all(topic, [str(number) for number in numbers], 1)
+
+
+@pytest.mark.parametrize("compression", ["no_compression", "gzip"])
+def test_a_record_has_its_key_timestamp_headers_and_partition(sluice, client, target, compression):
+    action = {
+        "bootstrap_hosts": target.server.hosts.split(","),
+        "topic": "flow",
+        "compression": compression,
+        "message": {"timestamp": "${payload.at}"},
+        "kafka_headers": "${payload.headers}",
+        "kafka_ext_headers": [{"kafka_ext_header_key": "from", "kafka_ext_header_value": "${topic}"}],
+    }
+    broker = sluice(rules=rule_file("kafka", action))
+    names = [f"设备{n}" for n in range(12)]
+    for name in names:
+        client(broker, name).publish("in/a", json.dumps({"at": 1700000000000, "headers": {"a": "b", "n": [1]}}), qos=1)
+    wait_for_counters(broker, SINK, success=12)
+    records = target.server.records("flow")
+    assert sorted(record.key.decode() for record in records) == sorted(names)
+    for record in records:
+        assert record.partition == (murmur2(record.key) & 0x7FFFFFFF) % 4
+        assert (record.timestamp, json.loads(record.value)["clientid"]) == (1700000000000, record.key.decode())
+        assert record.headers[:3] == [("a", b"b"), ("n", b"[1]"), ("from", b"in/a")]
+
+
+@pytest.mark.parametrize(("keys", "partitions"), [({}, 1), ({"partition_strategy": "random"}, 4)])
+def test_rows_without_a_key_stay_in_their_clients_partition(sluice, client, target, keys, partitions):
+    broker = sluice(rules=rule_file("kafka", target.action | keys, 'SELECT payload FROM "in/#"'))
+    publish(client(broker), range(200))
+    wait_for_counters(broker, SINK, success=200)
+    records = target.server.records("flow")
+    assert ({record.key for record in records}, len({record.partition for record in records})) == ({None}, partitions)
+
+
+def test_faults_of_brokers_lose_and_reorder_nothing(sluice, client, target):
+    broker = sluice(rules=target.rules())
+    publishers = {name: client(broker, name) for name in "abc"}
+    faults = [errors.NOT_LEADER, errors.TRANSPORT, errors.NOT_ENOUGH_REPLICAS, errors.OUT_OF_ORDER, errors.TOO_LARGE]
+    for index, fault in enumerate(faults):
+        broker.ask("sinks pause", SINK)
+        for publisher in publishers.values():
+            publish(publisher, range(100 * index, 100 * index + 100))
+        target.server.set_leader("flow", index % 4, index % 3 + 1)
+        target.server.fail_produce(fault)
+        broker.ask("sinks resume", SINK)
+        wait_for_counters(broker, SINK, success=300 * (index + 1), failed=0)
+    target.wait_for({name: list(range(500)) for name in publishers})
+
+
+def test_a_refused_row_becomes_a_dead_letter_alone(sluice, client, target):
+    broker = sluice(rules=target.rules(max_batch_bytes="10KB"))
+    broker.ask("sinks pause", SINK)
+    publish(client(broker, "a"), [0, "1" * 20_000, 2, 3, 4])
+    # The broker refuses every request with the first row: all four, the first two, and that one.
+    target.server.fail_produce(*[errors.TOO_LARGE] * 3)
+    broker.ask("sinks resume", SINK)
+    wait_for(lambda: sum(broker.sink(SINK)[key] for key in ("success", "failed")) == 5)
+    found = letters(broker, 2)
+    assert {(letter["cause"], letter["response"]) for letter in found} == {
+        ("Kafka MSG_SIZE_TOO_LARGE", "Broker: Message size too large")
+    }
+    assert sorted(len(letter["request"]["body"]) for letter in found) == [1, 20_000]
+    assert target.numbers() == {"a": [2, 3, 4]}
+
+
+@pytest.mark.parametrize(("code", "text"), [(errors.UNKNOWN_TOPIC, "Unknown"), (errors.TOPIC_FORBIDDEN, "authoriz")])
+def test_a_missing_or_forbidden_topic_pauses_with_an_alarm(sluice, client, target, code, text):
+    target.server.set_topic_error("flow", code)
+    target.server.fail_produce(*[code] * 1000)
+    broker = sluice(rules=target.rules())
+    publish(client(broker, "a"), range(5))
+    message = alarm(broker, SINK)
+    assert text in message
+    assert "topic flow" in message
+    target.server.end_faults("flow")
+    target.wait_for({"a": list(range(5))})
+    wait_for(lambda: alarms(broker) == [])
+
+
+def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, client, target):
+    target.server.create("late")
+    target.server.set_topic_error("late", errors.UNKNOWN_TOPIC)
+    broker = sluice(rules=target.rules(topic="${clientid}"))
+    publish(client(broker, "late"), range(3))
+    publish(client(broker, "flow"), range(3))
+    publish(client(broker, "no/topic"), [0])
+    target.wait_for({"flow": [0, 1, 2]})
+    assert "topic late" in alarm(broker, "row_stuck")
+    target.server.end_faults("late")
+    wait_for_counters(broker, SINK, success=6)
+    assert [record.value for record in target.server.records("late")] == [b"0", b"1", b"2"]
+
+
+@pytest.mark.parametrize(("mechanism", "uses_tls"), [("plain", True), ("scram_sha_256", False), ("scram_sha_512", True)])
+def test_sasl_and_tls(sluice, client, closing, certificates, mechanism, uses_tls):
+    mock = closing(MockKafka(brokers=1))
+    mock.create("flow")
+    gate = closing(KafkaGate(mock, "another", server_context(certificates) if uses_tls else None))
+    action = {
+        "bootstrap_hosts": f"127.0.0.1:{gate.port}",
+        "authentication": {"mechanism": mechanism, "username": "sluice", "password": "${env:KAFKA_PASSWORD}"},
+        "ssl": {"enable": uses_tls, "cacertfile": str(certificates / "ca.pem")},
+        "topic": "flow",
+    }
+    broker = sluice(rules=rule_file("kafka", action), env={"KAFKA_PASSWORD": "kafka-password"})
+    publish(client(broker), [1])
+    assert "Invalid username or password" in alarm(broker, SINK)
+    gate.password = "kafka-password"
+    wait_for_counters(broker, SINK, success=1, failed=0)
+    assert (gate.mechanisms, len(mock.records("flow"))) == ({mechanism.upper().replace("_", "-")}, 1)
+    assert "kafka-password" not in broker.output
+
+
+@pytest.mark.parametrize(("authority", "certificate"), [("stranger", "server"), ("ca", "elsewhere")])
+def test_a_broker_with_the_wrong_certificate_gets_nothing(sluice, client, closing, certificates, authority, certificate):
+    gate = closing(KafkaGate(closing(MockKafka(brokers=1)), "", server_context(certificates, certificate)))
+    ssl = {"enable": True, "cacertfile": str(certificates / f"{authority}.pem")}
+    broker = sluice(rules=rule_file("kafka", {"bootstrap_hosts": f"127.0.0.1:{gate.port}", "ssl": ssl, "topic": "t"}))
+    publish(client(broker), [1])
+    assert "certificate verify failed" in alarm(broker, SINK)

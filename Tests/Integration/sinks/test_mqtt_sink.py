@@ -1,0 +1,128 @@
+"""The mqtt action against Mosquitto."""
+
+import json
+
+import pytest
+
+from support.cluster import alarms
+from support.mosquitto import Mosquitto
+from support.servers import alarm, letters, rule_file, wait_for_counters
+from support.waiting import wait_for
+
+SINK = "mqtt:out~1"
+
+
+@pytest.fixture
+def bridge(sluice):
+    def start(remote, env=None, **keys):
+        action = {"server": f"127.0.0.1:{remote.port}", "topic": "up/${topic}", "payload": "${payload}"} | keys
+        return sluice(rules=rule_file("mqtt", action), env=env)
+
+    return start
+
+
+@pytest.mark.parametrize("version", ["v3", "v4", "v5"])
+def test_messages_keep_their_qos_retain_flag_and_bytes(bridge, client, closing, version):
+    remote = closing(Mosquitto()).start()
+    reader = client(remote, version=5)
+    reader.subscribe("up/#", qos=2, options=8)
+    broker = bridge(remote, proto_ver=version, qos="${qos}", retain="${flags.retain}", max_inflight=3)
+    publisher = client(broker, version=5)
+    broker.ask("sinks pause", SINK)
+    sent = [(f"in/温度/{n % 3}", bytes([n, 0, 255]), n % 3, n % 2 == 0) for n in range(60)]
+    for topic, payload, qos, retain in sent:
+        publisher.publish(topic, payload, qos=qos, retain=retain)
+    broker.ask("sinks resume", SINK)
+    found = [(m.topic[3:], m.payload, m.qos, m.retain) for m in reader.receive(60)]
+    # MQTT keeps the order within a QoS.
+    assert sorted(found, key=lambda message: message[2]) == sorted(sent, key=lambda message: message[2])
+    wait_for_counters(broker, SINK, success=60, queuing=0)
+
+
+def test_the_row_is_the_payload_and_properties_are_passed_on(sluice, client, closing):
+    remote = closing(Mosquitto()).start()
+    reader = client(remote, version=5)
+    reader.subscribe("up", qos=1)
+    broker = sluice(rules=rule_file("mqtt", {"server": f"mqtt://localhost:{remote.port}", "proto_ver": "v5", "topic": "up"}))
+    properties = {0x03: "text/plain", 0x08: "reply", 0x09: b"\x00\x01", 0x26: [("a", "1"), ("a", "2")]}
+    client(broker, "c", version=5).publish("in/a", "x", properties=properties)
+    message = reader.message()
+    assert (json.loads(message.payload)["clientid"], message.qos, message.properties) == ("c", 1, properties)
+
+
+@pytest.mark.parametrize("limit", ["max_packet_size", "message_size_limit"])
+def test_an_oversized_message_becomes_a_dead_letter_alone(bridge, client, closing, limit):
+    remote = closing(Mosquitto(f"{limit} 1000")).start()
+    reader = client(remote)
+    reader.subscribe("up/#", qos=1)
+    broker = bridge(remote, proto_ver="v5")
+    broker.ask("sinks pause", SINK)
+    client(broker).publish_all("in/a", ["1", "x" * 2000, "3"], 1)
+    broker.ask("sinks resume", SINK)
+    assert [message.payload for message in reader.receive(2)] == [b"1", b"3"]
+    assert [letter["cause"] for letter in letters(broker, 1)] == ["MQTT packet_too_large"]
+    wait_for_counters(broker, SINK, success=2, failed=1)
+
+
+def test_a_message_at_which_a_broker_of_version_4_disconnects_is_isolated(bridge, client, closing):
+    remote = closing(Mosquitto("max_packet_size 1000")).start()
+    broker = bridge(remote)
+    broker.ask("sinks pause", SINK)
+    client(broker).publish_all("in/a", ["1", "x" * 2000, "3", "4"], 1)
+    broker.ask("sinks resume", SINK)
+    wait_for_counters(broker, SINK, success=3, failed=1)
+    assert len(letters(broker, 1)[0]["request"]["body"]) == 2000
+
+
+def test_a_broker_of_version_4_that_disconnects_at_every_message_causes_one_dead_letter(bridge, client, closing):
+    remote = closing(Mosquitto("max_packet_size 100")).start()
+    broker = bridge(remote)
+    client(broker).publish_all("in/a", ["x" * 200] * 3, 1)
+    wait_for(lambda: remote.log.count("oversize packet") > 20)
+    wait_for_counters(broker, SINK, failed=1)
+    alarm(broker, SINK)
+
+
+def test_a_wrong_password_pauses_with_an_alarm(bridge, client, closing):
+    remote = closing(Mosquitto(users={"edge": "right"})).start()
+    broker = bridge(remote, username="edge", password="${env:PASSWORD}", env={"PASSWORD": "wrong-password"})
+    client(broker).publish("in/a", "1", qos=1)
+    assert "refused the connection: not_authorized" in alarm(broker, SINK)
+    broker.terminate()
+    broker.environment["PASSWORD"] = "right"
+    wait_for_counters(broker.start(), SINK, success=1)
+
+
+@pytest.mark.parametrize(("topic", "name"), [("up/in/b", SINK), ("up/${topic}", "row_stuck")])
+def test_a_forbidden_topic_waits_with_an_alarm(bridge, client, closing, topic, name):
+    remote = closing(Mosquitto(acl="topic up/in/a\n")).start()
+    broker = bridge(remote, proto_ver="v5", topic=topic)
+    client(broker).publish("in/b", "1", qos=1)
+    client(broker).publish("in/a", "2", qos=1)
+    assert "not_authorized for the topic up/in/b" in alarm(broker, name)
+    assert broker.sink(SINK)["success"] == (0 if name == SINK else 1)
+    remote.set_acl("topic #\n")
+    wait_for_counters(broker, SINK, success=2, failed=0)
+    wait_for(lambda: alarms(broker) == [])
+
+
+def test_tls_verifies_both_sides(bridge, client, closing, certificates):
+    files = {"cafile": "ca.pem", "certfile": "server.pem", "keyfile": "server.key"}
+    options = [f"{key} {certificates / name}" for key, name in files.items()]
+    remote = closing(Mosquitto(*options, "require_certificate true")).start()
+    ssl = {"enable": True, "certfile": str(certificates / "client.pem"), "keyfile": str(certificates / "client.key")}
+    trusting, doubting = bridge(remote, ssl=ssl | {"cacertfile": str(certificates / "ca.pem")}), bridge(remote, ssl=ssl)
+    for broker in (trusting, doubting):
+        client(broker).publish("in/a", "1", qos=1)
+    wait_for_counters(trusting, SINK, success=1)
+    assert "certificate is invalid" in alarm(doubting, SINK)
+
+
+def test_two_sites_with_the_same_rules_do_not_take_over_each_other(bridge, client, closing):
+    remote = closing(Mosquitto()).start()
+    sites = [bridge(remote, clientid_prefix="edge") for _ in range(2)]
+    for count in (1, 2):
+        for site in sites:
+            client(site).publish("in/a", "1", qos=1)
+            wait_for_counters(site, SINK, success=count)
+    assert remote.log.count(" as edge:out-1:") == 2

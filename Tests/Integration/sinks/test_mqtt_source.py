@@ -1,0 +1,226 @@
+"""MQTT sources against Mosquitto: one subscriber, and no acknowledgement before the rows are stored."""
+
+import json
+import re
+
+import pytest
+
+from support.api import serve
+from support.broker import merge, run_sluice, to_yaml
+from support.cluster import alarms, cores
+from support.killing import Publisher
+from support.mosquitto import Mosquitto
+from support.servers import FAST, alarm
+from support.waiting import wait_for
+
+FROM = 'FROM "$bridges/mqtt:down"'
+
+
+@pytest.fixture
+def remote(closing):
+    return closing(Mosquitto()).start()
+
+
+def rules(remote, *actions, topic="down/#", connector=None, source=None, **rule):
+    document = {
+        "version": 1,
+        "connectors": {"mqtt": {"central": {"server": f"127.0.0.1:{remote.port}"} | (connector or {})}},
+        "sources": {"mqtt": {"down": {"connector": "central", "parameters": {"topic": topic}} | (source or {})}},
+        "rules": {"in": {"sql": f"SELECT * {FROM}", "actions": list(actions)} | rule},
+    }
+    return {"in.yaml": to_yaml(document) + "\n"}
+
+
+def source(node):
+    return node.ask("sources list")[0]
+
+
+def wait_for_status(node, status="connected"):
+    wait_for(lambda: source(node)["status"] == status, what=lambda: f"{status}: {source(node)}")
+
+
+def edit(node, files):
+    node.write_rules("in.yaml", files["in.yaml"])
+    node.ask("rules reload")
+
+
+def hook(receiver, **keys):
+    return {"webhook": merge(FAST, {"url": receiver.url, "batch": {"max_messages": 500}} | keys)}
+
+
+def numbers(receiver):
+    """In the order of their first arrival."""
+    return list(dict.fromkeys(int(row["payload"]) for request in list(receiver.accepted) for row in request.json))
+
+
+def client_ids(remote):
+    return re.findall(r" as (sluice:down:\w+)", remote.log)
+
+
+def test_a_rule_reads_the_columns_and_republishes(sluice, client, remote):
+    action = {"republish": {"topic": "local/${topic}", "payload": "${.}", "qos": 1}}
+    broker = sluice(rules=rules(remote, action, connector={"proto_ver": "v5"}))
+    reader = client(broker)
+    reader.subscribe("local/#", qos=1)
+    wait_for_status(broker)
+    client(remote, version=5).publish("down/温度", "21", qos=2, retain=True, properties={0x26: [("a", "b")]})
+    row = json.loads(reader.message().payload)
+    assert {key: row[key] for key in ("event", "server", "topic", "payload", "qos", "dup", "retain")} == {
+        "event": "$bridges/mqtt:down",
+        "server": f"127.0.0.1:{remote.port}",
+        "topic": "down/温度",
+        "payload": "21",
+        "qos": 1,
+        "dup": False,
+        "retain": True,
+    }
+    assert (row["pub_props"]["User-Property"], len(row["id"])) == ({"a": "b"}, 32)
+    assert abs(row["message_received_at"] - row["timestamp"]) < 60_000
+    wait_for(lambda: "status=connected, received=1" in broker.ctl("sources", "list").stdout)
+
+
+def test_no_message_is_lost_when_the_node_or_the_other_broker_ends(sluice, faulty_receiver, remote):
+    receiver = faulty_receiver()
+    broker = sluice(rules=rules(remote, hook(receiver)))
+    wait_for_status(broker)
+    publisher = Publisher(remote, "p", "down/a", 1, rate=1000, size=12)
+    publisher.start()
+    for victim in (broker, broker, remote, broker):
+        goal = len(numbers(receiver)) + 200
+        wait_for(lambda goal=goal: len(numbers(receiver)) > goal, 60)
+        if victim is remote:
+            remote.stop()
+            assert "onnection refused" in alarm(broker, "source_disconnected/mqtt:down")
+        else:
+            broker.kill()
+        victim.start()
+    publisher.finish()
+    count = publisher.next
+    wait_for(lambda: len(numbers(receiver)) == count, 60, lambda: f"{count}, have {len(numbers(receiver))}")
+    assert numbers(receiver) == list(range(count))
+    assert (len(set(client_ids(remote))), alarms(broker)) == (1, [])
+
+
+def test_one_node_subscribes_and_another_takes_over(cluster, faulty_receiver, remote):
+    receiver = faulty_receiver()
+    nodes = cores(cluster, "n1", "n2", "n3")
+    edit(nodes[0], rules(remote, hook(receiver, buffer={"replicate": "always"})))
+
+    def statuses():
+        return [found[0]["status"] for node in nodes if (found := node.ask("sources list"))]
+
+    wait_for(lambda: sorted(statuses()) == ["connected", "standby", "standby"], what=statuses)
+    publisher = Publisher(remote, "p", "down/a", 1, rate=500, size=12)
+    publisher.start()
+    wait_for(lambda: len(numbers(receiver)) > 300)
+    nodes.pop(wait_for(lambda: "connected" in (found := statuses()) and found).index("connected")).kill()
+    goal = publisher.next + 300
+    wait_for(lambda: len(numbers(receiver)) > goal, 60)
+    publisher.finish()
+    count = publisher.next
+    wait_for(lambda: len(numbers(receiver)) == count, 60)
+    assert numbers(receiver) == list(range(count))
+    wait_for(lambda: sorted(statuses()) == ["connected", "standby"], what=statuses)
+    assert len(set(client_ids(remote))) == 1
+
+
+def test_a_full_buffer_holds_the_messages_at_the_other_broker(sluice, client, faulty_receiver, remote):
+    receiver = faulty_receiver()
+    broker = sluice(rules=rules(remote, hook(receiver, buffer={"max_bytes": "64KB", "on_full": "block"})))
+    wait_for_status(broker)
+    broker.ask("sinks pause", "http:in~1")
+    client(remote).publish_all("down/a", [str(n) for n in range(3000)], 1)
+    wait_for(lambda: broker.sink("http:in~1")["queuing"] > 100)
+    assert source(broker)["received"] < 3000
+    broker.ask("sinks resume", "http:in~1")
+    wait_for(lambda: numbers(receiver) == list(range(3000)), 60, lambda: f"{len(numbers(receiver))} rows")
+
+
+def test_edits_lose_nothing_and_end_the_old_subscription(sluice, client, faulty_receiver, remote):
+    receiver = faulty_receiver()
+    broker = sluice(rules=rules(remote, hook(receiver)))
+    publisher = client(remote)
+    for number, change in enumerate([{"enable": False}, {"source": {"enable": False}}]):
+        wait_for_status(broker)
+        edit(broker, rules(remote, hook(receiver), **change))
+        wait_for_status(broker, "stopped")
+        publisher.publish("down/a", str(number), qos=1)
+        edit(broker, rules(remote, hook(receiver)))
+    wait_for(lambda: numbers(receiver) == [0, 1])
+
+    broker.terminate()
+    broker.write_rules("in.yaml", rules(remote, hook(receiver), topic="other")["in.yaml"])
+    wait_for_status(broker.start())
+    publisher.publish("other", "2", qos=1)
+    wait_for(lambda: numbers(receiver) == [0, 1, 2])
+    publisher.publish("down/a", "3", qos=1)
+    publisher.publish("other", "4", qos=1)
+    wait_for(lambda: 4 in numbers(receiver))
+    assert numbers(receiver) == [0, 1, 2, 4]
+
+
+def test_two_sites_with_the_same_rules_have_a_session_each(sluice, client, remote):
+    sites = [sluice(rules=rules(remote)) for _ in range(2)]
+    for site in sites:
+        wait_for_status(site)
+    client(remote).publish("down/a", "1", qos=1)
+    wait_for(lambda: [site.rule("in")["matched"] for site in sites] == [1, 1])
+    assert len(set(client_ids(remote))) == 2
+
+
+def test_an_archive_records_a_sources_messages_and_rules_try_reads_them(sluice, client, remote):
+    broker = sluice(rules=rules(remote, {"archive": {"folder": "flow"}}))
+    wait_for_status(broker)
+    client(remote).publish("down/a", "1", qos=1)
+    wait_for(lambda: broker.sink("archive:in~1")["success"] == 1)
+    broker.terminate()
+    result = run_sluice("rules", "try", f"SELECT topic {FROM}", "--from", broker.data / "archive/flow")
+    assert '{"topic":"down/a"}' in result.stdout
+
+
+def test_the_api_manages_sources(sluice, client, remote):
+    node = serve(sluice)
+    api, rule = node.api, {"id": "r", "sql": f"SELECT * {FROM}"}
+    body = {"type": "mqtt", "name": "down", "connector": "c", "parameters": {"topic": "down/#"}}
+    assert api.error("POST", "rules", rule)[0] == 400
+    api.post("connectors", {"type": "mqtt", "name": "c", "server": f"127.0.0.1:{remote.port}"}, status=201)
+    api.post("sources_probe", body, status=204)
+    assert api.post("sources", body, status=201)["status_reason"] == "no enabled rule reads it"
+    api.post("rules", rule, status=201)
+    wait_for(lambda: api.get("sources/mqtt:down")["status"] == "connected")
+    client(remote).publish("down/a", "1", qos=1)
+    wait_for(lambda: api.get("sources/mqtt:down/metrics")["metrics"]["received"] == 1)
+    assert 'source_received_total{id="mqtt:down"} 1' in api.get("/metrics")
+    assert (api.get("sources")[0]["rules"], api.get("connectors/mqtt:c")["sources"]) == (["r"], ["down"])
+    assert api.error("DELETE", "sources/mqtt:down")[0] == api.error("DELETE", "connectors/mqtt:c")[0] == 400
+    for path in ("rules/r", "sources/mqtt:down", "connectors/mqtt:c"):
+        api.delete(path)
+    assert node.ask("sources list") == []
+
+
+@pytest.mark.parametrize(
+    ("local", "sent", "subscribed", "server", "loops"),
+    [
+        ("#", "${topic}", "#", "central", True),
+        ("a/#", "${topic}", "$share/g/a/+", "CENTRAL:1883", True),
+        ("up/#", "${topic}", "down/#", "central", False),
+        ("a/#", "site/${topic}", "a/#", "central", False),
+        ("#", "${topic}", "#", "elsewhere", False),
+    ],
+)
+def test_a_bridge_loop_is_reported_at_load(tmp_path, local, sent, subscribed, server, loops):
+    (tmp_path / "r.yaml").write_text(f"""
+connectors: {{mqtt: {{c: {{server: central}}}}}}
+sources: {{mqtt: {{down: {{connector: c, parameters: {{topic: "{subscribed}"}}}}}}}}
+rules:
+  out: {{sql: 'SELECT * FROM "{local}" WHERE qos > 0', actions: [mqtt: {{server: "{server}", topic: "{sent}"}}]}}
+  in: {{sql: 'SELECT * {FROM}', actions: [republish: {{topic: "${{topic}}"}}]}}
+""")
+    result = run_sluice("rules", "check", tmp_path / "r.yaml")
+    assert ("through the source mqtt:down, and go in a loop: out → in → out" in result.stdout + result.stderr) == loops
+
+
+def test_a_misspelt_source_is_an_error(tmp_path, remote):
+    (tmp_path / "r.yaml").write_text(rules(remote)["in.yaml"].replace("mqtt:down", "mqtt:dwon"))
+    result = run_sluice("rules", "check", tmp_path / "r.yaml", check=False)
+    assert (result.returncode, 'did you mean "mqtt:down"?' in result.stdout + result.stderr) == (1, True)
