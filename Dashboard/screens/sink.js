@@ -39,7 +39,7 @@ function publishTest(filter, refresh) {
  * @param {() => void} refresh
  */
 function actions(sink, refresh) {
-  const filter = sink.topics.find((topic) => !topic.startsWith("$events/"));
+  const filter = sink.topics.find((topic) => !/^\$(events|bridges)\//.test(topic));
   const toggle = () => post(`actions/${encodeURIComponent(sink.id)}/${sink.paused ? "resume" : "pause"}`).then(refresh);
   const test = async () =>
     openDialog(t("Response"), responseView((await post("operations/sinks.test", { id: sink.id })).response, true));
@@ -49,7 +49,7 @@ function actions(sink, refresh) {
       button(sink.paused ? t("Resume") : t("Pause"), toggle),
       filter
         ? button(t("Publish a test message"), () => publishTest(filter, refresh), { class: "primary" })
-        : sink.type === "http" && button(t("Send test"), test, { class: "primary" }),
+        : sendsRequests(sink) && button(t("Send test"), test, { class: "primary" }),
     ],
   ];
 }
@@ -81,12 +81,20 @@ function summary(sink, refresh) {
       figure(t("Delivered"), number(sink.success), { note: `${number(sink.rate)}/s` }),
       figure(t("Failed"), number(sink.failed), { href: href("deliveries", sink.id, { outcome: "refused" }) }),
       figure(t("Dropped"), number(sink.dropped)),
-      sink.type === "http" && [
+      sendsRequests(sink) && [
         figure(t("Latency p50"), duration(sink.p50_ms)),
         figure(t("Latency p99"), duration(sink.p99_ms)),
       ],
     ),
   ];
+}
+
+/**
+ * Only a sink that sends to a server has a URL.
+ * @param {Sink} sink
+ */
+function sendsRequests(sink) {
+  return Boolean(sink.url);
 }
 
 /** @param {Page} page */
@@ -95,7 +103,7 @@ export async function render(page) {
     /** @type {Promise<Sink>} */ (get(`sinks/${encodeURIComponent(page.id)}`, {}, signal));
   replace(page.root, loadingState());
   const sink = await load(page.signal);
-  const log = sink.type === "http" ? attemptLog(page, sink.id) : null;
+  const log = sendsRequests(sink) ? attemptLog(page, sink.id) : null;
   const refresh = () => {
     header.refresh();
     log?.refresh();

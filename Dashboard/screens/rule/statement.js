@@ -11,7 +11,7 @@ export function sources(sql) {
 
 /** @param {string} sql */
 export function firstFilter(sql) {
-  return sources(sql).find((source) => !source.startsWith("$events/"));
+  return sources(sql).find((source) => !/^\$(events|bridges)\//.test(source));
 }
 
 /**
@@ -20,8 +20,9 @@ export function firstFilter(sql) {
  * @param {RuleEvent[]} events
  */
 export function eventsOf(sql, events) {
-  const names = sources(sql).map((source) =>
-    source.startsWith("$events/") ? source.slice("$events/".length).replaceAll("/", "_") : "message_publish",
-  );
+  const names = sources(sql).map((source) => {
+    if (source.startsWith("$bridges/")) return "bridge_message";
+    return source.startsWith("$events/") ? source.slice("$events/".length).replaceAll("/", "_") : "message_publish";
+  });
   return events.filter(({ event }) => names.some((name) => name.endsWith(event.replace(".", "_"))));
 }

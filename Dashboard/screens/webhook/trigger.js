@@ -12,7 +12,7 @@ import { choice, field, textArea } from "../../components/form.js";
 export function triggerField(definition, events, onChange) {
   /** @type {string[]} */
   const stored = [definition.trigger].flat();
-  const topics = events.flatMap(({ topic }) => (topic ? [topic] : []));
+  const topics = events.flatMap(({ topic }) => (topic?.startsWith("$events/") ? [topic] : []));
   const isAll = stored.length === 1 && ["all", "#"].includes(stored[0]);
   let mode = isAll ? "all" : stored.length && stored.every((topic) => topics.includes(topic)) ? "events" : "topics";
   const filters = textArea(mode === "topics" ? stored.join("\n") : "", {

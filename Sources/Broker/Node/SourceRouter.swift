@@ -77,7 +77,8 @@ struct SourceRouter: SourceHost {
     private static func run(_ packet: PublishView, _ event: SourceEvent, _ set: RuleSetRunner, on shard: Shard) -> Int {
         let message = MessageView(
             topic: packet.topic, properties: Bytes(start: nil, count: 0), payload: packet.payload,
-            traits: MessageTraits(receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
+            traits: MessageTraits(
+                receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
             id: shard.context.nextMessageID(), publisher: nil)
         event.message = (packet, message.id)
         shard.rules.run(set, event: event, message: message, clientID: event.sender, topic: packet.topic)

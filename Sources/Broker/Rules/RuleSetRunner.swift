@@ -57,7 +57,9 @@ final class RuleSetRunner {
         return congestion.isCongested
     }
 
-    var isCongested: Bool { congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers) }
+    var isCongested: Bool {
+        congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
+    }
     /// Whether one of its sinks has `on_full: block`.
     var mayBlock: Bool { congestibleSinks.contains(where: \.blocks) }
 

@@ -211,7 +211,9 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
         case .committed(let count):
             shared.withLock { $0.status.received += count }
             for identifier in messages.removeFirst(count) {
-                AckEncoder.append(.puback, packetIdentifier: identifier, reason: .success, version: connection.version, to: connection.output)
+                AckEncoder.append(
+                    .puback, packetIdentifier: identifier, reason: .success, version: connection.version,
+                    to: connection.output)
             }
             connection.flush(now: connection.now)
             guard messages.count == 0 else { return hand(messages) }

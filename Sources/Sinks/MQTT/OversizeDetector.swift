@@ -28,7 +28,8 @@ struct OversizeDetector {
             hasRefused = true
         }
         return ServerError(
-            verdict: .permanent(reason: "the broker closes the connection at a message of \(size) bytes"), code: "MQTT connection closed",
+            verdict: .permanent(reason: "the broker closes the connection at a message of \(size) bytes"),
+            code: "MQTT connection closed",
             message: "The message is probably too large. With proto_ver v5, the broker can give its reason.")
     }
 

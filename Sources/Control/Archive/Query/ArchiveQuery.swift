@@ -38,7 +38,8 @@ package struct ArchiveQuery: ControlMessage {
         (filter.since, filter.until) = try PastTime.period(
             since: since, until: until, in: zone(), mayBeEmpty: cursor != nil)
         filter.events = try events?.map { name throws(ControlError) in
-            let names = EventName.allCases.map(\.rawValue)
+            guard !name.hasPrefix(RuleTopic.sourcePrefix) else { return name }
+            let names = EventName.allCases.map { $0 == .bridgeMessage ? $0.declaration.selector : $0.rawValue }
             guard let event = names.first(where: { $0 == name || $0.replacing(".", with: "_") == name }) else {
                 throw ControlError(
                     .invalid, "there is no event \"\(name)\"; there are \(names.joined(separator: ", "))")

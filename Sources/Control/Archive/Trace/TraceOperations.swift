@@ -4,6 +4,7 @@ import Buffers
 import Dispatcher
 import JSONTree
 import RowQueue
+import RuleEngine
 import RuleFiles
 import Sinks
 
@@ -28,7 +29,7 @@ package enum TraceOperations {
         plane, caller, target in
         var trace = MessageTrace(id: target.id.uppercased())
         let rows = try archived(.rows, &trace, plane).map { (json: $0, message: try ArchivedMessage(json: $0)) }
-        let published = rows.first { $0.message.event == "message.publish" }
+        let published = rows.first { $0.message.isArrival }
         trace.topic = (published ?? rows.first)?.message.topic
         var records = try archivedRecords(&trace, plane)
         let probe = Probe(id: trace.id, topic: trace.topic, isRecorded: records.contains { $0.event == "rules" })
@@ -147,6 +148,7 @@ package enum TraceOperations {
         return switch row.event {
         case "message.publish":
             step(.received, row.clientid, "published", "qos \(row.qos)" + (row.retain ? ", retained" : ""))
+        case _ where row.isArrival: step(.received, row.event, "published", "qos \(row.qos)")
         case "message.delivered": step(.subscriber, row.clientid, "delivered", "qos \(row.qos)")
         case "message.acked": step(.subscriber, row.clientid, "acknowledged", "")
         case "message.dropped": step(.subscriber, "", "dropped", row.reason)
@@ -195,12 +197,13 @@ package enum TraceOperations {
         guard !plane.archive.sinks.isEmpty || !rows.isEmpty else {
             return ["No archive is running. To record messages, write `archive: {flow: {}}` into a rule file."]
         }
-        guard let published = rows.first(where: { $0.event == "message.publish" }) else {
+        guard let published = rows.first(where: \.isArrival) else {
             return [
                 "Its publishing is not in the archive: no archive's `trigger` took its topic, or retention has deleted it."
             ]
         }
-        guard !rows.contains(where: { $0.event == "message.dropped" }), !recordsDeliveries(of: published.topic, plane)
+        guard published.event == "message.publish", !rows.contains(where: { $0.event == "message.dropped" }),
+            !recordsDeliveries(of: published.topic, plane)
         else { return [] }
         return [
             "Deliveries to subscribers are not recorded. To record them, give the archive `deliveries` with a filter for \(published.topic)."
@@ -214,4 +217,9 @@ package enum TraceOperations {
             if case .rows = TriedRule.compile(rule.sql).rule?.run(archived: delivery.encoded()) { true } else { false }
         }
     }
+}
+
+extension ArchivedMessage {
+    /// Whether it records a publish or a source's message, and not what became of one.
+    fileprivate var isArrival: Bool { event == "message.publish" || event.hasPrefix(RuleTopic.sourcePrefix) }
 }
