@@ -143,7 +143,7 @@ struct RuleTestRunnerTests {
 
     @Test(arguments: EventName.allCases)
     func `an input of an event has all its columns, undefined only where they may be missing`(event: EventName) {
-        let source = event.topics.first ?? "t"
+        let source = event.topics.first ?? (event == .bridgeMessage ? "$bridges/mqtt:s" : "t")
         let required = event.declaration.columns.filter { !$0.isOptional }.map(\.name)
         let expected = required.map { "\($0): {$any: true}" }.joined(separator: ", ")
         let condition = required.map { "is_not_null(\($0))" }.joined(separator: " and ")
@@ -156,6 +156,8 @@ struct RuleTestRunnerTests {
                 tests:
                   - input: {event: \(event.rawValue), topic: t}
                     expect: {output_contains: {\(expected)}}
+            connectors: {mqtt: {c: {server: h}}}
+            sources: {mqtt: {s: {connector: c, parameters: {topic: t}}}}
             """.replacing(event.columns.contains("topic") ? "" : ", topic: t", with: ""))
         #expect(found == [])
     }

@@ -89,11 +89,11 @@ def test_a_bridge_of_emqx_5_0_is_shared_by_its_rules(imported):
           url = "http://127.0.0.1:1/a?token=t0ps3cret", body = "{\r\n \"a\": \"${topic}\"\r\n}", local_topic = "l/#"
           method = put, request_timeout = 5s, resource_opts {request_ttl = 10m, query_mode = async}
         }
-        bridges.kafka.k.bootstrap_hosts = "127.0.0.1:1"
+        bridges.redis.k.server = "127.0.0.1:1"
         rule_engine.rules {
           a {sql = "SELECT *\r\nFROM \"a\"", actions = ["webhook:my-hook"]}
-          "b:1" {sql = "SELECT * FROM \"b\"", actions = ["webhook:my-hook", "kafka:k"]}
-          only-kafka {sql = "SELECT * FROM \"c\"", actions = ["kafka:k"]}
+          "b:1" {sql = "SELECT * FROM \"b\"", actions = ["webhook:my-hook", "redis:k"]}
+          only-redis {sql = "SELECT * FROM \"c\"", actions = ["redis:k"]}
           broken {sql = "SELECT nosuch(1) FROM \"d\""}
           reads-host {sql = "SELECT '${env:HOME}' AS h FROM \"e\""}
         }"""
@@ -109,10 +109,10 @@ def test_a_bridge_of_emqx_5_0_is_shared_by_its_rules(imported):
         "a",
         "b-1",
         "my-hook-local-topic",
-        "only-kafka",
+        "only-redis",
     ]
-    assert "enable: false" in result.read("rules/only-kafka.yaml")
-    assert "nosuch" in result.notes("rule_engine.rules.broken") and "http action" in result.notes("bridges.kafka.k")
+    assert "enable: false" in result.read("rules/only-redis.yaml")
+    assert "nosuch" in result.notes("rule_engine.rules.broken") and "http action" in result.notes("bridges.redis.k")
     assert result.status("rule_engine.rules.reads-host") == "left_out"
 
 

@@ -257,7 +257,7 @@ rules:
      "SQL103: `$events/message_transformation/failed` never happens: there is no message transformation"),
     ("$events/message_publish", "SQL103: `$events/message_publish`: a publish is chosen by its topic"),
     ("$events/nothing/#", "SQL103: no event matches `$events/nothing/#`"),
-    ("$bridges/mqtt:a", "SQL104: `$bridges/mqtt:a`: a rule cannot read from a bridge"),
+    ("$bridges/kafka:a", "SQL104: `$bridges/kafka:a` names no MQTT source"),
 ])
 def test_names_that_are_no_events_are_refused_and_say_why(tmp_path, topic, message):
     file = tmp_path / "r.yaml"

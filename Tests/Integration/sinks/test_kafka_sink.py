@@ -90,8 +90,10 @@ def test_a_refused_row_becomes_a_dead_letter_alone(sluice, client, target):
 
 @pytest.mark.parametrize(("code", "text"), [(errors.UNKNOWN_TOPIC, "Unknown"), (errors.TOPIC_FORBIDDEN, "authoriz")])
 def test_a_missing_or_forbidden_topic_pauses_with_an_alarm(sluice, client, target, code, text):
-    target.server.set_topic_error("flow", code)
-    target.server.fail_produce(*[code] * 1000)
+    if code == errors.UNKNOWN_TOPIC:
+        target.server.set_topic_error("flow", code)
+    else:
+        target.server.fail_produce(*[code] * 1000)
     broker = sluice(rules=target.rules())
     publish(client(broker, "a"), range(5))
     message = alarm(broker, SINK)
@@ -100,6 +102,14 @@ def test_a_missing_or_forbidden_topic_pauses_with_an_alarm(sluice, client, targe
     target.server.end_faults("flow")
     target.wait_for({"a": list(range(5))})
     wait_for(lambda: alarms(broker) == [])
+
+
+def test_a_topic_that_may_not_be_described_pauses_with_an_alarm(sluice, client, target):
+    target.server.create("hidden", partitions=0)
+    target.server.set_topic_error("hidden", errors.TOPIC_FORBIDDEN)
+    broker = sluice(rules=target.rules(topic="hidden"))
+    publish(client(broker), [1])
+    assert "Topic authorization failed, topic hidden" in alarm(broker, SINK)
 
 
 def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, client, target):

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from support.api import serve
-from support.broker import merge, run_sluice, to_yaml
+from support.api import API, serve
+from support.broker import free_port, merge, run_sluice, to_yaml
 from support.cluster import alarms, cores
 from support.killing import Publisher
 from support.mosquitto import Mosquitto
@@ -173,13 +173,18 @@ def test_an_archive_records_a_sources_messages_and_rules_try_reads_them(sluice, 
     wait_for_status(broker)
     client(remote).publish("down/a", "1", qos=1)
     wait_for(lambda: broker.sink("archive:in~1")["success"] == 1)
+    node = ["--config", broker.config, "--json"]
+    query = run_sluice("archive", "query", "--event", "$bridges/mqtt:down", *node).stdout
+    steps = json.loads(run_sluice("trace", "message", re.search(r'"id": ?"(\w+)"', query)[1], *node).stdout)["steps"]
+    assert [(step["subject"], step["outcome"]) for step in steps[:2]] == [("$bridges/mqtt:down", "published"), ("in", "passed")]
     broker.terminate()
     result = run_sluice("rules", "try", f"SELECT topic {FROM}", "--from", broker.data / "archive/flow")
     assert '{"topic":"down/a"}' in result.stdout
 
 
 def test_the_api_manages_sources(sluice, client, remote):
-    node = serve(sluice)
+    port = free_port()
+    node = serve(sluice, config={"prometheus": {"listen": f"127.0.0.1:{port}"}})
     api, rule = node.api, {"id": "r", "sql": f"SELECT * {FROM}"}
     body = {"type": "mqtt", "name": "down", "connector": "c", "parameters": {"topic": "down/#"}}
     assert api.error("POST", "rules", rule)[0] == 400
@@ -190,7 +195,7 @@ def test_the_api_manages_sources(sluice, client, remote):
     wait_for(lambda: api.get("sources/mqtt:down")["status"] == "connected")
     client(remote).publish("down/a", "1", qos=1)
     wait_for(lambda: api.get("sources/mqtt:down/metrics")["metrics"]["received"] == 1)
-    assert 'source_received_total{id="mqtt:down"} 1' in api.get("/metrics")
+    assert 'sluice_source_received_total{id="mqtt:down"} 1' in API(port).get("/metrics")
     assert (api.get("sources")[0]["rules"], api.get("connectors/mqtt:c")["sources"]) == (["r"], ["down"])
     assert api.error("DELETE", "sources/mqtt:down")[0] == api.error("DELETE", "connectors/mqtt:c")[0] == 400
     for path in ("rules/r", "sources/mqtt:down", "connectors/mqtt:c"):

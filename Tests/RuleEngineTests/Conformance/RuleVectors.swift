@@ -64,7 +64,7 @@ struct RuleVectorRun {
         return rule.topics.contains { topic in
             switch topic {
             case .event(let name): name.rawValue == event
-            case .invalid: false
+            case .invalid, .source: false
             case .filter(let filter):
                 event == EventName.messagePublish.rawValue
                     && RuleTopic.matches(filter: filter, topic: columns["topic"]?.text ?? "")

@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test func `a wildcard over everything is every event and no publish`() {
-        #expect(compile("$events/#").topics == EventName.allCases.filter { $0 != .messagePublish }.map { .event($0) })
+        #expect(compile("$events/#").topics == EventName.allCases.filter { !$0.topics.isEmpty }.map { .event($0) })
     }
 
     @Test(arguments: [
@@ -92,14 +92,12 @@ import Testing
                 + "(`#` stands alone at the end, `+` stands for a whole level)"
         ),
         (
-            "$bridges/mqtt:a",
-            "SQL104 `$bridges/mqtt:a`: a rule cannot read from a bridge "
-                + "(let the bridge publish, and read its topic)"
+            "$bridges/kafka:a",
+            "SQL104 `$bridges/kafka:a` names no MQTT source (write $bridges/mqtt:<name>)"
         ),
         (
             "$bridges/#",
-            "SQL104 `$bridges/#`: a rule cannot read from a bridge "
-                + "(let the bridge publish, and read its topic)"
+            "SQL104 `$bridges/#` names no MQTT source (write $bridges/mqtt:<name>)"
         ),
     ])
     func `what names no event is refused and says why`(topic: String, finding: String) {
