@@ -71,9 +71,10 @@ final class ResultRouter: StateHost {
         _ done: @escaping @Sendable (ResultBatch.Outcome) -> Void
     ) {
         let stage = shard.rules
-        guard shard.persistence?.canPublishDelayed != false, !rule.workers.contains(where: \.isCongested) else {
-            return done(.postponed)
-        }
+        let producer = "rule:\(rule.id)"
+        guard shard.persistence?.canPublishDelayed != false, !rule.workers.contains(where: \.isCongested),
+            !shard.producers.holds(producer, stage, shard.handlers.flow)
+        else { return done(.postponed) }
         stage.evaluateBacklog()
         let runner = stage.runner(of: rule)
         let event = ResultEvent()
@@ -98,7 +99,7 @@ final class ResultRouter: StateHost {
             stage.act(on: result, runner, as: record, event: event, message: message)
         }
         stage.presence.endResults()
-        shard.pipeline.publishDeferred()
+        shard.producers.note(shard.pipeline.publishDeferred(), of: producer, stage)
         stage.awaitsRows = true
         if rule.workers.contains(where: \.requiresReplication) { stage.awaitsReplication = true }
         stage.storeRows()

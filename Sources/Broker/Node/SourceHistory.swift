@@ -5,7 +5,7 @@ import JSONTree
 /// What a node's sources may have left at other brokers: the file `sources.json` of the data directory. A persistent session
 /// keeps a subscription until it is unsubscribed, also if the source was edited while the node was down.
 struct SourceHistory {
-    /// Of each source.
+    /// Of each session.
     private static let maxFilters = 16
     /// Beyond it, the sources that no longer exist are forgotten.
     private static let maxSources = 1024
@@ -13,7 +13,7 @@ struct SourceHistory {
     /// Part of the client ids of a node without a cluster.
     let instance: UInt32
     private let path: String
-    /// By source id, oldest first.
+    /// By session, oldest first.
     private var filters: [String: [String]] = [:]
 
     /// A missing or damaged file gives a new instance.
@@ -24,9 +24,9 @@ struct SourceHistory {
         filters = stored?["filters"]?.members?.mapValues { $0.items?.compactMap(\.string) ?? [] } ?? [:]
     }
 
-    func earlierFilters(of id: String) -> [String] { filters[id]?.dropLast() ?? [] }
+    func earlierFilters(of session: String) -> [String] { filters[session]?.dropLast() ?? [] }
 
-    /// - Parameter current: the filters by source id.
+    /// - Parameter current: the filters by session.
     mutating func record(_ current: [String: String]) throws(WholeFile.Failure) {
         var next = filters.count > Self.maxSources ? filters.filter { current[$0.key] != nil } : filters
         for (id, filter) in current {

@@ -45,13 +45,16 @@ struct SourceRouter: SourceHost {
         _ done: @escaping @Sendable (SourceOutcome) -> Void
     ) {
         let stage = shard.rules
+        let producer = "source:\(messages.source.id)"
         guard let set = stage.sourceSets[messages.source.id], !set.refusesMessages, !set.isCongested,
-            !stage.delaysRows, shard.persistence?.canPublishDelayed != false
+            !stage.delaysRows, shard.persistence?.canPublishDelayed != false,
+            !shard.producers.holds(producer, stage, shard.handlers.flow)
         else { return done(.postponed) }
         let event = SourceEvent(messages)
         let end = min(messages.count, maxMessagesPerTick)
-        let step = set.mayBlock ? stepBytes : .max
+        let step = stage.mayBlock ? stepBytes : .max
         var count = 0
+        var derived: PublishPipeline.Outcome
         // A buffer with `on_full: block` drops what overshoots it by far, so it is asked after each few messages.
         repeat {
             stage.evaluateBacklog()
@@ -64,11 +67,14 @@ struct SourceRouter: SourceHost {
                 count += 1
             }
             stage.presence.endResults()
-            shard.pipeline.publishDeferred()
+            derived = shard.pipeline.publishDeferred()
             stage.awaitsRows = true
             if set.requiresReplication { stage.awaitsReplication = true }
             stage.handOver()
-        } while count < end && !set.isCongested
+            stage.tick &+= 1
+            guard !derived.storage.contains(.refused) else { return done(.unknown) }
+        } while count < end && !set.isCongested && !derived.isCongested
+        shard.producers.note(derived, of: producer, stage)
         guard let persistence = shard.persistence else { return done(.committed(count)) }
         persistence.whenCommitted { [count] in done($0 ? .committed(count) : .unknown) }
     }

@@ -53,7 +53,7 @@ final class SourceService: Sendable {
             }
             guard !running.isEmpty, !state.isStopped else { return }
             var history = state.history ?? SourceHistory(directory: dataDirectory)
-            do { try history.record(Dictionary(running.map { ($0.id, $0.source.filter) }) { $1 }) } catch {
+            do { try history.record(Dictionary(running.map { ($0.source.session, $0.source.filter) }) { $1 }) } catch {
                 logger.error(
                     "Cannot store the sources' filters; a restart may begin new sessions at other brokers.",
                     metadata: ["error": "\(error)"])
@@ -66,7 +66,7 @@ final class SourceService: Sendable {
                 subscriber.assign(
                     MQTTSubscriber.Assignment(
                         definition.source, version: definition.content.number,
-                        earlierFilters: history.earlierFilters(of: definition.id)))
+                        earlierFilters: history.earlierFilters(of: definition.source.session)))
             }
         }
     }
@@ -93,7 +93,10 @@ final class SourceService: Sendable {
                 ? "it is disabled" : read[definition.id] == nil ? "no enabled rule reads it" : nil
             return SourceStatus(
                 id: definition.id, connectorID: definition.connectorID,
-                status: stop == nil ? (status?.state ?? .standby).rawValue : "stopped", reason: stop ?? status?.reason,
+                status: stop == nil ? (status?.state ?? .standby).rawValue : "stopped",
+                reason: stop
+                    ?? (status?.isHeld == true
+                        ? "its messages wait for a full buffer, or for storage" : status?.reason),
                 received: status?.received ?? 0, rules: read[definition.id]?.map(\.id) ?? [])
         }
     }

@@ -60,8 +60,6 @@ final class RuleSetRunner {
     var isCongested: Bool {
         congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
     }
-    /// Whether one of its sinks has `on_full: block`.
-    var mayBlock: Bool { congestibleSinks.contains(where: \.blocks) }
 
     deinit { members.deallocate() }
 

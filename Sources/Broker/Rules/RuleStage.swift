@@ -29,6 +29,8 @@ final class RuleStage {
     var dirtyAppenders: [SinkAppender] = []
     /// The sinks with `buffer.replicate: always`.
     private var strictSinks: [SinkHandle] = []
+    /// Whether a sink has `on_full: block`.
+    private(set) var mayBlock = false
     /// Rises with each tick, after which a sink's congestion may have changed.
     var tick = 0
     /// Rises with each rule set.
@@ -114,6 +116,7 @@ final class RuleStage {
         watchesAccess = authorizes || wantsAuthorization
         wantsPing = eventSets[.clientPing] != nil
         let workers = snapshot.rules.filter(\.isEnabled).flatMap(\.workers)
+        mayBlock = workers.contains(where: \.blocks)
         stateInputs.channels = snapshot.states
         storesRows = workers.contains(where: \.isStored) || !stateInputs.channels.isEmpty
         presence.isTracked = snapshot.rules.contains { $0.gate?.settings.onChange != nil }

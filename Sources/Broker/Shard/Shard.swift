@@ -27,6 +27,7 @@ final class Shard: @unchecked Sendable {
     let groups: SharedGroupDispatcher
     let routes: RouteResolver
     let retained: RetainedPublisher
+    var producers = ProducerHolds()
     let pipeline: PublishPipeline
     let delayed: DelayedPublisher
     let sessions: SessionTable

@@ -15,6 +15,7 @@ final class RuleInstaller: Sendable {
         var ruleGenerations: [String: Int] = [:]
         var incomplete = IncompleteRules()
         var definitions = RuleSetDefinition()
+        var bridgeLoops: [String: String] = [:]
     }
 
     let active: ActiveRules
@@ -44,7 +45,7 @@ final class RuleInstaller: Sendable {
         return statuses.map { status in
             var status = status
             status.generation = state.ruleGenerations[status.id] ?? 0
-            status.problems = state.incomplete.reasons(for: status)
+            status.problems = state.incomplete.reasons(for: status) + (state.bridgeLoops[status.id].map { [$0] } ?? [])
             return status
         }
     }
@@ -67,7 +68,12 @@ final class RuleInstaller: Sendable {
             },
             mayFail: mayFail)
         compiler.remember(referencedFiles: rules.files)
+        let loops = rules.loaded.definition.bridgeLoops
+        for (id, loop) in loops.sorted(by: <) where state.withLock({ $0.bridgeLoops[id] }) != loop {
+            logger.warning("A rule is part of a bridge loop.", metadata: ["rule.id": "\(id)", "rule.loop": "\(loop)"])
+        }
         state.withLock { state in
+            state.bridgeLoops = loops
             state.definitions = rules.loaded.definition
             state.generation = generation.map { Int($0.number) } ?? state.generation + 1
             for id in changes.removed { state.ruleGenerations[id] = nil }

@@ -76,13 +76,19 @@ struct RESTDocument {
         configuration.merge(.nested(["rule_engine", "rules", id], rule))
     }
 
+    /// The API answers with an action's `retain`, but a request may leave it out.
+    private static func isSource(_ object: Setting) -> Bool {
+        let (parameters, topic) = (object["parameters"], object["parameters"]?["topic"]?.text ?? "")
+        guard parameters?["retain"] == nil, parameters?["payload"] == nil, !topic.contains("${") else { return false }
+        return object["status"] != nil || parameters?["no_local"] != nil || topic.contains { "+#".contains($0) }
+    }
+
     private mutating func addNamed(_ object: Setting, type: String, name: String) {
         let root =
             if object["bind"] != nil {
                 "listeners"
             } else if object["connector"] != nil {
-                // Only an action has `retain`.
-                type == "mqtt" && object["parameters"]?["retain"] == nil ? "sources" : "actions"
+                type == "mqtt" && Self.isSource(object) ? "sources" : "actions"
             } else if type == "webhook"
                 || ["method", "sql", "kafka", "ingress", "egress"].contains(where: { object[$0] != nil })
             {

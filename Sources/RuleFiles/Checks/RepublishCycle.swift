@@ -5,7 +5,7 @@ import Sinks
 /// Finds rules whose republished messages come back to them, by way of their own FROM, of other rules or of another broker.
 ///
 /// A WHERE that breaks the cycle is not seen: what is reported can happen, it need not. A topic of which nothing is known
-/// until a message comes is not followed.
+/// until a message comes is not followed, except over a bridge.
 struct RepublishCycle {
     /// A message that the rule publishes and another takes.
     private struct Edge {
@@ -27,6 +27,19 @@ struct RepublishCycle {
     static func problems(_ definition: RuleSetDefinition) -> [ConfigProblem] {
         var search = RepublishCycle(definition)
         return search.problems()
+    }
+
+    /// By rule id, the loop through another broker that it is part of.
+    fileprivate static func bridgeLoops(_ definition: RuleSetDefinition) -> [String: String] {
+        var search = RepublishCycle(definition)
+        var loops: [String: String] = [:]
+        for start in search.rules.indices where search.steps > 0 {
+            guard let cycle = search.shortestCycle(from: start), cycle.contains(where: { $0.source != nil }) else {
+                continue
+            }
+            loops[search.rules[start].id] = search.problem(start, cycle).message
+        }
+        return loops
     }
 
     private init(_ definition: RuleSetDefinition) {
@@ -84,7 +97,7 @@ struct RepublishCycle {
         guard !trees.isEmpty else { return [] }
         return rule.actions.flatMap { use -> [Edge] in
             guard case .action(let id) = use.kind, let action = definition.action(id), action.isEnabled,
-                let (broker, node) = action.sinkType.publication(action.configuration), let tree = trees[broker]
+                let (broker, node, _) = action.sinkType.publication(action.configuration), let tree = trees[broker]
             else { return [] }
             return takers(of: node.text ?? "", extensions: action.extensions, topics, isBridged: true, in: tree).map {
                 let source = sources[$0.rule][$0.filter]
@@ -94,17 +107,16 @@ struct RepublishCycle {
     }
 
     /// Of each rule, the first filter that takes a topic of the template.
-    /// - Parameter isBridged: a bridge of all topics is followed too, since no `max_hops` would end its loop.
+    /// - Parameter isBridged: an unknown topic is followed too, since no `max_hops` would end its loop.
     private mutating func takers(
         of template: String, extensions: Bool, _ topics: [String], isBridged: Bool, in tree: FilterTree
     )
         -> [FilterTree.Place]
     {
-        let takesAll = isBridged && !topics.isEmpty && ["${topic}", "${.topic}"].contains(template)
         var taken: [Int: Int] = [:]
         for pattern in TopicPattern.patterns(template, extensions: extensions, topics: topics)
-        where takesAll || !pattern.isUnknown {
-            for place in tree.matches(pattern, steps: &steps) {
+        where isBridged || !pattern.isUnknown {
+            for place in tree.matches(pattern.isUnknown ? TopicPattern(levels: [.any]) : pattern, steps: &steps) {
                 taken[place.rule] = min(place.filter, taken[place.rule] ?? .max)
             }
         }
@@ -152,7 +164,7 @@ struct RepublishCycle {
         var hint = "publish to a topic outside of \"\(first.filter)\", or leave it out with WHERE"
         let message: String
         if let source = cycle.compactMap(\.source).first {
-            message = "bridged messages come back through the source \(source), and go in a loop: \(names)"
+            message = "bridged messages can come back through the source \(source), and go in a loop: \(names)"
             hint += "; neither max_hops nor no_local ends it"
         } else if cycle.count == 1 {
             message = "the rule takes what it republishes: \"\(topic)\" can match its own FROM \"\(first.filter)\""
@@ -166,4 +178,9 @@ struct RepublishCycle {
             .republishCycle, message, severity: .warning, hint: hint, in: first.topic.source, at: first.topic.start,
             length: first.topic.markedLength)
     }
+}
+
+extension RuleSetDefinition {
+    /// By rule id. The rules of a loop may have different owners, whose files are checked apart.
+    package var bridgeLoops: [String: String] { sources.isEmpty ? [:] : RepublishCycle.bridgeLoops(self) }
 }

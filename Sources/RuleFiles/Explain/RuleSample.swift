@@ -37,7 +37,7 @@ package struct RuleSample: Sendable {
         guard !parsed.problems.hasErrors, let node = parsed.documents.first else { return (nil, parsed.problems) }
         var context = ReadContext(path: ["sample"])
         let now: Int64 = 1_767_225_600_000_000_000
-        guard let input = RuleTestInput.read(node, over: nil, now: now, source: nil, &context) else {
+        guard let input = RuleTestInput.read(node, over: nil, now: now, of: nil, &context) else {
             return (nil, parsed.problems + context.problems)
         }
         let sample = RuleSample(columns: input.columns, event: input.event, now: now + input.at, origin: origin)

@@ -95,6 +95,7 @@ package struct RuleFileLoader {
             actions + sources + connectors, used: deadLetterActions.union(prepared.flatMap(\.references) + read))
         problems +=
             RetentionOverlap.problems(in: result.definition.actions) + UseCheck.sharedFiles(result.definition.actions)
+        problems += UseCheck.sharedClientIDs(result.definition)
         let known = Dictionary(result.definition.actions.map { ($0.id, $0) }) { first, _ in first }
         for rule in result.definition.rules + incomplete {
             problems += TemplateCheck.problems(rule, known)

@@ -72,9 +72,8 @@ enum RuleTestFields {
             context.report(node.problem(.badTest, "a test needs either \"input\" or \"inputs\""))
             return nil
         }
-        let source = rule?.topics.contains { $0.event == .messagePublish } == true ? nil : rule?.sources.first
         let read = nodes.map { node in
-            RuleTestInput.read(node, over: inputDefaults, now: values[now], source: source, &context)
+            RuleTestInput.read(node, over: inputDefaults, now: values[now], of: rule, &context)
         }
         let events = read.compactMap { $0 }
         guard events.count == read.count, let expect = expectation(values[expect], &context) else { return nil }

@@ -8,16 +8,18 @@ enum RuleTestInput {
 
     /// - Parameters:
     ///   - defaults: columns that the event has are taken from them.
-    ///   - source: an input without `event` is a message of that source; nil for a publish.
+    ///   - rule: if it reads a source and no topic, an input without `event` is that source's message.
     static func read(
-        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, source: String?, _ context: inout ReadContext
+        _ own: YAMLNode, over defaults: YAMLNode?, now: Int64, of rule: CompiledRule?, _ context: inout ReadContext
     ) -> RuleTestCase.Input? {
         let node = own.merged(over: defaults)
         guard let entries = node.entries else {
             context.report(node.problem(.wrongType, "an input is a mapping of columns, not \(node.kindInWords)"))
             return nil
         }
-        guard let event = node["event"] == nil && source != nil ? .bridgeMessage : event(node["event"], &context),
+        let source = rule?.sources.first
+        let isBridged = source != nil && rule?.topics.contains { $0.event == .messagePublish } == false
+        guard let event = node["event"] == nil && isBridged ? .bridgeMessage : event(node["event"], &context),
             let at = offset(node["at"], &context)
         else { return nil }
         if let restart = own["restart"] {

@@ -56,7 +56,12 @@ struct RuleTrial {
         guard case .string(let topic)? = input.columns.first(where: { $0.name == "topic" })?.value else {
             return definition.compiled.listens(to: input.event, topic: Bytes(start: nil, count: 0))
         }
-        return topic.withUnsafeBytes { definition.compiled.listens(to: input.event, topic: $0) }
+        let event = input.columns.first { $0.name == "event" }?.value
+        let source: String? =
+            if case .atom(let name)? = event {
+                String(decoding: name.dropFirst(RuleTopic.sourcePrefix.count), as: UTF8.self)
+            } else { nil }
+        return topic.withUnsafeBytes { definition.compiled.listens(to: input.event, topic: $0, source: source) }
     }
 }
 

@@ -121,8 +121,8 @@ package protocol SinkType: Sendable {
     func credentials(_ action: SinkConfiguration) -> String
     /// Where the action sends its requests, with placeholders as written and secrets masked.
     func maskedURL(_ action: SinkConfiguration) -> String?
-    /// For an action that publishes to an MQTT broker: which one, and the topic's template.
-    func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode)?
+    /// For an action that publishes to an MQTT broker: which one, the topic's template, and a fixed client id.
+    func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode, clientID: YAMLNode?)?
     /// The limits on what the action keeps, as written.
     func retention(_ action: SinkConfiguration) -> String?
     /// For `rules explain`.
@@ -145,7 +145,9 @@ extension SinkType {
     package func destination(_ action: SinkConfiguration) -> String { outputPath(action)?.writtenJSON ?? "" }
     package func credentials(_ action: SinkConfiguration) -> String { "" }
     package func maskedURL(_ action: SinkConfiguration) -> String? { nil }
-    package func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode)? { nil }
+    package func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode, clientID: YAMLNode?)? {
+        nil
+    }
     package func retention(_ action: SinkConfiguration) -> String? { nil }
     package func outputPath(_ action: SinkConfiguration) -> YAMLNode? { nil }
     package func exclusivePath(_ action: SinkConfiguration) -> YAMLNode? { nil }

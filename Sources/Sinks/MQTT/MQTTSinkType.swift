@@ -38,8 +38,10 @@ struct MQTTSinkType: SinkType {
         "\(MQTTConnector.shownURL(action.requiredConnector))/\(action.values[Fields.parameters].shown(Fields.topic))"
     }
 
-    func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode)? {
-        action.values[Fields.parameters].node(Fields.topic).map { (MQTTConnector(action.requiredConnector).broker, $0) }
+    func publication(_ action: SinkConfiguration) -> (broker: String, topic: YAMLNode, clientID: YAMLNode?)? {
+        action.values[Fields.parameters].node(Fields.topic).map {
+            (MQTTConnector(action.requiredConnector).broker, $0, action.values.node(MQTTConnector.clientID))
+        }
     }
 
     func explanation(_ action: SinkConfiguration) -> (target: String, templates: [(name: String, text: String)]) {

@@ -17,6 +17,8 @@ package struct MQTTSource: Sendable {
     package private(set) var warnings: [ConfigProblem] = []
     let options: SubscriptionOptions
     let fixedClientID: String?
+    /// Where ``fixedClientID`` is written.
+    package let clientIDNode: YAMLNode?
 
     package init(name: String, _ values: ConfigValues, connector: ConfigValues) {
         let parameters = values[Self.parameters]
@@ -25,11 +27,19 @@ package struct MQTTSource: Sendable {
         isEnabled = values[DeliveryFields.enable] && connector[DeliveryFields.enable]
         server = connector[MQTTConnector.server].address
         filter = parameters[Self.topic]
+        clientIDNode = values.node(MQTTConnector.clientID)
         fixedClientID = values[MQTTConnector.clientID]
         options = SubscriptionOptions(
             qos: parameters[Self.qos] == 0 ? .atMostOnce : .atLeastOnce,
             noLocal: parameters[Self.noLocal] && !filter.hasPrefix("$share/"), retainAsPublished: true,
             retainHandling: .ifNew)
+        if values.node(MQTTConnector.clientID)?.uninterpolated?.contains("${node:") == true {
+            warnings.append(
+                values.problem(
+                    .conflict,
+                    "with a client id for each node, a failover begins a new session and loses the queued messages",
+                    severity: .warning, hint: "give all nodes the same one", at: MQTTConnector.clientID))
+        }
         if parameters[Self.qos] == 2 {
             warnings.append(
                 parameters.problem(
@@ -39,6 +49,9 @@ package struct MQTTSource: Sendable {
     }
 
     package var id: String { "\(Self.typeName):\(name)" }
+
+    /// Equal for sources that continue one session at the other broker.
+    package var session: String { fixedClientID.map { "\(connector.broker) \($0)" } ?? id }
 
     /// The filter without the prefix of a shared subscription.
     package var topics: String { filter.replacing(/^(?:\$share\/[^\/]+|\$queue)\//, with: "") }

@@ -27,6 +27,8 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
 
         package fileprivate(set) var state = State.standby
         package fileprivate(set) var reason: String?
+        /// Its host cannot take its messages at present.
+        package fileprivate(set) var isHeld = false
         /// Messages that were committed.
         package fileprivate(set) var received = 0
     }
@@ -38,6 +40,8 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
     private static let tickInterval = Duration.milliseconds(100)
     /// Milliseconds for which an edit waits for received messages.
     private static let drainTimeout: Int64 = 2000
+    /// Milliseconds after which a connection's end no longer counts with earlier failures.
+    private static let stableAfter: Int64 = 10_000
 
     private let id: String
     private let host: any SourceHost
@@ -50,6 +54,7 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
     /// The host has them. If the connection has ended since, they are not acknowledged.
     private var offered: (messages: SourceMessages, isAnswerable: Bool)?
     private var drainEnd: Int64?
+    private var connectedAt: Int64?
     private var failures = 0
     private var nextAttempt: Int64 = 0
     private var isTicking = false
@@ -110,7 +115,7 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
         client.open(connector.endpoint, connect, timeout: connector.connectTimeout, role: self) { [self] event in
             switch event {
             case .established:
-                failures = 0
+                connectedAt = MonotonicClock.milliseconds
                 set(.connected)
             case .read: offer()
             case .failed(let error), .dropped(let error): retry(error.description)
@@ -119,6 +124,8 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
     }
 
     private func retry(_ reason: String) {
+        // One that keeps ending early may be taken over by another client with its id.
+        if let connectedAt, MonotonicClock.milliseconds - connectedAt >= Self.stableAfter { failures = 0 }
         forgetConnection()
         failures += 1
         nextAttempt = MonotonicClock.milliseconds + min(100 << Int64(min(failures, 6)), 5000)
@@ -127,13 +134,13 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
     }
 
     private func forgetConnection() {
-        (current, pending, drainEnd) = (nil, nil, nil)
+        (current, pending, drainEnd, connectedAt) = (nil, nil, nil, nil)
         offered?.isAnswerable = false
     }
 
     private func set(_ state: Status.State, _ reason: String? = nil) {
         let before = shared.withLock { shared in
-            defer { (shared.status.state, shared.status.reason) = (state, reason) }
+            defer { (shared.status.state, shared.status.reason, shared.status.isHeld) = (state, reason, false) }
             return shared.status.state
         }
         guard state == .disconnected || before == .disconnected else { return }
@@ -158,6 +165,11 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
         -> Bool
     {
         guard let current else { return false }
+        if header.type == .pubrel {
+            answer(
+                .pubcomp, try AckView.parse(body: body, type: .pubrel, version: connection.version).packetIdentifier,
+                on: connection)
+        }
         guard header.type != .publish else {
             // The next connection gets it again.
             guard drainEnd == nil else { return false }
@@ -178,6 +190,11 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
                 .encode(to: connection.output, version: connection.version)
         }
         return true
+    }
+
+    private func answer(_ type: PacketType, _ identifier: UInt16, on connection: ClientConnection) {
+        AckEncoder.append(
+            type, packetIdentifier: identifier, reason: .success, version: connection.version, to: connection.output)
     }
 
     // MARK: Messages
@@ -203,18 +220,19 @@ package final class MQTTSubscriber: ClientRole, @unchecked Sendable {
             return reconcile()
         }
         switch outcome {
-        case .postponed: client.execute(after: .milliseconds(20)) { self.hand(messages) }
+        case .postponed:
+            shared.withLock { $0.status.isHeld = true }
+            client.execute(after: .milliseconds(20)) { self.hand(messages) }
         case .unknown:
             offered = nil
             client.close()
             retry("its messages could not be stored")
         case .committed(let count):
-            shared.withLock { $0.status.received += count }
-            for identifier in messages.removeFirst(count) {
-                AckEncoder.append(
-                    .puback, packetIdentifier: identifier, reason: .success, version: connection.version,
-                    to: connection.output)
+            shared.withLock {
+                $0.status.received += count
+                $0.status.isHeld = false
             }
+            for (type, identifier) in messages.removeFirst(count) { answer(type, identifier, on: connection) }
             connection.flush(now: connection.now)
             guard messages.count == 0 else { return hand(messages) }
             offered = nil

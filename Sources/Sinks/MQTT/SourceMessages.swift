@@ -22,8 +22,8 @@ package final class SourceMessages: @unchecked Sendable {
     func append(_ header: FrameHeader, body: Bytes) throws(ProtocolViolation) {
         let message = try parse(body, flags: header.flags)
         try message.validateTopic()
-        guard message.qos != .exactlyOnce, !message.topic.isEmpty else {
-            throw ProtocolViolation(.protocolError, clause: "MQTT-3.8.4-8", "A message has QoS 2 or a topic alias.")
+        guard !message.topic.isEmpty else {
+            throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.2-27", "A message has a topic alias.")
         }
         packets.append((header.flags, message.packetIdentifier, bodies.count..<bodies.count + body.count))
         bodies.append(body)
@@ -36,10 +36,12 @@ package final class SourceMessages: @unchecked Sendable {
         }
     }
 
-    /// - Returns: the packet identifiers that are to be acknowledged.
-    func removeFirst(_ count: Int) -> [UInt16] {
+    /// - Returns: the acknowledgements that are due. QoS 2 comes from a session that another client has begun.
+    func removeFirst(_ count: Int) -> [(type: PacketType, identifier: UInt16)] {
         first += count
-        return packets[(first - count)..<first].map(\.identifier).filter { $0 != 0 }
+        return packets[(first - count)..<first].filter { $0.identifier != 0 }.map {
+            ($0.flags & 4 == 0 ? .puback : .pubrec, $0.identifier)
+        }
     }
 
     private func parse(_ body: Bytes, flags: UInt8) throws(ProtocolViolation) -> PublishView {

@@ -10,7 +10,7 @@ from support.broker import free_port, merge, run_sluice, to_yaml
 from support.cluster import alarms, cores
 from support.killing import Publisher
 from support.mosquitto import Mosquitto
-from support.servers import FAST, alarm
+from support.servers import FAST, wait_for_alarm
 from support.waiting import wait_for
 
 FROM = 'FROM "$bridges/mqtt:down"'
@@ -90,7 +90,7 @@ def test_no_message_is_lost_when_the_node_or_the_other_broker_ends(sluice, fault
         wait_for(lambda goal=goal: len(numbers(receiver)) > goal, 60)
         if victim is remote:
             remote.stop()
-            assert "onnection refused" in alarm(broker, "source_disconnected/mqtt:down")
+            wait_for_alarm(broker, "source_disconnected/mqtt:down", "onnection refused")
         else:
             broker.kill()
         victim.start()
@@ -124,15 +124,19 @@ def test_one_node_subscribes_and_another_takes_over(cluster, faulty_receiver, re
     assert len(set(client_ids(remote))) == 1
 
 
-def test_a_full_buffer_holds_the_messages_at_the_other_broker(sluice, client, faulty_receiver, remote):
+@pytest.mark.parametrize("rule", ["in", "next"])
+def test_a_full_buffer_holds_the_messages_at_the_other_broker(sluice, client, faulty_receiver, remote, rule):
     receiver = faulty_receiver()
-    broker = sluice(rules=rules(remote, hook(receiver, buffer={"max_bytes": "64KB", "on_full": "block"})))
+    blocking = hook(receiver, buffer={"max_bytes": "64KB", "on_full": "block"})
+    files = rules(remote, blocking if rule == "in" else {"republish": {"topic": "local"}})
+    files["next.yaml"] = json.dumps({"rules": {"next": {"sql": 'SELECT * FROM "local"', "actions": [blocking]}}})
+    broker = sluice(rules=files)
     wait_for_status(broker)
-    broker.ask("sinks pause", "http:in~1")
+    broker.ask("sinks pause", rule)
     client(remote).publish_all("down/a", [str(n) for n in range(3000)], 1)
-    wait_for(lambda: broker.sink("http:in~1")["queuing"] > 100)
+    wait_for(lambda: "full buffer" in (source(broker)["status_reason"] or ""))
     assert source(broker)["received"] < 3000
-    broker.ask("sinks resume", "http:in~1")
+    broker.ask("sinks resume", rule)
     wait_for(lambda: numbers(receiver) == list(range(3000)), 60, lambda: f"{len(numbers(receiver))} rows")
 
 
@@ -159,6 +163,41 @@ def test_edits_lose_nothing_and_end_the_old_subscription(sluice, client, faulty_
     assert numbers(receiver) == [0, 1, 2, 4]
 
 
+def test_a_source_continues_another_clients_session_and_survives_a_rename(sluice, client, faulty_receiver, remote):
+    earlier, publisher, receiver = client(remote, "bridge", clean=False), client(remote), faulty_receiver()
+    earlier.subscribe("down/#", qos=2)
+    earlier.disconnect()
+    publisher.publish("down/a", "0", qos=2)
+    broker = sluice(rules=rules(remote, hook(receiver), source={"clientid": "bridge"}))
+    wait_for(lambda: numbers(receiver) == [0])
+    renamed = rules(remote, hook(receiver), topic="other", source={"clientid": "bridge"})["in.yaml"]
+    edit(broker, {"in.yaml": renamed.replace("down", "renamed")})
+    wait_for_status(broker)
+    publisher.publish("other", "1", qos=1)
+    wait_for(lambda: numbers(receiver) == [0, 1])
+    publisher.publish("down/a", "2", qos=1)
+    publisher.publish("other", "3", qos=1)
+    wait_for(lambda: 3 in numbers(receiver))
+    assert numbers(receiver) == [0, 1, 3]
+
+
+def test_two_clients_with_one_id_are_reported(sluice, remote, tmp_path):
+    sites = [sluice(rules=rules(remote, source={"clientid": "same"})) for _ in range(2)]
+    wait_for(lambda: any("source_disconnected" in site.output for site in sites))
+    action = {"mqtt": {"connector": "central", "topic": "up", "clientid": "same"}}
+    (tmp_path / "r.yaml").write_text(rules(remote, action, source={"clientid": "same"})["in.yaml"])
+    result = run_sluice("rules", "check", tmp_path / "r.yaml", check=False)
+    assert (result.returncode, "has this client id" in result.stdout + result.stderr) == (1, True)
+
+
+def test_a_loop_between_a_file_and_the_api_is_reported(sluice, remote):
+    node = serve(sluice, rules=rules(remote, {"republish": {"topic": "${payload.topic}"}}))
+    action = {"mqtt": {"server": f"127.0.0.1:{remote.port}", "topic": "down/${topic}"}}
+    rule = node.api.post("rules", {"id": "out", "sql": 'SELECT * FROM "a/b"', "actions": [action]}, status=201)
+    assert "go in a loop: out → in → out" in rule["problems"][0]
+    node.wait_for_output("part of a bridge loop")
+
+
 def test_two_sites_with_the_same_rules_have_a_session_each(sluice, client, remote):
     sites = [sluice(rules=rules(remote)) for _ in range(2)]
     for site in sites:
@@ -176,7 +215,10 @@ def test_an_archive_records_a_sources_messages_and_rules_try_reads_them(sluice, 
     node = ["--config", broker.config, "--json"]
     query = run_sluice("archive", "query", "--event", "$bridges/mqtt:down", *node).stdout
     steps = json.loads(run_sluice("trace", "message", re.search(r'"id": ?"(\w+)"', query)[1], *node).stdout)["steps"]
-    assert [(step["subject"], step["outcome"]) for step in steps[:2]] == [("$bridges/mqtt:down", "published"), ("in", "passed")]
+    assert [(step["subject"], step["outcome"]) for step in steps[:2]] == [
+        ("$bridges/mqtt:down", "published"),
+        ("in", "passed"),
+    ]
     broker.terminate()
     result = run_sluice("rules", "try", f"SELECT topic {FROM}", "--from", broker.data / "archive/flow")
     assert '{"topic":"down/a"}' in result.stdout
