@@ -13,7 +13,7 @@ from typing import Any
 from webhooks import TOOLS, cpu_seconds, publish, receiver
 
 from support.broker import Sluice
-from support.kafka import MockKafka
+from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client
 from support.postgres import PASSWORD, Postgres
@@ -75,9 +75,9 @@ def mqtt() -> tuple[float, float]:
         address = f"127.0.0.1:{central.start().port}"
         own = cpu_per_row("mqtt", {"server": address, "topic": "${topic}", "payload": "${payload}"})
         bridge = ["max_inflight_messages 32", "connection central", f"address {address}", "topic w/# out 1"]
-        with contextlib.closing(Mosquitto(*bridge)) as edge, Client(central.port, "last") as reader:
+        with contextlib.closing(Mosquitto(*bridge)) as server, Client(central.port, "last") as reader:
             reader.subscribe("w/last")
-            edge.start()
+            edge: Any = server.start()
             wait_for(lambda: "New bridge connected" in central.log, 10, "Mosquitto's bridge")
             before = cpu_seconds(edge.process.pid)
             publish(edge, "w/%i", ROWS)

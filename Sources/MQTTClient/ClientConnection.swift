@@ -1,4 +1,5 @@
 package import Buffers
+import Glibc
 package import MQTTCodec
 package import NIOCore
 
@@ -65,6 +66,8 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     private var silentSince: Nanoseconds?
     private var backlog = 0
     private var isReading = true
+    private var isPlain = false
+    private var lowWaterMark = 1
 
     package init(
         _ connect: ConnectPacket, role: (any ClientRole)?, shared: Shared, setupTimeout: Nanoseconds = 20_000_000_000
@@ -85,12 +88,13 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     package var isWritable: Bool { state == .established && channel?.isWritable == true }
 
     /// - Returns: false, after closing the channel, if the connection has ended in the meantime.
-    func attach(_ channel: any Channel) -> Bool {
+    func attach(_ channel: any Channel, isPlain: Bool) -> Bool {
         guard state != .closed else {
             channel.close(promise: nil)
             return false
         }
         self.channel = channel
+        self.isPlain = isPlain
         channel.closeFuture.whenComplete { [self] _ in
             fail(ClientError.closed(wasAccepted: wasAccepted))
         }
@@ -154,11 +158,22 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
         do { try channel?.syncOptions?.setOption(.autoRead, value: reads) } catch { fail(error) }
     }
 
+    /// Has the system wake the loop only when so many bytes have arrived, the connection has ended, or the timers are checked.
+    /// It does nothing below TLS or WebSocket, where the bytes may be there already as part of a record.
+    package func expect(bytes: Int) {
+        let mark = max(1, min(bytes - partial.count, 4096))
+        guard isPlain, state == .established, exchange(&lowWaterMark, with: mark) != mark else { return }
+        do {
+            try channel?.syncOptions?.setOption(.socketOption(.init(rawValue: SO_RCVLOWAT)), value: mark)
+        } catch { fail(error) }
+    }
+
     /// Enforces the set-up timeout and the keep alive. [MQTT-3.1.2-20]
     package func checkTimers(now: Nanoseconds) {
         if state == .connecting || state == .starting, now - openTime > setupTimeout {
-            return fail(ClientError.setupTimeout(seconds: setupTimeout / 1_000_000_000))
+            return fail(ClientError.setupTimeout(seconds: max(1, setupTimeout / 1_000_000_000)))
         }
+        expect(bytes: 1)
         guard state == .established, keepAlive > 0 else { return }
         if isReading, let silentSince, now - silentSince > max(keepAlive, setupTimeout) {
             fail(ClientError.pingTimeout)

@@ -20,6 +20,8 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
     package private(set) var state: String?
     /// It may quote the row.
     package private(set) var detail: String?
+    /// A parameter could not be read as its type, or a row-level policy has refused the row, whatever the SQLSTATE's class.
+    package private(set) var isCausedByRow = false
 
     /// Whether the connection and the statement work for other parameters.
     package var concernsValue: Bool { kind == .parameter || kind == .data }
@@ -59,5 +61,7 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         let value: Kind = field("W")?.firstMatch(of: /\$\d/) == nil ? .data : .parameter
         self.init(isDisconnected ? .connection : state.hasPrefix("22") ? value : .statement, message)
         (self.state, detail) = (state, field("D"))
+        let isOfParameter = field("W")?.wholeMatch(of: /[^\n"«]*\$\d+(?: = '.*)?/) != nil
+        isCausedByRow = isOfParameter || field("R") == "ExecWithCheckOptions"
     }
 }

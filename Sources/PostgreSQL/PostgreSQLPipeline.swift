@@ -19,10 +19,10 @@ package final class PostgreSQLPipeline {
 
     private enum State { case connecting, idle, preparing, executing }
 
-    /// The server holds its results back unless it is asked for them. They show that a slow batch advances.
-    private static let rowsPerFlush = 128
     private static let byteaType: Oid = 17
 
+    /// The server holds its results back unless it is asked for them. They show that a slow batch advances.
+    package var rowsPerFlush = 128
     /// Whether to wait until the socket is writable, too.
     package private(set) var wantsWrite = true
     /// Rises with each result.
@@ -74,11 +74,17 @@ package final class PostgreSQLPipeline {
         }
         try check(PQsendQueryPrepared(handle, "", Int32(formats.count), values, lengths, formats, 0))
         added += 1
-        if added % Self.rowsPerFlush == 0 { try check(PQsendFlushRequest(handle)) }
+        if added % rowsPerFlush == 0 { try check(PQsendFlushRequest(handle)) }
         return nil
     }
 
+    /// The commit itself is sent after the last result, so a transaction that has timed out is rolled back.
     package func commit() throws(PostgreSQLError) {
+        try check(added == 0 ? PQpipelineSync(handle) : PQsendFlushRequest(handle))
+        try flush()
+    }
+
+    private func sync() throws(PostgreSQLError) {
         try check(PQpipelineSync(handle))
         try flush()
     }
@@ -131,12 +137,16 @@ package final class PostgreSQLPipeline {
 
     private func execute(_ result: OpaquePointer) throws(PostgreSQLError) -> Event? {
         switch PQresultStatus(result) {
-        case PGRES_COMMAND_OK, PGRES_TUPLES_OK: executed += 1
+        case PGRES_COMMAND_OK, PGRES_TUPLES_OK:
+            executed += 1
+            if executed == added { try sync() }
         case PGRES_PIPELINE_ABORTED: break
         case PGRES_FATAL_ERROR:
             let error = PostgreSQLError(result: result, of: handle)
             guard error.kind != .connection else { throw error }
-            failure = failure ?? (error, executed < added ? executed : nil)
+            guard failure == nil else { break }
+            failure = (error, executed < added ? executed : nil)
+            if executed < added { try sync() }
         // A row's own result says nothing yet: a later error rolls it back.
         case PGRES_PIPELINE_SYNC:
             state = .idle

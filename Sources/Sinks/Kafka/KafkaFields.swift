@@ -31,7 +31,10 @@ enum KafkaConnectorFields {
         [hosts, connectTimeout, authentication] + ConnectorFields.common
             + ["min_metadata_refresh_interval", "metadata_request_timeout", "socket_opts"].map {
                 IgnoredField($0, because: "librdkafka decides")
-            } + [IgnoredField("health_check_topic", because: "deliveries themselves tell")]
+            } + [
+                IgnoredField("health_check_topic", because: "deliveries themselves tell"),
+                IgnoredField("allow_auto_topic_creation", because: "the brokers' setting decides"),
+            ]
     ) { values, context in
         ConnectorFields.checkTLS(
             values, authority: values[hosts][0].description, isSecure: ClientTLSSettings(connector: values).isEnabled,

@@ -6,15 +6,17 @@ struct KafkaSettings: Sendable {
     private typealias Action = KafkaActionFields
 
     let hosts: String
+    let hasOneTopic: Bool
     let dispatchesByKey: Bool
     /// Whether the rows of one order key belong in one partition.
     let isOrdered: Bool
     /// They hold the password.
     private(set) var properties: [String: String]
 
-    init(_ action: SinkConfiguration) {
+    init(_ action: SinkConfiguration, hasOneTopic: Bool) {
         let (connector, parameters) = (action.requiredConnector, action.values[Action.parameters])
         hosts = connector[Connector.hosts].map(\.description).joined(separator: ",")
+        self.hasOneTopic = hasOneTopic
         dispatchesByKey = parameters[Action.partitionStrategy] == "key_dispatch"
         isOrdered = action.values[DeliveryFields.order] != .none
         let acks = parameters[Action.requiredAcks]
@@ -27,8 +29,8 @@ struct KafkaSettings: Sendable {
             "compression.codec": compression == "no_compression" ? "none" : compression,
             "message.max.bytes": maxBytes, "batch.size": maxBytes, "receive.message.max.bytes": "1000000000",
             "topic.metadata.refresh.interval.ms": "\(Int(parameters[Action.refreshInterval] / .milliseconds(1)))",
-            // Enough for a broker to create a topic.
-            "topic.metadata.propagation.max.ms": "3000",
+            // Enough for a broker to create the one topic. One of several must not hold up the batch, and is retried.
+            "topic.metadata.propagation.max.ms": hasOneTopic ? "3000" : "0",
             // The sink's timeout ends the whole producer. The library's would fail one record and send the next.
             "message.timeout.ms": "0",
             "linger.ms": "2", "sticky.partitioning.linger.ms": "0", "partitioner": "random",

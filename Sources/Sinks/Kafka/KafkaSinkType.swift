@@ -54,11 +54,11 @@ struct KafkaSinkType: SinkType {
         let renderer = try KafkaRenderer(
             parameters, origin: shownOrigin(action),
             RecordTemplates(action, password: Connector.credentials(connector)?[Connector.password]))
-        let settings = KafkaSettings(action)
+        let settings = KafkaSettings(action, hasOneTopic: renderer.hasOneTopic)
         return SinkDefinition(
             action, environment, type: name, renderer: renderer, origin: "kafka://\(settings.hosts)",
             connectTimeout: connector[Connector.connectTimeout]
-        ) { poller, _ in KafkaWriter(settings, hasOneTopic: renderer.hasOneTopic, poller) }
+        ) { poller, _ in KafkaWriter(settings, poller) }
     }
 
     private func shownOrigin(_ action: SinkConfiguration) -> String {

@@ -9,7 +9,6 @@ final class KafkaWriter: ServerConnection {
     private static let maxTopics = 4096
 
     private let settings: KafkaSettings
-    private let hasOneTopic: Bool
     private let poller: SocketPoller
     private var producer: KafkaProducer?
     private var transfer: Transfer?
@@ -17,9 +16,8 @@ final class KafkaWriter: ServerConnection {
     private var failure: ServerError?
     private(set) var status = ConnectionStatus(isConnected: false, progress: 0)
 
-    init(_ settings: KafkaSettings, hasOneTopic: Bool, _ poller: SocketPoller) {
+    init(_ settings: KafkaSettings, _ poller: SocketPoller) {
         self.settings = settings
-        self.hasOneTopic = hasOneTopic
         self.poller = poller
     }
 
@@ -108,7 +106,7 @@ final class KafkaWriter: ServerConnection {
             RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION,
             RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED, RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION:
             let reason = "\(name): \(text), topic \(String(decoding: transfer.rows[row].target, as: UTF8.self))"
-            if hasOneTopic {
+            if settings.hasOneTopic {
                 failure = error(.paused(reason: reason))
             } else {
                 transfer.reject(row, error(.obstructed(reason: reason)))

@@ -11,6 +11,7 @@ import RowQueue
 final class MQTTPublisher: ClientRole, @unchecked Sendable {
     /// A write ends with the message that reaches this many bytes.
     private static let maxWrite = 1 << 16
+    private static let ackSize = 4
     private static let maxPacketSize = 1 << 28
 
     let client = BackgroundClient()
@@ -21,7 +22,7 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
     private let hasOneTopic: Bool
     private let mailbox: MQTTWriter.Mailbox
     private var limits = Properties()
-    private var oversize = OversizeDetector()
+    private var silentRefusals = SilentRefusals()
     private var transfer: Transfer?
     /// The rows before this one are sent or rejected.
     private var next = 0
@@ -59,16 +60,17 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
 
     private func handle(_ event: ClientConnection.Event) {
         switch event {
-        case .established: mailbox.isConnected.store(true, ordering: .relaxed)
-        case .read:
+        case .established:
+            mailbox.isConnected.store(true, ordering: .relaxed)
             mailbox.progress.add(1, ordering: .relaxed)
-            advance()
+        case .read: advance()
         case .failed(let error), .dropped(let error):
-            var failure = ServerError(error, wasConnected: mailbox.isConnected.exchange(false, ordering: .relaxed))
+            var failure = MQTTErrors.connectionEnd(
+                error, wasConnected: mailbox.isConnected.exchange(false, ordering: .relaxed))
             guard let transfer = transfer.take() else { return }
             if connect.version != .v5, case .retryable(_, _, .processing) = failure.verdict {
                 let open = transfer.rows.indices.filter { !transfer.isConfirmed[$0] && transfer.errors[$0] == nil }
-                failure = oversize.error(closedAt: open.map { transfer.rows[$0] }) ?? failure
+                failure = silentRefusals.error(closedAt: open.map { transfer.rows[$0] }) ?? failure
             }
             mailbox.end(transfer, failure)
         }
@@ -89,7 +91,11 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         // [MQTT-3.3.4-7]
         let window = min(maxInflight, Int(limits.receiveMaximum ?? .max))
         let hadUnsent = next < transfer.rows.count
-        while next < transfer.rows.count, inflight < window, connection.isWritable {
+        // Half a window at a time keeps writes and wake-ups few, since brokers send each acknowledgement by itself.
+        defer {
+            connection.expect(bytes: Self.ackSize * (next < transfer.rows.count ? inflight - window / 2 : inflight))
+        }
+        while next < transfer.rows.count, inflight <= window / 2, connection.isWritable {
             while next < transfer.rows.count, inflight < window, connection.output.count < Self.maxWrite {
                 publish(next, of: transfer, connection)
                 next += 1
@@ -116,11 +122,11 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         // [MQTT-3.2.2-14] [MQTT-3.2.2-15]
         if record.isRetained, limits.retainAvailable == false {
             return transfer.reject(
-                index, ServerError(refusal: .retainNotSupported, "the broker has no retained messages"))
+                index, MQTTErrors.refusal(.retainNotSupported, "the broker has no retained messages"))
         }
         if case let largest = limits.maximumPacketSize.map(Int.init) ?? Self.maxPacketSize, packet.size > largest {
             return transfer.reject(
-                index, ServerError(refusal: .packetTooLarge, "the broker takes at most \(largest) bytes"))
+                index, MQTTErrors.refusal(.packetTooLarge, "the broker takes at most \(largest) bytes"))
         }
         packet.append(to: connection.output)
         guard qos != .atMostOnce else { return unconfirmed.append(index) }
@@ -146,8 +152,8 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         }
         confirmUnacknowledged(before: index, of: transfer)
         if reason.isError, header.type != .pubcomp {
-            let error = ServerError(
-                acknowledgement: reason, Self.reasonString(body, header.type), topic: transfer.rows[index].target,
+            let error = MQTTErrors.acknowledgement(
+                reason, Self.reasonString(body, header.type), topic: transfer.rows[index].target,
                 hasOneTopic: hasOneTopic)
             switch error.verdict {
             case .permanent, .obstructed: transfer.reject(index, error)
@@ -157,6 +163,7 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         } else {
             confirm(index, of: transfer)
         }
+        mailbox.progress.add(1, ordering: .relaxed)
         isInflight[index] = false
         inflight -= 1
         return false
@@ -164,7 +171,7 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
 
     private func confirm(_ row: Int, of transfer: Transfer) {
         transfer.confirm(row)
-        oversize.noteConfirmed(transfer.rows[row])
+        silentRefusals.noteConfirmed(transfer.rows[row])
     }
 
     private func confirmUnacknowledged(before end: Int, of transfer: Transfer) {

@@ -45,15 +45,13 @@ final class ServerSink: Sink {
 
     func tick(now: Int64) -> Int64? {
         let delay = running == nil ? nil : connection.poll()
-        guard let (transfer, deadline, progress) = running else { return nil }
-        guard now >= deadline else { return min(deadline, delay.map { now + $0 } ?? .max) }
+        guard let (transfer, known, progress) = running else { return nil }
         let status = connection.status
-        if status.isConnected, status.progress != progress {
-            running = (transfer, now + timeouts.answer.nanoseconds, status.progress)
-        } else {
-            connection.close()
-            transfer.end(timeout(status))
-        }
+        let deadline = status.isConnected && status.progress != progress ? now + timeouts.answer.nanoseconds : known
+        running = (transfer, deadline, status.progress)
+        guard now >= deadline else { return min(deadline, now + (delay ?? timeouts.answer.nanoseconds / 16)) }
+        connection.close()
+        transfer.end(timeout(status))
         return now
     }
 

@@ -7,8 +7,8 @@ import subprocess
 
 from support.broker import ROOT, run_sluice
 from support.certificates import server_context
-from support.kafka import MockKafka
 from support.kafka_gate import KafkaGate
+from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.postgres import Postgres
 from support.servers import letters, wait_for_counters
@@ -34,7 +34,9 @@ def run(commands, broker):
 def test_postgresql(sluice, closing):
     server = closing(Postgres()).start()
     server.sql(blocks("postgresql", "sql")[0])
-    broker = sluice(rules={"r.yaml": blocks("postgresql", "yaml")[0].replace("5432", str(server.port))}, env=server.environment)
+    broker = sluice(
+        rules={"r.yaml": blocks("postgresql", "yaml")[0].replace("5432", str(server.port))}, env=server.environment
+    )
     publishing, inspecting = blocks("postgresql", "sh")
     assert "1 passed" in run(publishing, broker)[0]
     letters(broker, 1)

@@ -4,7 +4,7 @@ import json
 
 from support.broker import free_port
 from support.importing import Imported
-from support.kafka import MockKafka
+from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.postgres import PASSWORD, Postgres
 from support.waiting import wait_for

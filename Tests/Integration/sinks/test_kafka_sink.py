@@ -5,12 +5,12 @@ import json
 import pytest
 from kafka.partitioner import murmur2
 
-from support import kafka as errors
+from support import kafka_mock as errors
 from support.certificates import server_context
 from support.cluster import alarms
-from support.kafka import MockKafka
 from support.kafka_gate import KafkaGate
-from support.servers import KafkaTarget, alarm, letters, rule_file, wait_for_counters
+from support.kafka_mock import MockKafka
+from support.servers import KafkaTarget, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "kafka_producer:out~1"
@@ -96,9 +96,7 @@ def test_a_missing_or_forbidden_topic_pauses_with_an_alarm(sluice, client, targe
         target.server.fail_produce(*[code] * 1000)
     broker = sluice(rules=target.rules())
     publish(client(broker, "a"), range(5))
-    message = alarm(broker, SINK)
-    assert text in message
-    assert "topic flow" in message
+    wait_for_alarm(broker, SINK, text, "topic flow")
     target.server.end_faults("flow")
     target.wait_for({"a": list(range(5))})
     wait_for(lambda: alarms(broker) == [])
@@ -109,7 +107,7 @@ def test_a_topic_that_may_not_be_described_pauses_with_an_alarm(sluice, client, 
     target.server.set_topic_error("hidden", errors.TOPIC_FORBIDDEN)
     broker = sluice(rules=target.rules(topic="hidden"))
     publish(client(broker), [1])
-    assert "Topic authorization failed, topic hidden" in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, "Topic authorization failed, topic hidden")
 
 
 def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, client, target):
@@ -120,13 +118,15 @@ def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, clie
     publish(client(broker, "flow"), range(3))
     publish(client(broker, "no/topic"), [0])
     target.wait_for({"flow": [0, 1, 2]})
-    assert "topic late" in alarm(broker, "row_stuck")
+    wait_for_alarm(broker, "row_stuck", "topic late")
     target.server.end_faults("late")
     wait_for_counters(broker, SINK, success=6)
     assert [record.value for record in target.server.records("late")] == [b"0", b"1", b"2"]
 
 
-@pytest.mark.parametrize(("mechanism", "uses_tls"), [("plain", True), ("scram_sha_256", False), ("scram_sha_512", True)])
+@pytest.mark.parametrize(
+    ("mechanism", "uses_tls"), [("plain", True), ("scram_sha_256", False), ("scram_sha_512", True)]
+)
 def test_sasl_and_tls(sluice, client, closing, certificates, mechanism, uses_tls):
     mock = closing(MockKafka(brokers=1))
     mock.create("flow")
@@ -139,7 +139,7 @@ def test_sasl_and_tls(sluice, client, closing, certificates, mechanism, uses_tls
     }
     broker = sluice(rules=rule_file("kafka", action), env={"KAFKA_PASSWORD": "kafka-password"})
     publish(client(broker), [1])
-    assert "Invalid username or password" in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, "Invalid username or password")
     gate.password = "kafka-password"
     wait_for_counters(broker, SINK, success=1, failed=0)
     assert (gate.mechanisms, len(mock.records("flow"))) == ({mechanism.upper().replace("_", "-")}, 1)
@@ -147,9 +147,11 @@ def test_sasl_and_tls(sluice, client, closing, certificates, mechanism, uses_tls
 
 
 @pytest.mark.parametrize(("authority", "certificate"), [("stranger", "server"), ("ca", "elsewhere")])
-def test_a_broker_with_the_wrong_certificate_gets_nothing(sluice, client, closing, certificates, authority, certificate):
+def test_a_broker_with_the_wrong_certificate_gets_nothing(
+    sluice, client, closing, certificates, authority, certificate
+):
     gate = closing(KafkaGate(closing(MockKafka(brokers=1)), "", server_context(certificates, certificate)))
     ssl = {"enable": True, "cacertfile": str(certificates / f"{authority}.pem")}
     broker = sluice(rules=rule_file("kafka", {"bootstrap_hosts": f"127.0.0.1:{gate.port}", "ssl": ssl, "topic": "t"}))
     publish(client(broker), [1])
-    assert "certificate verify failed" in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, "certificate verify failed")

@@ -1,12 +1,14 @@
 """The mqtt action against Mosquitto."""
 
 import json
+import socketserver
+import threading
 
 import pytest
 
 from support.cluster import alarms
 from support.mosquitto import Mosquitto
-from support.servers import alarm, letters, rule_file, wait_for_counters
+from support.servers import letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "mqtt:out~1"
@@ -43,7 +45,9 @@ def test_the_row_is_the_payload_and_properties_are_passed_on(sluice, client, clo
     remote = closing(Mosquitto()).start()
     reader = client(remote, version=5)
     reader.subscribe("up", qos=1)
-    broker = sluice(rules=rule_file("mqtt", {"server": f"mqtt://localhost:{remote.port}", "proto_ver": "v5", "topic": "up"}))
+    broker = sluice(
+        rules=rule_file("mqtt", {"server": f"mqtt://localhost:{remote.port}", "proto_ver": "v5", "topic": "up"})
+    )
     properties = {0x03: "text/plain", 0x08: "reply", 0x09: b"\x00\x01", 0x26: [("a", "1"), ("a", "2")]}
     client(broker, "c", version=5).publish("in/a", "x", properties=properties)
     message = reader.message()
@@ -74,20 +78,46 @@ def test_a_message_at_which_a_broker_of_version_4_disconnects_is_isolated(bridge
     assert len(letters(broker, 1)[0]["request"]["body"]) == 2000
 
 
-def test_a_broker_of_version_4_that_disconnects_at_every_message_causes_one_dead_letter(bridge, client, closing):
+@pytest.mark.parametrize(("size", "failed"), [(200, 0), (2000, 8)])
+def test_a_broker_of_version_4_that_takes_nothing_causes_few_dead_letters(bridge, client, closing, size, failed):
     remote = closing(Mosquitto("max_packet_size 100")).start()
-    broker = bridge(remote)
-    client(broker).publish_all("in/a", ["x" * 200] * 3, 1)
-    wait_for(lambda: remote.log.count("oversize packet") > 20)
-    wait_for_counters(broker, SINK, failed=1)
-    alarm(broker, SINK)
+    broker = bridge(remote, retry={"initial": "1ms", "max": "5ms"}, circuit_breaker={"open_for": "5ms"})
+    client(broker).publish_all("in/a", ["x" * size] * 10, 1)
+    wait_for(lambda: remote.log.count("oversize packet") > 200)
+    wait_for_counters(broker, SINK, failed=failed)
+    wait_for_alarm(broker, SINK)
+
+
+@pytest.mark.parametrize("version", ["v4", "v5"])
+def test_a_topic_that_the_broker_cannot_read_becomes_a_dead_letter(bridge, client, closing, version):
+    broker = bridge(closing(Mosquitto()).start(), proto_ver=version)
+    publisher = client(broker)
+    for topic in ("in/a", "in/\t", "in/b"):
+        publisher.publish(topic, "1", qos=1)
+    wait_for_counters(broker, SINK, success=2, failed=1)
+
+
+def test_a_broker_that_answers_only_pings_times_out(bridge, client):
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            while data := self.request.recv(4096):
+                self.request.sendall({0x10: b"\x20\x02\x00\x00", 0xC0: b"\xd0\x00"}.get(data[0], b""))
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as remote:
+        remote.daemon_threads, remote.port = True, remote.server_address[1]
+        threading.Thread(target=remote.serve_forever, daemon=True).start()
+        broker = bridge(remote, keepalive="1s", timeout={"total": "1500ms"})
+        client(broker).publish("in/a", "1", qos=1)
+        wait_for(lambda: broker.sink(SINK)["retried"] > 0)
+        broker.kill()
+        remote.shutdown()
 
 
 def test_a_wrong_password_pauses_with_an_alarm(bridge, client, closing):
     remote = closing(Mosquitto(users={"edge": "right"})).start()
     broker = bridge(remote, username="edge", password="${env:PASSWORD}", env={"PASSWORD": "wrong-password"})
     client(broker).publish("in/a", "1", qos=1)
-    assert "refused the connection: not_authorized" in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, "refused the connection: not_authorized")
     broker.terminate()
     broker.environment["PASSWORD"] = "right"
     wait_for_counters(broker.start(), SINK, success=1)
@@ -99,7 +129,7 @@ def test_a_forbidden_topic_waits_with_an_alarm(bridge, client, closing, topic, n
     broker = bridge(remote, proto_ver="v5", topic=topic)
     client(broker).publish("in/b", "1", qos=1)
     client(broker).publish("in/a", "2", qos=1)
-    assert "not_authorized for the topic up/in/b" in alarm(broker, name)
+    wait_for_alarm(broker, name, "not_authorized for the topic up/in/b")
     assert broker.sink(SINK)["success"] == (0 if name == SINK else 1)
     remote.set_acl("topic #\n")
     wait_for_counters(broker, SINK, success=2, failed=0)
@@ -115,7 +145,7 @@ def test_tls_verifies_both_sides(bridge, client, closing, certificates):
     for broker in (trusting, doubting):
         client(broker).publish("in/a", "1", qos=1)
     wait_for_counters(trusting, SINK, success=1)
-    assert "certificate is invalid" in alarm(doubting, SINK)
+    wait_for_alarm(doubting, SINK, "certificate is invalid")
 
 
 def test_two_sites_with_the_same_rules_do_not_take_over_each_other(bridge, client, closing):

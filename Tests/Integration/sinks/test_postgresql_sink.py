@@ -7,8 +7,8 @@ import pytest
 from support.broker import run_sluice
 from support.cluster import alarms
 from support.mqtt import unique
-from support.postgres import Postgres
-from support.servers import alarm, letters, rule_file, wait_for_counters
+from support.postgres import PASSWORD, Postgres
+from support.servers import letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "pgsql:out~1"
@@ -42,7 +42,7 @@ def publish_as_one_batch(broker, publisher, payloads):
 
 def test_values_are_parameters_and_keep_their_types(start, client, database, table):
     database.sql(f"CREATE TABLE {table} (c text, raw bytea, n bigint, f float8, b bool, j jsonb, l jsonb, gone text)")
-    values = "${clientid}, ${payload}, ${payload.n}, ${payload.f}, ${payload.b}, ${payload.j}, ${payload.l}, ${payload.x}"
+    values = "${clientid}, ${payload}, ${payload.n}, ${payload.f}, ${payload.b}, ${payload.j}, ${payload.l}, ${x}"
     broker = start(f"INSERT INTO {table} /* it's ${{not}} used */ VALUES ({values}); -- $1")
     name = f"温度'); DROP TABLE {table}; --"
     sent = {"n": 2**53 + 1, "f": 1.25e-13, "b": True, "j": {"q": "it's \\x41"}, "l": [1, "a"]}
@@ -85,10 +85,35 @@ def test_a_batch_of_bad_rows_only(start, client, database, table):
     )
 
 
+def test_an_error_of_another_class_that_one_row_causes_fails_only_that_row(start, client, database, table):
+    database.sql(f"""
+        CREATE ROLE {table} LOGIN PASSWORD '{PASSWORD}'; CREATE TABLE {table} (c text, q tsquery, j jsonb);
+        GRANT INSERT ON {table} TO {table}; ALTER TABLE {table} ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY own ON {table} WITH CHECK (c IS NULL)""")
+    broker = start(f"INSERT INTO {table} VALUES (${{payload.c}}, ${{payload.q}}, ${{payload.j}})", username=table)
+    rows = [{}, {"q": "private words"}, {"c": "foreign"}, {"j": "[" * 200_000}, {}]
+    publish_as_one_batch(broker, client(broker), list(map(json.dumps, rows)))
+    wait_for_counters(broker, SINK, success=2, failed=3)
+    assert sorted(letter["cause"][9:] for letter in letters(broker, 3)) == ["42501", "42601", "54001"]
+    assert "private" not in broker.output
+
+    database.sql(f"REVOKE INSERT ON {table} FROM {table}")
+    client(broker).publish("in/a", "{}", qos=1)
+    wait_for_alarm(broker, SINK, "permission denied")
+
+
+def test_a_batch_that_is_slower_than_the_timeout_is_stored_once(start, client, database, table):
+    database.sql(f"CREATE TABLE {table} (n int)")
+    broker = start(f"INSERT INTO {table} SELECT ${{payload}} FROM pg_sleep(0.05)", timeout={"total": "2s"})
+    publish_as_one_batch(broker, client(broker), list(map(str, range(60))))
+    wait_for_counters(broker, SINK, success=60)
+    assert database.sql(f"SELECT count(*) FROM {table}") == "60"
+
+
 def test_a_missing_table_pauses_with_an_alarm_that_names_it(start, client, database, table):
     broker = start(f"INSERT INTO {table} VALUES (${{payload}})")
     client(broker).publish_all("in/a", ["1", "2"], 1)
-    assert f'relation "{table}" does not exist' in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, f'relation "{table}" does not exist')
     database.sql(f"CREATE TABLE {table} (n int)")
     wait_for_counters(broker, SINK, success=2, failed=0)
     wait_for(lambda: alarms(broker) == [])
@@ -105,7 +130,7 @@ def test_a_missing_table_pauses_with_an_alarm_that_names_it(start, client, datab
 def test_a_wrong_setting_pauses_and_loses_nothing(start, client, keys, password, message):
     broker = start(**{"sql": "SELECT ${payload}::text"} | keys, env=password and {"DATABASE_PASSWORD": password})
     client(broker).publish("in/a", "1", qos=1)
-    assert message in alarm(broker, SINK)
+    wait_for_alarm(broker, SINK, message)
     assert broker.sink(SINK)["failed"] == 0
     assert "not-the-password" not in broker.output
 
@@ -129,7 +154,7 @@ def test_tls_verifies_the_server(start, client, database, table, certificates):
     doubting = start(sql, ssl={"enable": True, "cacertfile": str(certificates / "stranger.pem")})
     for broker in (trusting, doubting):
         client(broker).publish("in/a", "1", qos=1)
-    assert "certificate verify failed" in alarm(doubting, SINK)
+    wait_for_alarm(doubting, SINK, "certificate verify failed")
     wait_for_counters(trusting, SINK, success=1)
     assert database.sql(f"SELECT * FROM {table}") == "t"
 
@@ -148,7 +173,7 @@ def test_tls_verifies_the_server(start, client, database, table, certificates):
 )
 def test_a_mistake_in_the_statement_is_reported_at_its_place(tmp_path, sql, marked, message):
     head = "    actions:\n      - pgsql:\n          server: db\n          database: d\n          username: u\n"
-    (tmp_path / "r.yaml").write_text(f"rules:\n  r:\n    sql: SELECT * FROM \"t\"\n{head}          sql: {sql}\n")
+    (tmp_path / "r.yaml").write_text(f'rules:\n  r:\n    sql: SELECT * FROM "t"\n{head}          sql: {sql}\n')
     result = run_sluice("rules", "check", tmp_path / "r.yaml", check=False)
     assert result.returncode == 1
     assert f"r.yaml:9:{16 + sql.index(marked)}" in result.stdout + result.stderr

@@ -8,7 +8,14 @@ from support.api import MASK, serve
 from support.broker import free_port
 from support.cluster import alarms, cores, name, rule_ids
 from support.killing import Publisher
-from support.servers import KafkaTarget, MosquittoTarget, PostgresTarget, SluiceTarget, alarm, wait_for_counters
+from support.servers import (
+    KafkaTarget,
+    MosquittoTarget,
+    PostgresTarget,
+    SluiceTarget,
+    wait_for_alarm,
+    wait_for_counters,
+)
 from support.waiting import wait_for
 
 TARGETS = [PostgresTarget, KafkaTarget, MosquittoTarget]
@@ -67,7 +74,7 @@ def test_a_backlog_survives_a_kill_and_follows_an_edit_to_another_server(sluice,
     nowhere = f"127.0.0.1:{free_port()}"
     broker = sluice(rules=target.rules(**{key: nowhere}), env=target.environment)
     publish(client(broker, "a"), range(1500))
-    assert "onnection refused" in alarm(broker, target.sink)
+    wait_for_alarm(broker, target.sink, "onnection refused")
     broker.kill()
     broker.start()
     publish(client(broker, "a"), range(1500, 1600))
@@ -92,7 +99,7 @@ def test_a_hung_server_delays_nothing_else(sluice, client, faulty_receiver, targ
         wait_for(lambda: len(receiver.accepted) == 50)
         assert broker.sink(target.sink)["success"] == 1
         broker.write_rules("out.yaml", target.rules(timeout={"total": "300ms", "connect": "300ms"})["out.yaml"])
-        assert "time" in alarm(broker, target.sink)
+        wait_for_alarm(broker, target.sink, "time")
     broker.write_rules("out.yaml", target.rules()["out.yaml"])
     target.wait_for({"a": list(range(50))})
 

@@ -5,7 +5,7 @@ import json
 import signal
 
 from support.broker import Sluice, merge, to_yaml
-from support.kafka import MockKafka
+from support.kafka_mock import MockKafka
 from support.mosquitto import Mosquitto
 from support.mqtt import Client, unique
 from support.postgres import Postgres
@@ -21,13 +21,17 @@ def rule_file(form, action, sql='SELECT * FROM "in/#"', **more):
     return {"out.yaml": to_yaml({"version": 1, "rules": {"out": rule}}) + "\n"}
 
 
-def alarm(node, name):
-    """The message of an active alarm, once there is one."""
+def wait_for_alarm(node, name, *texts):
+    """Until an alarm with `name` in its name has these texts in its message."""
 
-    def find():
-        return next((found["message"] for found in node.ask("alarms activated") if name in found["name"]), None)
+    def messages():
+        return [found["message"] for found in node.ask("alarms activated") if name in found["name"]]
 
-    return wait_for(find, what=lambda: f"the alarm {name}:\n{node.output[-2000:]}")
+    wait_for(
+        lambda: any(all(text in message for text in texts) for message in messages()),
+        60,
+        lambda: f"{texts} in the alarm {name}, have {messages()}",
+    )
 
 
 def wait_for_counters(node, sink, **expected):
