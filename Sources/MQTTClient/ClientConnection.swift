@@ -66,8 +66,7 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     private var silentSince: Nanoseconds?
     private var backlog = 0
     private var isReading = true
-    private var isPlain = false
-    private var lowWaterMark = 1
+    private var hasWritten = false
 
     package init(
         _ connect: ConnectPacket, role: (any ClientRole)?, shared: Shared, setupTimeout: Nanoseconds = 20_000_000_000
@@ -88,13 +87,12 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
     package var isWritable: Bool { state == .established && channel?.isWritable == true }
 
     /// - Returns: false, after closing the channel, if the connection has ended in the meantime.
-    func attach(_ channel: any Channel, isPlain: Bool) -> Bool {
+    func attach(_ channel: any Channel) -> Bool {
         guard state != .closed else {
             channel.close(promise: nil)
             return false
         }
         self.channel = channel
-        self.isPlain = isPlain
         channel.closeFuture.whenComplete { [self] _ in
             fail(ClientError.closed(wasAccepted: wasAccepted))
         }
@@ -140,6 +138,7 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
         shared.outgoing.writeBytes(output.bytes)
         output.removeAll()
         lastWrite = now
+        hasWritten = true
         context.writeAndFlush(Self.wrapOutboundOut(shared.outgoing), promise: nil)
         if backlog > Self.maxBacklog { fail(ClientError.notReading) }
     }
@@ -158,14 +157,16 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
         do { try channel?.syncOptions?.setOption(.autoRead, value: reads) } catch { fail(error) }
     }
 
-    /// Has the system wake the loop only when so many bytes have arrived, the connection has ended, or the timers are checked.
-    /// It does nothing below TLS or WebSocket, where the bytes may be there already as part of a record.
-    package func expect(bytes: Int) {
-        let mark = max(1, min(bytes - partial.count, 4096))
-        guard isPlain, state == .established, exchange(&lowWaterMark, with: mark) != mark else { return }
-        do {
-            try channel?.syncOptions?.setOption(.socketOption(.init(rawValue: SO_RCVLOWAT)), value: mark)
-        } catch { fail(error) }
+    /// For a client that has read some answers, and writes again only after more. Mosquitto uses Nagle's algorithm, so it holds
+    /// them back until TCP acknowledges the first. The system would delay that for 40 ms; a short delay gets them in one read.
+    package func expectMore() {
+        guard state == .established, exchange(&hasWritten, with: false) else { return }
+        channel?.eventLoop.scheduleTask(in: .microseconds(200)) { [self] in
+            guard state == .established else { return }
+            do { try channel?.syncOptions?.setOption(.tcpOption(.init(rawValue: TCP_QUICKACK)), value: 1) } catch {
+                fail(error)
+            }
+        }
     }
 
     /// Enforces the set-up timeout and the keep alive. [MQTT-3.1.2-20]
@@ -173,7 +174,6 @@ package final class ClientConnection: ChannelInboundHandler, @unchecked Sendable
         if state == .connecting || state == .starting, now - openTime > setupTimeout {
             return fail(ClientError.setupTimeout(seconds: max(1, setupTimeout / 1_000_000_000)))
         }
-        expect(bytes: 1)
         guard state == .established, keepAlive > 0 else { return }
         if isReading, let silentSince, now - silentSince > max(keepAlive, setupTimeout) {
             fail(ClientError.pingTimeout)

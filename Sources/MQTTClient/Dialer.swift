@@ -36,7 +36,7 @@ package final class Dialer {
             do {
                 let channel = try result.get()
                 address = address ?? channel.remoteAddress
-                if connection.attach(channel, isPlain: endpoint.scheme == .mqtt) {
+                if connection.attach(channel) {
                     try configure(channel, for: connection)
                 }
             } catch {

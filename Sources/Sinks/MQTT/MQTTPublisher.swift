@@ -11,7 +11,6 @@ import RowQueue
 final class MQTTPublisher: ClientRole, @unchecked Sendable {
     /// A write ends with the message that reaches this many bytes.
     private static let maxWrite = 1 << 16
-    private static let ackSize = 4
     private static let maxPacketSize = 1 << 28
 
     let client = BackgroundClient()
@@ -63,7 +62,10 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         case .established:
             mailbox.isConnected.store(true, ordering: .relaxed)
             mailbox.progress.add(1, ordering: .relaxed)
-        case .read: advance()
+        case .read:
+            let sent = next
+            advance()
+            if next == sent, transfer != nil { client.connection?.expectMore() }
         case .failed(let error), .dropped(let error):
             var failure = MQTTErrors.connectionEnd(
                 error, wasConnected: mailbox.isConnected.exchange(false, ordering: .relaxed))
@@ -91,10 +93,7 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         // [MQTT-3.3.4-7]
         let window = min(maxInflight, Int(limits.receiveMaximum ?? .max))
         let hadUnsent = next < transfer.rows.count
-        // Half a window at a time keeps writes and wake-ups few, since brokers send each acknowledgement by itself.
-        defer {
-            connection.expect(bytes: Self.ackSize * (next < transfer.rows.count ? inflight - window / 2 : inflight))
-        }
+        // Half a window at a time keeps the writes few, since brokers send each acknowledgement by itself.
         while next < transfer.rows.count, inflight <= window / 2, connection.isWritable {
             while next < transfer.rows.count, inflight < window, connection.output.count < Self.maxWrite {
                 publish(next, of: transfer, connection)
