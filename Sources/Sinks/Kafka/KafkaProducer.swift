@@ -86,10 +86,14 @@ final class KafkaProducer {
 
     /// Why it takes no more records.
     var fatalError: String? {
+        guard rd_kafka_fatal_error(handles.producer, nil, 0) != RD_KAFKA_RESP_ERR_NO_ERROR else { return nil }
         var text = [CChar](repeating: 0, count: 512)
-        guard rd_kafka_fatal_error(handles.producer, &text, 512) != RD_KAFKA_RESP_ERR_NO_ERROR else { return nil }
+        rd_kafka_fatal_error(handles.producer, &text, 512)
         return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
+
+    /// Fails the records that are in no request yet. Their reports follow.
+    func purgeUnsent() { rd_kafka_purge(handles.producer, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_NON_BLOCKING) }
 
     /// Copies the row. A report follows unless it returns an error.
     /// - Parameter spread: chooses the partition of a record without a key.

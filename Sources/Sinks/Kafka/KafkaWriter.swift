@@ -7,6 +7,7 @@ import RowQueue
 final class KafkaWriter: ServerConnection {
     /// The library never forgets a topic, so a producer with more is replaced.
     private static let maxTopics = 4096
+    private static let pollInterval = Duration.milliseconds(20)
 
     private let settings: KafkaSettings
     private let poller: SocketPoller
@@ -52,11 +53,16 @@ final class KafkaWriter: ServerConnection {
     }
 
     func poll() -> Int64? {
+        if let producer, producer.fatalError != nil {
+            // The library's own purge misses records that were added meanwhile, or whose partition was changing its leader.
+            producer.purgeUnsent()
+            return Self.pollInterval.nanoseconds
+        }
         if !status.isConnected, producer?.hasMetadata == true {
             status.isConnected = true
             status.progress += 1
         }
-        guard status.isConnected else { return Duration.milliseconds(20).nanoseconds }
+        guard status.isConnected else { return Self.pollInterval.nanoseconds }
         if transfer?.rows.isEmpty == true { transfer.take()?.end() }
         return nil
     }

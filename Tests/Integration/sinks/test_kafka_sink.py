@@ -57,10 +57,13 @@ def test_rows_without_a_key_stay_in_their_clients_partition(sluice, client, targ
     assert ({record.key for record in records}, len({record.partition for record in records})) == ({None}, partitions)
 
 
-def test_faults_of_brokers_lose_and_reorder_nothing(sluice, client, target):
-    broker = sluice(rules=target.rules())
+@pytest.mark.parametrize("rows", [1, 100])
+def test_faults_of_brokers_lose_nothing(sluice, client, target, rows):
+    broker = sluice(rules=target.rules(batch={"max_messages": rows}))
     publishers = {name: client(broker, name) for name in "abc"}
-    faults = [errors.NOT_LEADER, errors.TRANSPORT, errors.NOT_ENOUGH_REPLICAS, errors.OUT_OF_ORDER, errors.TOO_LARGE]
+    faults = [errors.NOT_LEADER, errors.TRANSPORT, errors.NOT_ENOUGH_REPLICAS, errors.OUT_OF_ORDER]
+    # A batch that is too large is split; a single row would be a dead letter.
+    faults.append(errors.TOO_LARGE if rows > 1 else errors.NOT_LEADER)
     for index, fault in enumerate(faults):
         broker.ask("sinks pause", SINK)
         for publisher in publishers.values():
@@ -69,15 +72,21 @@ def test_faults_of_brokers_lose_and_reorder_nothing(sluice, client, target):
         target.server.fail_produce(fault)
         broker.ask("sinks resume", SINK)
         wait_for_counters(broker, SINK, success=300 * (index + 1), failed=0)
-    target.wait_for({name: list(range(500)) for name in publishers})
+    # The mock checks no sequence numbers, so it keeps the order only while a partition has one request at a time.
+    arrange = list if rows == 1 else sorted
+    found = {name: arrange(numbers) for name, numbers in target.numbers().items()}
+    assert found == {name: list(range(500)) for name in publishers}
 
 
 def test_a_refused_row_becomes_a_dead_letter_alone(sluice, client, target):
     broker = sluice(rules=target.rules(max_batch_bytes="10KB"))
+    publisher = client(broker, "a")
+    # The broker refuses the first row, and the library the third.
+    target.server.fail_produce(errors.TOO_LARGE)
+    publish(publisher, [0])
+    wait_for_counters(broker, SINK, failed=1)
     broker.ask("sinks pause", SINK)
-    publish(client(broker, "a"), [0, "1" * 20_000, 2, 3, 4])
-    # The broker refuses every request with the first row: all four, the first two, and that one.
-    target.server.fail_produce(*[errors.TOO_LARGE] * 3)
+    publish(publisher, [2, "1" * 20_000, 3, 4])
     broker.ask("sinks resume", SINK)
     wait_for(lambda: sum(broker.sink(SINK)[key] for key in ("success", "failed")) == 5)
     found = letters(broker, 2)
