@@ -78,6 +78,12 @@ def test_a_stale_revision_is_refused(api):
 def test_every_events_example_is_a_valid_context(api):
     events = api.role("viewer").get("rule_events")
     assert [event["event"] for event in events if event["topic"] is None] == ["message.publish"]
+    [bridged] = [event for event in events if event["event"] == "bridge.message"]
+    events.remove(bridged)
+    source = bridged["topic"].replace("*", "central")
+    context = {"event_type": bridged["event"], **bridged["example"]}
+    row = api.post("rule_test", {"sql": f'SELECT * FROM "{source}"', "context": context})
+    assert row.items() >= {**bridged["example"], "event": source}.items()
     for event in events:
         assert event["title"] and event["example"].keys() <= set(event["columns"])
         sql = f'SELECT * FROM "{event["topic"] or "#"}"'

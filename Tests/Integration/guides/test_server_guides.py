@@ -52,9 +52,8 @@ def test_kafka(sluice, closing, certificates):
     gate = closing(KafkaGate(server, "kafka-password", server_context(certificates)))
     rules, security = blocks("kafka", "yaml")
     security = security.replace("certs/kafka-ca.pem", str(certificates / "ca.pem"))
-    hosts = [server.hosts, "\n          ".join([f"127.0.0.1:{gate.port}", *security.splitlines()])]
-    for count, address in enumerate(hosts, 1):
-        text = rules.replace("127.0.0.1:9092", address) + "test_defaults: {env: {KAFKA_PASSWORD: unused}}\n"
+    for count, (address, more) in enumerate([(server.hosts, ""), (f"127.0.0.1:{gate.port}", security)], 1):
+        text = rules.replace("127.0.0.1:9092", address) + more + "test_defaults: {env: {KAFKA_PASSWORD: unused}}\n"
         broker = sluice(rules={"r.yaml": text}, env={"KAFKA_PASSWORD": "kafka-password"})
         assert "1 passed" in run(blocks("kafka", "sh")[0], broker)[0]
         wait_for_counters(broker, "telemetry", success=1)

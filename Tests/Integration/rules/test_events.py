@@ -16,7 +16,8 @@ NO_LOCAL, RETAIN_AS_PUBLISHED = 4, 8
 
 def declarations() -> dict[str, dict]:
     listed = json.loads(run_sluice("rules", "events", "--json").stdout)
-    return {item["event"]: item for item in listed}
+    # A source's messages are not the broker's events: sinks/test_mqtt_source.py has them.
+    return {item["event"]: item for item in listed if item["event"] != "bridge.message"}
 
 
 def event_rules() -> str:
