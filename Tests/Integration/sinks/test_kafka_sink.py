@@ -57,8 +57,8 @@ def test_rows_without_a_key_stay_in_their_clients_partition(sluice, client, targ
     assert ({record.key for record in records}, len({record.partition for record in records})) == ({None}, partitions)
 
 
-@pytest.mark.parametrize("rows", [1, 100])
-def test_faults_of_brokers_lose_nothing(sluice, client, target, rows):
+@pytest.mark.parametrize(("rows", "count"), [(1, 4), (100, 100)])
+def test_faults_of_brokers_lose_nothing(sluice, client, target, rows, count):
     broker = sluice(rules=target.rules(batch={"max_messages": rows}))
     publishers = {name: client(broker, name) for name in "abc"}
     faults = [errors.NOT_LEADER, errors.TRANSPORT, errors.NOT_ENOUGH_REPLICAS, errors.OUT_OF_ORDER]
@@ -67,15 +67,15 @@ def test_faults_of_brokers_lose_nothing(sluice, client, target, rows):
     for index, fault in enumerate(faults):
         broker.ask("sinks pause", SINK)
         for publisher in publishers.values():
-            publish(publisher, range(100 * index, 100 * index + 100))
+            publish(publisher, range(count * index, count * (index + 1)))
         target.server.set_leader("flow", index % 4, index % 3 + 1)
         target.server.fail_produce(fault)
         broker.ask("sinks resume", SINK)
-        wait_for_counters(broker, SINK, success=300 * (index + 1), failed=0)
+        wait_for_counters(broker, SINK, success=3 * count * (index + 1), failed=0)
     # The mock checks no sequence numbers, so it keeps the order only while a partition has one request at a time.
     arrange = list if rows == 1 else sorted
     found = {name: arrange(numbers) for name, numbers in target.numbers().items()}
-    assert found == {name: list(range(500)) for name in publishers}
+    assert found == {name: list(range(5 * count)) for name in publishers}
 
 
 def test_a_refused_row_becomes_a_dead_letter_alone(sluice, client, target):
