@@ -59,6 +59,9 @@ def test_it_answers_with_frozen_nodes_and_without_quorum(nodes):
         overview = api.get("overview")
         assert overview["missing_nodes"] == [name(nodes[1]), name(nodes[2])]
         assert [entry["node"] for entry in overview["nodes"]] == [name(nodes[0])]
-        wait_for(lambda: not (found := api.get("overview"))["cluster"]["quorum"] and found["alarms"], 30)
-        assert {alarm["node"] for alarm in api.get("overview")["alarms"]} == {name(nodes[0])}
+        # Alarms of the other tests come and go.
+        wait_for(lambda: "cluster_no_quorum" in [alarm["name"] for alarm in api.get("overview")["alarms"]], 30)
+        overview = api.get("overview")
+        assert not overview["cluster"]["quorum"]
+        assert {alarm["node"] for alarm in overview["alarms"]} == {name(nodes[0])}
     wait_for(lambda: api.get("overview")["missing_nodes"] == [], 30)

@@ -225,7 +225,8 @@ def test_a_relaxed_filter_applies_to_known_keys(sluice, client, faulty_receiver)
     rule = {"sql": SELECT, "state": {"scope": "cluster"}, "actions": hook(receiver.url)}
     broker = sluice(rules=rule_file(calm=rule | {"suppress": {"for": "1h"}, "throttle": {"rate": "1/h"}}))
     client(broker).publish_all("t/1", [reading(1), reading(2)], 1)
-    wait_for_state(broker, "calm", inputs=2)
+    # An edit applies to the inputs after the last checkpoint, and held rows are counted at a checkpoint.
+    wait_for(lambda: broker.rule("calm")["held.suppress"] == 1)
     wait_for_rows(receiver, 1)
     edit(broker, calm=rule | {"suppress": {"for": "1s"}, "throttle": {"rate": "9/s"}})
     client(broker).publish("t/1", reading(3), 1)
