@@ -9,7 +9,7 @@ import pytest
 
 from support.api import serve_cluster
 from support.archive import archives, command, finished_files, folder, parse, query, steps, trace
-from support.cluster import KEEPING, cores, join, name, wait_for_nodes
+from support.cluster import KEEPING, cores, join, name, status, wait_for_nodes
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
@@ -58,6 +58,7 @@ def test_a_killed_node_s_rows_are_found_once_and_get_a_new_copy(cluster, client)
     wait_for(lambda: len([path for node in nodes for path in copies(node).glob("@trace/*/*/*")]) == 2)
 
     third.kill()
+    wait_for(lambda: all(len(status(node)["running_nodes"]) == 2 for node in (first, second)))
     result = command(first, "archive", "query", check=False)
     assert (result.returncode, parse(result.stdout)) == (1, rows)
     assert f"{name(third)} did not answer: its rows since" in result.stderr
