@@ -28,6 +28,8 @@ struct RunningNode {
     private let cluster: RunningCluster?
     private let logger: Logger
     private let settings: SettingsDeployment
+    /// Blocks until the cluster's settings, users and rules are active here.
+    private let applyClusterState: @Sendable () -> Void
     private var hasRuleFiles = false
 
     /// - Parameter file: an absolute path; nil without a configuration file.
@@ -73,11 +75,12 @@ struct RunningNode {
             configuration, node: node, store: cluster?.node.store, memberID: { cluster?.node.identity.id ?? 0 },
             load: { BrokerConfiguration.load(file: file, environment: .process(), shared: $0) }, logger: logger)
         self.settings = settings
-        cluster?.node.applyOnJoin {
+        applyClusterState = {
             settings.applyClusterState()
             deployment.applyClusterState()
             rules.applyClusterState()
         }
+        cluster?.node.applyOnJoin(applyClusterState)
         // Before the listeners open: a node that is drained lets nobody in.
         let evacuation = Evacuation(
             node, cluster: cluster?.node, dataDirectory: configuration.node.dataDirectory,
@@ -163,6 +166,8 @@ struct RunningNode {
     private func letClientsIn() throws {
         cluster?.discover()
         cluster?.awaitMembers(for: node, logger: logger)
+        // The node has started with the state on its disk. Clients must not meet rules or bans that the cluster has replaced.
+        if cluster?.node.isCurrent == true { applyClusterState() }
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
         cluster?.awaitCatchUp(of: node)

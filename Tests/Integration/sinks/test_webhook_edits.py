@@ -8,7 +8,7 @@ import pytest
 
 from support.api import serve
 from support.broker import run_sluice
-from support.cluster import alarms, cores, join
+from support.cluster import alarms, cores, join, rule_ids
 from support.sizes import size
 from support.waiting import wait_for
 
@@ -181,6 +181,26 @@ def test_a_joining_nodes_backlog_does_not_go_to_the_clusters_webhook(cluster, cl
     join(joiner, first)
     wait_for(lambda: any(alarm.startswith("action_removed:") for alarm in alarms(first)), 20)
     assert {request.path for request in outage.seen} == {"/b"}
+
+
+def test_a_restarted_core_admits_clients_only_with_the_edit_that_it_missed(cluster, client, outage):
+    """Rows of an earlier version of a webhook are sent first, so they would overtake the backlog."""
+    nodes = cores(cluster, *"abc")
+    install(nodes[0], [webhook(outage.url + "/old")])
+    wait_for(lambda: rule_ids(nodes[2]) == ["r"])
+    nodes[2].terminate()
+    slow_to_load = {f"x{n}": {"sql": SQL.replace("t/#", f"x/{n}"), "actions": [{"console": {}}]} for n in range(800)}
+    nodes[0].write_rules("x.yaml", json.dumps({"version": 1, "rules": slow_to_load}, indent=1))
+    install(nodes[0], [webhook(outage.url + "/new")])
+    with client(nodes[0], "c") as publisher:
+        publish(publisher, range(20))
+    wait_for(lambda: outage.seen)
+    publish(client(nodes[2].start(), "c"), range(20, 40))
+    install(nodes[0], [webhook(outage.url + "/newer")])
+    wait_for(lambda: any(request.path == "/newer" for request in outage.seen), 20)
+    outage.status = 200
+    wait_for(lambda: len(arrived(outage)) == 40, 20)
+    assert arrived(outage) == list(range(40))
 
 
 class History:
