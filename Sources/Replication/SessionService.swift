@@ -21,6 +21,8 @@ package final class SessionService: @unchecked Sendable {
 
     let name: String
     let folder: SessionFolder
+    /// Milliseconds; see ``CommitPacer``.
+    let commitWindow: Int64
     let logger: Logger
     let inbox = LoopInbox()
     let rows: SharedRowLog
@@ -36,17 +38,20 @@ package final class SessionService: @unchecked Sendable {
     ///   - durability: of a lone node's acknowledgements.
     ///   - hasThreads: false if the owner calls ``runTurns()``.
     package init(
-        name: String, directory: String, durability: Durability, files: any FileOperations, hasThreads: Bool,
-        rows: SharedRowLog, runtime: any Runtime, logger: Logger
+        name: String, directory: String, durability: Durability, commitWindow: Duration, files: any FileOperations,
+        hasThreads: Bool, rows: SharedRowLog, runtime: any Runtime, logger: Logger
     ) {
         self.rows = rows
         self.name = name
+        self.commitWindow = Int64(commitWindow / .milliseconds(1))
         self.runtime = runtime
         self.logger = logger
         folder = SessionFolder(
             path: directory, files: files, durability: durability, hasThreads: hasThreads, runtime: runtime)
         runner = LoopRunner(inbox: inbox)
-        client = SessionLogClient(name: name, rows: rows, runtime: runtime)
+        client = SessionLogClient(name: name, commitWindow: self.commitWindow, rows: rows, runtime: runtime) {
+            [inbox] in inbox.wake()
+        }
         imports = SessionImporter(client: client, runtime: runtime, logger: logger)
         client.postbox = self
     }

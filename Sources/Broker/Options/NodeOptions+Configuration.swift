@@ -8,6 +8,7 @@ extension NodeOptions {
         name = configuration.node.name
         isReplicant = configuration.node.role == .replicant
         wakeupWindow = configuration.node.wakeupWindow
+        commitWindow = configuration.cluster.commitWindow
         listeners = configuration.listeners
         mqtt = configuration.mqtt
         ignoresSystemTopics = configuration.rules.ignoresSysMessages

@@ -9,6 +9,7 @@ package struct NodeOptions: Sendable {
     /// Threads that carry connections; at most 64 are used.
     package var shards: Int
     package var wakeupWindow = Duration.zero
+    package var commitWindow = BrokerConfiguration.defaults.cluster.commitWindow
     package var listeners: [ListenerOptions] = []
     package var mqtt = MQTTZone()
     package var ignoresSystemTopics = BrokerConfiguration.defaults.rules.ignoresSysMessages

@@ -32,6 +32,7 @@ package struct ClusterSettings: Sendable {
     package var autoclean: Limit<Duration>
     /// Of entries in the replicated log.
     package var snapshotAfter: ByteSize
+    package var commitWindow: Duration
     /// Nil for the highest that this version can.
     package var featureLevel: Int?
     /// Nil for the strategy's default.
@@ -82,6 +83,11 @@ package struct ClusterSettings: Sendable {
             doc:
                 "After so many bytes of changes the cluster's state takes their place in the log, unless it is larger itself. Four times as much, "
                 + "32MB at most, is kept for nodes that come back; one that was away for longer gets the state.")
+        commitWindow = keys.declare(
+            "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(5), emqx: .absent,
+            doc:
+                "Under steady load, the messages of this time share one replicated commit. That saves CPU time, and delays an "
+                + "acknowledgement by up to twice as long. Whole milliseconds count; `0` commits at once.")
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
             doc:

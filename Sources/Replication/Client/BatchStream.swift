@@ -4,16 +4,23 @@ import RowQueue
 import Sessions
 
 /// A node's numbered batches from their submission to their confirmation. A new leader is sent all of them again.
+///
+/// The last batch stays open for more commands until its ``CommitPacer`` lets it go.
 struct BatchStream {
     struct Batch {
         let number: UInt64
         var commands: [UInt8]
         /// The node's own WAL must have come this far before the batch leaves.
-        let walSequence: UInt64
-        /// Is told of the confirmation.
-        let shard: Int?
+        var walSequence: UInt64 = 0
+        /// A bit for each shard that is told of the confirmation.
+        var shards: UInt64 = 0
         var completion: SessionLogClient.Completion?
+        /// Nil while it is open.
+        var urgency: Urgency?
     }
+
+    /// A batch of this size is worth a commit of its own.
+    private static let fullBytes = 64 << 10
 
     private var batches: Deque<Batch> = []
     /// How many of them the current leader has been sent.
@@ -21,21 +28,44 @@ struct BatchStream {
     private(set) var sentBytes = 0
     private(set) var bytes = 0
     private(set) var confirmed: UInt64 = 0
+    private var pacer: CommitPacer
+
+    init(commitWindow: Int64) { pacer = CommitPacer(window: commitWindow) }
 
     var isEmpty: Bool { batches.isEmpty }
     var nextNumber: UInt64 { confirmed + UInt64(batches.count) + 1 }
-    var nextUnsent: Batch? { sentCount < batches.count ? batches[sentCount] : nil }
+    var nextUnsent: Batch? { sentCount < batches.count - (deadline == nil ? 0 : 1) ? batches[sentCount] : nil }
+    /// Monotonic milliseconds at which the open batch closes; nil without one.
+    var deadline: Int64? { pacer.pending?.deadline }
 
+    /// - Returns: the number of the batch that has the commands.
     mutating func append(
-        _ commands: Bytes, walSequence: UInt64, shard: Int?, completion: SessionLogClient.Completion?
+        _ commands: Bytes, urgency: Urgency, walSequence: UInt64, shard: Int?,
+        completion: SessionLogClient.Completion?, now: Int64
     ) -> UInt64 {
-        let number = nextNumber
-        batches.append(
-            Batch(
-                number: number, commands: Array(commands), walSequence: walSequence, shard: shard,
-                completion: completion))
+        assert(completion == nil || urgency == .immediate, "A batch has one completion at most.")
+        if commands.count >= Self.fullBytes { close(now: now) }
+        if deadline == nil { batches.append(Batch(number: nextNumber, commands: [])) }
+        let last = batches.count - 1
+        batches[last].commands += commands
+        batches[last].walSequence = max(batches[last].walSequence, walSequence)
+        if let shard { batches[last].shards |= 1 << UInt64(shard) }
+        batches[last].completion = completion
         bytes += commands.count
-        return number
+        pacer.add(batches[last].commands.count < Self.fullBytes ? urgency : .immediate, now: now)
+        closeIfDue(now: now)
+        return batches[last].number
+    }
+
+    mutating func closeIfDue(now: Int64) {
+        if let urgency = pacer.takeDue(now: now) { batches[batches.count - 1].urgency = urgency }
+    }
+
+    /// Closes the open batch, if there is one.
+    mutating func close(now: Int64) {
+        guard deadline != nil else { return }
+        pacer.add(.immediate, now: now)
+        closeIfDue(now: now)
     }
 
     mutating func markSent() { (sentCount, sentBytes) = (sentCount + 1, sentBytes + batches[sentCount].commands.count) }
@@ -43,7 +73,7 @@ struct BatchStream {
 
     mutating func confirm(through number: UInt64, _ body: (Batch) -> Void) {
         defer { assert(sentCount <= batches.count && sentBytes <= bytes, "Sent batches are a prefix of the stream.") }
-        while confirmed < number, let batch = batches.popFirst() {
+        while confirmed < number, batches.first?.urgency != nil, let batch = batches.popFirst() {
             if sentCount > 0 { (sentCount, sentBytes) = (sentCount - 1, sentBytes - batch.commands.count) }
             assert(batch.number == confirmed + 1, "Batches are confirmed in order.")
             confirmed = batch.number

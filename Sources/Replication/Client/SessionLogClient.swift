@@ -32,6 +32,8 @@ package final class SessionLogClient: @unchecked Sendable {
 
     private let runtime: any Runtime
     private let rows: SharedRowLog
+    /// Makes the log's thread call ``sendDueBatch(now:)``.
+    private let wakeTimer: @Sendable () -> Void
     private let lock = Monitor()
     private let flags = Atomic<UInt32>(SessionLogState.lacksFilters.rawValue)
     private var registration: Registration
@@ -41,7 +43,7 @@ package final class SessionLogClient: @unchecked Sendable {
     private var leader: Leader?
     /// See ``Hello/attempt``.
     private var attempt: UInt64 = 0
-    private var stream = BatchStream()
+    private var stream: BatchStream
     private var filters = FilterMirror()
     private var report = NodeReport()
     /// Nil until the node knows its cluster, and for a node without one.
@@ -58,7 +60,12 @@ package final class SessionLogClient: @unchecked Sendable {
     private var wal: (log: SegmentLog, waiter: LogWaiter)?
     private let events = OutputBuffer()
 
-    init(name: String, rows: SharedRowLog, runtime: any Runtime) {
+    init(
+        name: String, commitWindow: Int64, rows: SharedRowLog, runtime: any Runtime,
+        wakeTimer: @escaping @Sendable () -> Void
+    ) {
+        stream = BatchStream(commitWindow: commitWindow)
+        self.wakeTimer = wakeTimer
         self.rows = rows
         self.runtime = runtime
         registration = Registration(run: runtime.random(), name: name)
@@ -101,33 +108,59 @@ package final class SessionLogClient: @unchecked Sendable {
     /// Appends a shard's commands to the log. The shard gets a ``ShardEvent/confirmed(_:)``.
     /// - Parameter walSequence: the commands leave when the node's own WAL has come this far.
     /// - Returns: the batch's number.
-    package func submit(_ commands: OutputBuffer, from shard: Int, after walSequence: UInt64) -> UInt64 {
-        lock.withLock { append(commands, walSequence: walSequence, shard: shard, completion: nil) }
+    package func submit(_ commands: OutputBuffer, _ urgency: Urgency, from shard: Int, after walSequence: UInt64)
+        -> UInt64
+    {
+        lock.withLock { append(commands, urgency, walSequence: walSequence, shard: shard, completion: nil) }
     }
 
-    /// Copies the commands, and appends them to the log.
+    /// Copies the commands, and appends them to the log. Without a completion they wait for another commit to share.
     package func submit(_ commands: OutputBuffer, completion: Completion?) {
         let isWaiting = lock.withLock {
             let isWaiting = !state.contains(.unavailable)
-            _ = append(commands, walSequence: 0, shard: nil, completion: isWaiting ? completion : nil)
+            let urgency: Urgency = completion == nil ? .background : .immediate
+            _ = append(commands, urgency, walSequence: 0, shard: nil, completion: isWaiting ? completion : nil)
             return isWaiting
         }
         if !isWaiting { completion?(false) }
     }
 
-    private func append(_ commands: OutputBuffer, walSequence: UInt64, shard: Int?, completion: Completion?) -> UInt64 {
-        if stream.isEmpty, state.contains(.served) { progressAt = runtime.now }
-        let number = stream.append(commands.bytes, walSequence: walSequence, shard: shard, completion: completion)
+    private func append(
+        _ commands: OutputBuffer, _ urgency: Urgency, walSequence: UInt64, shard: Int?, completion: Completion?
+    ) -> UInt64 {
+        let now = runtime.now
+        let deadline = stream.deadline
+        if stream.isEmpty, state.contains(.served) { progressAt = now }
+        // A lone node's commit costs less than the wake-up that a delay needs.
+        let number = stream.append(
+            commands.bytes, urgency: state.contains(.hasPeers) ? urgency : .immediate, walSequence: walSequence,
+            shard: shard, completion: completion, now: now)
+        if let next = stream.deadline, next < deadline ?? .max { wakeTimer() }
         sendBatches()
         if stream.bytes > Self.highWaterMark { publishState(now: nil) }
         return number
+    }
+
+    /// Sends the open batch if it has waited long enough.
+    /// - Returns: monotonic milliseconds at which to call again; nil if no batch is open.
+    func sendDueBatch(now: Int64) -> Int64? {
+        lock.withLock {
+            stream.closeIfDue(now: now)
+            sendBatches()
+            return stream.deadline
+        }
     }
 
     private func sendBatches() {
         guard let leader, leader.isServing else { return }
         while stream.sentBytes < Self.highWaterMark, let batch = stream.nextUnsent, isWritten(batch.walSequence) {
             let message = OutputBuffer(capacity: batch.commands.count + 32)
-            message.append(MessageKind.batch.rawValue)
+            if let urgency = batch.urgency, urgency != .immediate, leader.announcement.isExtended {
+                message.append(MessageKind.delayableBatch.rawValue)
+                message.append(urgency.rawValue)
+            } else {
+                message.append(MessageKind.batch.rawValue)
+            }
             batch.commands.withUnsafeBytes {
                 LogEntry.batch(run: registration.run, number: batch.number, commands: $0).append(to: message)
             }
@@ -191,7 +224,12 @@ package final class SessionLogClient: @unchecked Sendable {
     }
 
     /// Call it at least twice a second.
-    package func checkTimeouts() { change { _ in sendBatches() } }
+    package func checkTimeouts() {
+        change { _ in
+            stream.closeIfDue(now: runtime.now)
+            sendBatches()
+        }
+    }
 
     // MARK: The leader
 
@@ -248,6 +286,7 @@ package final class SessionLogClient: @unchecked Sendable {
 
     /// Other nodes have taken over what this one held.
     private func restart() {
+        stream.close(now: runtime.now)
         registration.generation += 1
         registration.firstFreshBatch = stream.nextNumber
         stream.removeExactlyOnceRows()
@@ -280,7 +319,7 @@ package final class SessionLogClient: @unchecked Sendable {
         if header.confirmed > stream.confirmed || header.isWelcome { progressAt = now }
         var shards: UInt64 = 0
         stream.confirm(through: header.confirmed) { batch in
-            if let shard = batch.shard { shards |= 1 << UInt64(shard) }
+            shards |= batch.shards
             if let completion = batch.completion { done.append((completion, true)) }
         }
         while shards != 0 {

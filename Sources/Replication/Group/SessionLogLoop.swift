@@ -53,7 +53,8 @@ final class SessionLogLoop {
             nextTick = now + Self.tickInterval
             tick(now: now)
         }
-        return runRound(now: now, isInline: false) ?? nextTick - now
+        let batchDeadline = service.client.sendDueBatch(now: now) ?? nextTick
+        return min(runRound(now: now, isInline: false) ?? .max, min(batchDeadline, nextTick) - now)
     }
 
     /// It leads without Raft.
@@ -85,7 +86,8 @@ final class SessionLogLoop {
             if replica.machine.store.acknowledgeable >= awaited { return 0 }
         }
         if replica.isCatchingUp || log.untakenBytes > 0 && replica.isWritable && replica.failure == nil { return 0 }
-        return server?.hasWork == true || log.untakenBytes > 0 ? 1 : nil
+        if server?.hasWork == true || log.untakenBytes > 0 { return 1 }
+        return server?.proposalDeadline.map { max(1, $0 - now) }
     }
 
     /// Lets another core lead, since this one is about to stop.
@@ -306,9 +308,10 @@ final class SessionLogLoop {
     private func beginServer() {
         guard let replica, let log, replica.failure == nil else { return }
         assert(server == nil && replica.isCurrent, "One server at a time runs, on a current store.")
+        let proposer = Proposer(log: log, raft: group?.raft, commitWindow: service.commitWindow, time: runtime)
         server = SessionServer(
-            replica.machine, proposer: Proposer(log: log, raft: group?.raft), postbox: service,
-            delegate: service.delegate, runtime: runtime, logger: logger)
+            replica.machine, proposer: proposer, postbox: service, delegate: service.delegate, runtime: runtime,
+            logger: logger)
     }
 
     private func endServer() {

@@ -1,8 +1,11 @@
+import Buffers
 import Consensus
 import DequeModule
 import Synchronization
 
 /// Appends a leader's entries to the log in order: through Raft, or directly on a lone node. Confined to the log's thread.
+///
+/// Entries that are not urgent wait, so that the batches of all nodes share one commit per window. [ADR-0042]
 final class Proposer {
     /// Bytes that Raft has not committed. Heartbeats queue behind them.
     private static let maxUncommitted = 2 << 20
@@ -19,21 +22,40 @@ final class Proposer {
     private let progress = Progress()
     /// Bounded by what the nodes may have unconfirmed.
     private var waiting: Deque<[UInt8]> = []
+    private let time: any TimeSource
+    /// Milliseconds.
+    private let commitWindow: Int64
+    private var lastProposal = Int64.min / 2
+    /// Monotonic milliseconds at which `waiting` is due; nil while it is empty.
+    private(set) var deadline: Int64?
 
-    init(log: EntryLog, raft: (any Consensus)?) { (self.log, self.raft) = (log, raft) }
+    init(log: EntryLog, raft: (any Consensus)?, commitWindow: Int64, time: any TimeSource) {
+        self.log = log
+        self.raft = raft
+        self.commitWindow = commitWindow
+        self.time = time
+    }
 
     var hasFailed: Bool { progress.hasFailed.load(ordering: .acquiring) }
-    var isWaiting: Bool { !waiting.isEmpty }
 
-    func propose(_ entry: [UInt8]) {
+    func propose(_ entry: [UInt8], _ urgency: Urgency = .immediate) {
         guard raft != nil else { return log.append(entry) }
         EntryLog.split(entry) { waiting.append($0) }
+        let due =
+            switch urgency {
+            case .background: time.now + commitWindow
+            // A little less, so that the batches of a single node do not wait twice.
+            case .paced: lastProposal + commitWindow - 1
+            case .immediate: Int64.min / 2
+            }
+        deadline = min(due, deadline ?? due)
         sendWaiting()
     }
 
     func sendWaiting() {
-        while let raft, !waiting.isEmpty, !hasFailed,
-            progress.uncommitted.load(ordering: .relaxed) < Self.maxUncommitted,
+        guard let raft, let deadline, case let now = time.now, deadline <= now else { return }
+        lastProposal = now
+        while !hasFailed, progress.uncommitted.load(ordering: .relaxed) < Self.maxUncommitted,
             log.untakenBytes < Self.maxUnapplied, let command = waiting.popFirst()
         {
             let size = command.count
@@ -43,5 +65,6 @@ final class Proposer {
                 if case .failure = result { progress.hasFailed.store(true, ordering: .releasing) }
             }
         }
+        if waiting.isEmpty { self.deadline = nil }
     }
 }

@@ -68,8 +68,10 @@ final class SessionServer {
     var hasFailed: Bool { proposer.hasFailed }
     /// Something has to be tried again in a moment.
     var hasWork: Bool {
-        updates.feeder.hasWork || updates.nodes.values.contains { !$0.grants.isEmpty } || proposer.isWaiting
+        updates.feeder.hasWork || updates.nodes.values.contains { !$0.grants.isEmpty }
     }
+    /// Monotonic milliseconds at which delayed entries are due; nil without any.
+    var proposalDeadline: Int64? { proposer.deadline }
     /// The WAL's sequence number for which an update waits.
     var awaitedSequence: UInt64? { held.first?.sequence }
 
@@ -100,6 +102,9 @@ final class SessionServer {
         guard let node = updates.nodes.values.first(where: { $0.endpoint == endpoint }) else { return }
         switch kind {
         case .batch: proposer.propose(Array(body))
+        case .delayableBatch:
+            let urgency = Urgency(rawValue: input.byte()) ?? .immediate
+            proposer.propose(Array(input.rest), urgency)
         case .report: node.report = NodeReport(&input)
         case .relay: updates.relay(Relay(&input), from: node)
         case .unsentRequest: updates.add(UnsentRequest(&input))

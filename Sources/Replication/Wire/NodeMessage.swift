@@ -13,6 +13,8 @@ enum MessageKind: UInt8 {
     case batch = 3
     case relay = 4
     case unsentRequest = 5
+    /// An ``Urgency`` follows, and then the same as in ``batch``.
+    case delayableBatch = 6
     // From the leader.
     case announcement = 16
     /// The generation that was fenced follows.

@@ -75,7 +75,7 @@ final class CommandWriter {
             session.acknowledged = 0..<0
         }
         acknowledging.removeAll(keepingCapacity: true)
-        (acknowledgedCount, isUrgent) = (0, false)
+        acknowledgedCount = 0
     }
 
     /// Passes the bytes that `encode` appends to a command.
@@ -135,7 +135,8 @@ final class CommandWriter {
     /// - Parameter walSequence: of the shard's last commit to the node's own WAL.
     func submit(after walSequence: UInt64) {
         appendAcknowledgements()
-        lastBatch = client.submit(commands, from: context.index, after: followsWAL ? walSequence : 0)
+        let urgency: Urgency = exchange(&isUrgent, with: false) ? .immediate : .paced
+        lastBatch = client.submit(commands, urgency, from: context.index, after: followsWAL ? walSequence : 0)
         commands.removeAll()
         followsWAL = false
         broadcasts.didSubmit(batch: lastBatch)
