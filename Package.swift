@@ -85,8 +85,10 @@ let package = Package(
         .target(
             name: "CRaft", dependencies: ["CCRC32C"], path: "Sources/System/CRaft", cSettings: raftHeaders,
             linkerSettings: [
-                .unsafeFlags(["-L\(raftFolder)/lib", "-Xlinker", "--wrap=byteCrc32"]), .linkedLibrary("raft"),
-                .linkedLibrary("uv"), .linkedLibrary("lz4"),
+                .unsafeFlags([
+                    "-L\(raftFolder)/lib", "-Xlinker", "--wrap=byteCrc32", "-Xlinker", "--wrap=progressMaybeUpdate",
+                ]),
+                .linkedLibrary("raft"), .linkedLibrary("uv"), .linkedLibrary("lz4"),
             ]),
 
         .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh"]),

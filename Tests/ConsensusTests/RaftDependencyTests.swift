@@ -12,4 +12,10 @@ import Testing
         let result = raft_play_figure_8(&text, text.count)
         #expect(result == 0, "\(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self))")
     }
+
+    /// The fixture's network takes 15 ms, and its heartbeats are 100 ms apart.
+    @Test(arguments: [1000, 1030, 1060] as [UInt32])
+    func `An idle follower gets a new entry without waiting for a heartbeat`(pause: UInt32) {
+        #expect(raft_play_idle_follower(pause) == 15)
+    }
 }

@@ -8,4 +8,8 @@
 // 0 when all five servers end with the same history and none had to undo what it had applied; else `what` says what happened.
 int raft_play_figure_8(char *what, size_t size);
 
+// A follower has missed heartbeats, and is then idle for `pause` milliseconds.
+// Returns the simulated milliseconds that the next entry takes to reach it, or -1.
+int raft_play_idle_follower(unsigned pause);
+
 #endif
