@@ -73,7 +73,9 @@ ROWS = [
     *topic_rows("subs", "a filter each, saturated", load("subs", 0, "--filters"), (0.7, FLASHMQ)),
     *topic_rows("churn", "1,000 filters replaced per second", load("subs", 0, "--sub-churn", "1000", "--filters")),
     *topic_rows("rule", "one rule on #", load("drain", 1, "--json-payload", "--topic", "device/%n/x/temp", "--topics")),
-    Row("fleet-subs-paced", "100,000 topics at 20,000/s", load("subs", 0, "--rate", "20000"), (0.7, BEST_PEER)),
+    Row("fleet-subs-paced", "100,000 topics at 20,000/s", load("subs", 0, "--rate", "20000"), (0.8, BEST_PEER)),
+    Row("fleet-fanin-q0", "100 publishers → 1, saturated, QoS 0", load("fanin", 0), (0.45, FLASHMQ)),
+    Row("fleet-fanin-q1", "100 publishers → 1, saturated, QoS 1", load("fanin", 1), (0.65, FLASHMQ)),
     Row("fleet-single", "200 pairs, one message per write", load("p2p", 0, "--burst", "1"), (0.8, BEST_PEER)),
     Row("fleet-paced-q0", "200 pairs at 20,000/s, QoS 0", load("p2p", 0, "--rate", "20000"), (0.65, BEST_PEER)),
     Row("fleet-paced-q1", "200 pairs at 20,000/s, QoS 1", load("p2p", 1, "--rate", "20000"), (0.65, BEST_PEER)),
@@ -212,6 +214,13 @@ def cost(runs: list[Result]) -> float:
     )
 
 
+def describe(runs: list[Result]) -> str:
+    """The cost, the peak memory and the p99 latency."""
+    latencies = [run["latency"]["p99_us"] / 1000 for run in runs if run.get("latency")]
+    latency = f", p99 {median(latencies):.2f} ms" if latencies else ""
+    return f"{cost(runs):.2f} ({median(run['rss_peak_kb'] for run in runs) / 1024:,.0f} MB{latency})"
+
+
 def verdict(row: Row, results: dict[str, dict[str, list[Result]]]) -> str:
     if not row.aim:
         return ""
@@ -229,12 +238,7 @@ def table(rows: list[Row], brokers: list[str], results: dict[str, dict[str, list
     lines = [["work", *brokers, "÷ baseline", "thousand/s", "aim"]]
     for row in rows:
         runs = results[row.name]
-        cells = [
-            f"{cost(runs[name]):.2f} ({median(run['rss_peak_kb'] for run in runs[name]) / 1024:,.0f} MB)"
-            if name in runs
-            else "–"
-            for name in brokers
-        ]
+        cells = [describe(runs[name]) if name in runs else "–" for name in brokers]
         has_baseline = SLUICE in runs and BASELINE in runs and cost(runs[BASELINE])
         ratio = f"{cost(runs[SLUICE]) / cost(runs[BASELINE]):.2f}" if has_baseline else ""
         rates = [run["measured"]["in_per_s"] / 1000 for run in runs.get(SLUICE, []) if "measured" in run]

@@ -13,6 +13,14 @@ import Testing
         #expect(result == 0, "\(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self))")
     }
 
+    @Test func `The faster checksum equals the library's at every length`() {
+        let bytes = (0..<700).map { UInt8(truncatingIfNeeded: $0 * $0 * 31 + $0 / 7) }
+        for (offset, crc) in [(0, 0), (1, 0xFFFF_FFFF), (7, 0x1234_5678)] as [(Int, UInt32)] {
+            let wrong = (0...600).filter { !raft_checksums_agree(Array(bytes[offset...]), $0, crc) }
+            #expect(wrong == [])
+        }
+    }
+
     /// The fixture's network takes 15 ms, and its heartbeats are 100 ms apart.
     @Test(arguments: [1000, 1030, 1060] as [UInt32])
     func `An idle follower gets a new entry without waiting for a heartbeat`(pause: UInt32) {

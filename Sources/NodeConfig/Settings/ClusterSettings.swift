@@ -84,7 +84,7 @@ package struct ClusterSettings: Sendable {
                 "After so many bytes of changes the cluster's state takes their place in the log, unless it is larger itself. Four times as much, "
                 + "32MB at most, is kept for nodes that come back; one that was away for longer gets the state.")
         commitWindow = keys.declare(
-            "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(5), emqx: .absent,
+            "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(8), emqx: .absent,
             doc:
                 "Under steady load, the messages of this time share one replicated commit. That saves CPU time, and delays an "
                 + "acknowledgement by up to twice as long. Whole milliseconds count; `0` commits at once.")

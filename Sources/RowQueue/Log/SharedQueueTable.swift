@@ -9,28 +9,30 @@ package final class SharedQueueTable {
     private var byName: [[UInt8]: StoredQueue] = [:]
     private var grown: [UInt64: StoredQueue] = [:]
     private var name: [UInt8] = []
+    /// The queue of `name`, which is in `grown`. Rows come in runs for one queue, and hashing its name costs more than
+    /// storing a row.
+    private var current: StoredQueue?
 
     package init(_ store: DurableStore) {
-        for queue in store.queues() where queue.name.first == RowCommand.queuePrefix {
-            (byName[queue.name], byID[queue.id]) = (queue, queue)
-        }
+        for queue in store.queues() where queue.name.first == RowCommand.queuePrefix { _ = add(queue) }
     }
 
     /// The queues that have got entries or metadata since the last call.
-    package func takeGrown() -> [StoredQueue] { grown.isEmpty ? [] : Array(exchange(&grown, with: [:]).values) }
+    package func takeGrown() -> [StoredQueue] {
+        current = nil
+        return grown.isEmpty ? [] : Array(exchange(&grown, with: [:]).values)
+    }
 
     package func apply(_ command: RowCommand, to batch: StoreBatch, makeQueue: MakeQueue) throws(StorageError) {
         switch command {
         case .append(let name, let note, let body):
-            let queue = try queue(named: name, makeQueue)
+            let queue = try growingQueue(named: name, makeQueue)
             try batch.beginMessage(isLetIn: true) { $0.append(body) }
             _ = batch.addTarget(queue, note: note)
             batch.endMessage()
-            grown[queue.id] = queue
         case .setMetadata(let name, let metadata):
-            let queue = try queue(named: name, makeQueue)
+            let queue = try growingQueue(named: name, makeQueue)
             try batch.setMetadata(metadata, of: queue)
-            grown[queue.id] = queue
         case .ifUnchanged(let id, let end, let commands):
             guard byID[id]?.nextPosition == end else { return }
             for command in RowCommand.list(commands) ?? [] { try apply(command, to: batch, makeQueue: makeQueue) }
@@ -47,16 +49,25 @@ package final class SharedQueueTable {
         guard let queue = byID.removeValue(forKey: id) else { return }
         byName[queue.name] = nil
         grown[id] = nil
+        current = nil
         batch.drop(queue)
     }
 
-    private func queue(named bytes: Bytes, _ makeQueue: MakeQueue) throws(StorageError) -> StoredQueue {
+    private func growingQueue(named bytes: Bytes, _ makeQueue: MakeQueue) throws(StorageError) -> StoredQueue {
+        if let current, name.dropFirst().elementsEqual(bytes) { return current }
+        current = nil
         name.removeAll(keepingCapacity: true)
         name.append(RowCommand.queuePrefix)
         name.append(contentsOf: bytes)
-        if let queue = byName[name] { return queue }
-        let queue = try makeQueue(name)
-        (byName[name], byID[queue.id]) = (queue, queue)
+        let queue = if let known = byName[name] { known } else { add(try makeQueue(name)) }
+        grown[queue.id] = queue
+        current = queue
+        return queue
+    }
+
+    private func add(_ queue: StoredQueue) -> StoredQueue {
+        byName[queue.name] = queue
+        byID[queue.id] = queue
         return queue
     }
 }

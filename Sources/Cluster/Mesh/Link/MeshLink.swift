@@ -304,7 +304,11 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     private func acknowledge(_ peer: PeerState) {
         guard peer.lanes.contains(where: { owes($0) }) else { return }
         let isDue = isAcknowledgementDue || owedBytes >= Self.mostOwedBytes || scratch.readableBytes > 0
-        guard isDue || peer.lanes.contains(where: { $0.sent < $0.unacknowledged.count }) else { return promise() }
+        guard isDue || peer.lanes.contains(where: { $0.sent < $0.unacknowledged.count }) else {
+            // Nobody waits for those of the replication lane, so they go with the next frame or keep-alive.
+            if peer.lanes.contains(where: { $0.lane != .replication && owes($0) }) { promise() }
+            return
+        }
         for lane in peer.lanes where owes(lane) {
             lane.acknowledged = lane.received
             scratch.writeFrame(.acknowledgement, detail: lane.lane.rawValue, number: lane.received)
