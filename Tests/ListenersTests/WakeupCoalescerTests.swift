@@ -36,6 +36,19 @@ struct WakeupCoalescerTests {
         #expect(coalescer.delay(now: now) == 0)
     }
 
+    @Test(arguments: [(everyEvents: 5, isDelayed: false), (200, true)])
+    func `a subscriber whose in-flight window keeps filling is not delayed`(everyEvents: Int, isDelayed: Bool) {
+        var coalescer = WakeupCoalescer(window: Self.window)
+        var now: Int64 = 1_000_000_000
+        for event in 0..<1000 {
+            now += 100_000
+            coalescer.noteWakeup(now: now)
+            coalescer.noteEvent(slot: event % 200)
+            if event % everyEvents == 0 { coalescer.noteThrottledClient() }
+        }
+        #expect(coalescer.delay(now: now) == (isDelayed ? Self.window : 0))
+    }
+
     @Test func `a window of zero never delays`() {
         var coalescer = WakeupCoalescer(window: 0)
         let now = run(&coalescer, from: 1_000_000_000, connections: 200, perSecond: 10_000)

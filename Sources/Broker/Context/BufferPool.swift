@@ -2,16 +2,27 @@ import Buffers
 
 /// Reusable buffers, so that an idle connection holds none. Confined to its shard.
 final class BufferPool {
-    private static let maxBuffers = 256
-    private static let maxCapacity = 64 * 1024
+    private static let small = (count: 256, capacity: 64 << 10)
+    /// For the subscribers of many publishers, whose buffers would otherwise grow anew in every tick.
+    private static let large = (count: 2, capacity: 2 << 20)
 
-    private var buffers: [OutputBuffer] = []
+    private var smallBuffers: [OutputBuffer] = []
+    private var largeBuffers: [OutputBuffer] = []
 
     @inline(__always)
-    func take() -> OutputBuffer { buffers.popLast() ?? OutputBuffer(capacity: 1024) }
+    func take() -> OutputBuffer { smallBuffers.popLast() ?? OutputBuffer(capacity: 1024) }
+
+    @inline(__always)
+    func take(expecting bytes: Int) -> OutputBuffer {
+        (bytes > Self.small.capacity ? largeBuffers.popLast() : nil) ?? take()
+    }
 
     func giveBack(_ buffer: OutputBuffer) {
         buffer.removeAll()
-        if buffers.count < Self.maxBuffers, buffer.capacity <= Self.maxCapacity { buffers.append(buffer) }
+        if buffer.capacity <= Self.small.capacity {
+            if smallBuffers.count < Self.small.count { smallBuffers.append(buffer) }
+        } else if buffer.capacity <= Self.large.capacity, largeBuffers.count < Self.large.count {
+            largeBuffers.append(buffer)
+        }
     }
 }

@@ -21,6 +21,8 @@ final class ShardContext {
     let lines: LogThrottle
     private(set) var settings: MQTTZone
     var random: RandomSource
+    /// In this tick a client's queue was sent only in part, so its rate depends on how soon its answers are read.
+    var hasThrottledClient = false
 
     /// Monotonic milliseconds at the start of the tick.
     private(set) var now: Int64 = 0

@@ -230,6 +230,7 @@ final class Delivery {
             }
         } while !writer.isClosed && !session.retainedRequests.isEmpty && session.retainedBacklog.isEmpty
             && retained.findRequested(session)
+        if session.hasWaiting { context.hasThrottledClient = true }
     }
 
     /// Retained messages come before the queue. A full window delays only QoS 1 and 2. [MQTT-3.3.4-10]

@@ -95,6 +95,7 @@ final class ShardLoop: @unchecked Sendable {
             nextTimer = shard.context.now + Self.timerInterval
         }
         shard.endTick()
+        if exchange(&shard.context.hasThrottledClient, with: false) { sockets.noteThrottledClient() }
         shard.hasSpareTime = false
         spareTime.endWork(now: MonotonicClock.nanoseconds)
         guard !stopping.load(ordering: .acquiring) else {

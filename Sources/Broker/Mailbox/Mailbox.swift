@@ -113,14 +113,15 @@ final class Mailbox: Sendable {
     /// Bytes waiting at which senders stop reading from the clients that publish to this shard.
     static let highWaterMark = 16 * 1024 * 1024
 
-    /// A batch from another node fits.
-    private static let largestSpare = 128 * 1024
+    /// Of the drained streams that are kept for reuse. A saturated shard's whole tick fits into one.
+    private static let maxSpare = (count: 64, bytes: 4 << 20)
     /// Streams that may wait without the owner being woken.
     private static let maxUnannounced = 32
 
     private struct State {
         var streams: [OutputBuffer] = []
         var spare: [OutputBuffer] = []
+        var spareBytes = 0
         /// Somebody wakes the owner for these streams.
         var isAnnounced = false
     }
@@ -155,7 +156,9 @@ final class Mailbox: Sendable {
             state.streams.append(stream)
             let mustWake = !state.isAnnounced && (isUrgent || state.streams.count >= Self.maxUnannounced)
             if mustWake { state.isAnnounced = true }
-            return (mustWake, state.spare.popLast())
+            let spare = state.spare.popLast()
+            state.spareBytes -= spare?.capacity ?? 0
+            return (mustWake, spare)
         }
         outbox.stream = spare ?? OutputBuffer(capacity: 4096)
         return mustWake
@@ -170,13 +173,15 @@ final class Mailbox: Sendable {
         }
     }
 
-    /// Gives drained streams back for reuse; large ones are let go.
+    /// Gives drained streams back for reuse.
     /// - Parameter bytes: what they and the messages that they referred to took.
     func recycle(_ streams: [OutputBuffer], bytes: Int) {
         backlog.wrappingSubtract(bytes, ordering: .relaxed)
         state.withLock { state in
-            for stream in streams where state.spare.count < 64 && stream.capacity <= Self.largestSpare {
+            for stream in streams
+            where state.spare.count < Self.maxSpare.count && state.spareBytes + stream.capacity <= Self.maxSpare.bytes {
                 state.spare.append(stream)
+                state.spareBytes += stream.capacity
             }
         }
     }

@@ -69,6 +69,7 @@ final class PacketWriter {
     private var released: OutputBuffer?
     private var aliases: OutboundAliases?
     private var isDirty = false
+    private var lastWriteSize = 0
     /// Monotonic milliseconds at which a stalled socket last accepted bytes.
     private var lastProgress: Int64 = 0
 
@@ -212,7 +213,7 @@ final class PacketWriter {
     }
 
     private func beginOutput() -> Unmanaged<OutputBuffer> {
-        let buffer = context.buffers.take()
+        let buffer = context.buffers.take(expecting: lastWriteSize)
         output = buffer
         return Unmanaged.passUnretained(buffer)
     }
@@ -257,6 +258,7 @@ final class PacketWriter {
     @inline(__always)
     private func writeToTransport(_ buffer: OutputBuffer) -> Int? {
         let size = buffer.count
+        lastWriteSize = size
         guard transport.write(buffer) else {
             delegate?.peerEnded("tcp_closed")
             return nil

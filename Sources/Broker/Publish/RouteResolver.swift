@@ -15,8 +15,6 @@ final class RouteResolver {
         self.rules = rules
     }
 
-    deinit { cache.deallocate() }
-
     @inline(__always)
     func cached(_ topic: Bytes, hash: UInt64) -> Unmanaged<Route>? { cache.find(topic, hash: hash, router: router) }
 

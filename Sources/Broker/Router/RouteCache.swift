@@ -5,7 +5,7 @@ import Buffers
 ///
 /// A topic is cached only when it misses twice in a short while. In a fleet with a topic per device most topics do not,
 /// and their routes are built in a few reused objects that stay in the processor's cache. Confined to its shard.
-struct RouteCache {
+struct RouteCache: ~Copyable {
     private static let slots = 4096
     /// With one slot for a topic, two busy topics that collide would evict each other for ever.
     private static let ways = 4
@@ -38,7 +38,7 @@ struct RouteCache {
         recentMisses.initialize(repeating: 0)
     }
 
-    func deallocate() {
+    deinit {
         for slot in entries.indices { remove(slot) }
         entries.deallocate()
         recentMisses.deallocate()

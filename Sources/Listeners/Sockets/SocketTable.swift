@@ -104,6 +104,9 @@ package final class SocketTable {
         eventCount = 0
     }
 
+    /// See ``WakeupCoalescer/noteThrottledClient()``.
+    package func noteThrottledClient() { coalescer.noteThrottledClient() }
+
     /// Reads the sockets that had more than one buffer, in turn, until this tick's full reads add up to `maxBytes`.
     package func readBacklog(maxBytes: Int, now: Int64) {
         var position = 0

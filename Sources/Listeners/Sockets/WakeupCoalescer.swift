@@ -3,6 +3,7 @@
 /// A fleet sends one packet at a time from many connections, and waking for each costs more than handling it. The shard
 /// sleeps only while that is the load: events come faster than one per window, and mostly from connections that had been
 /// silent for several windows. A few clients that wait for each answer, and a saturated shard, are therefore not slowed.
+/// Nor does it sleep while a subscriber with a backlog depends on its acknowledgements being read.
 ///
 /// Times are monotonic nanoseconds. Confined to the thread that waits for the sockets.
 package struct WakeupCoalescer {
@@ -18,6 +19,7 @@ package struct WakeupCoalescer {
     private var periodStart: Int64 = 0
     private var eventsAfterSilence: Int64 = 0
     private var repeatedEvents: Int64 = 0
+    private var throttledWakeups: Int64 = 0
     private var isActive = false
 
     /// - Parameter window: the most that an event is delayed; 0 turns coalescing off.
@@ -31,9 +33,17 @@ package struct WakeupCoalescer {
         lastWakeup = now
         guard window > 0, now - periodStart >= window * Self.windowsPerPeriod else { return }
         let windows = (now - periodStart) / window
-        isActive = eventsAfterSilence * 2 >= windows * 3 && eventsAfterSilence >= repeatedEvents
-        (periodStart, eventsAfterSilence, repeatedEvents) = (now, 0, 0)
+        isActive =
+            eventsAfterSilence * 2 >= windows * 3 && eventsAfterSilence >= repeatedEvents
+            && throttledWakeups * 4 < windows
+        periodStart = now
+        eventsAfterSilence = 0
+        repeatedEvents = 0
+        throttledWakeups = 0
     }
+
+    /// After this wake-up, messages wait for room in a client's in-flight window.
+    package mutating func noteThrottledClient() { throttledWakeups += 1 }
 
     package mutating func noteEvent(slot: Int) {
         while slot >= lastEvents.count { lastEvents.append(0) }

@@ -53,7 +53,7 @@ package struct NodeSettings: Sendable {
                 doc: "Event loops, each with its own connections; `auto` is one per core."
             ).finite
         wakeupWindow = keys.declare(
-            "wakeup_window", .duration(.zero ... .milliseconds(2)), default: .microseconds(500), emqx: .absent,
+            "wakeup_window", .duration(.zero ... .milliseconds(2)), default: .microseconds(200), emqx: .absent,
             doc:
                 "While many clients each send rarely, a shard wakes at most once in this time. That saves CPU and adds up to this much latency; 0 turns it off."
         )
