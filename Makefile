@@ -204,23 +204,36 @@ bench-archive: build $(VENV)/ready ## measure archiving and queries of a million
 bench-waits: build $(VENV)/ready ## measure how long logins, joins and reloads keep a client waiting
 	$(PYTHON) Benchmarks/waits.py $(BENCH_ARGS)
 
-.PHONY: bench-webhooks
-bench-webhooks: build $(VENV)/ready ## measure a webhook with default settings, beside a bare libcurl loop
+.PHONY: load-tools
+load-tools:
 	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
-	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop
+	@$(MAKE) --silent -C .build-bench/webhooks all curl_loop pq_loop
+
+.PHONY: bench-jobs
+bench-jobs: build $(VENV)/ready load-tools ## measure sessions and webhooks on one node and three cores, beside NATS (BENCH_ARGS=session-paced)
+	@scripts/setup.sh bench-jobs
+	$(PYTHON) Benchmarks/jobs.py $(BENCH_ARGS)
+
+.PHONY: bench-sizing
+bench-sizing: build $(VENV)/ready load-tools ## measure three cores with up to 100,000 persistent sessions
+	$(PYTHON) Benchmarks/sizing.py
+
+.PHONY: check-counts
+check-counts: build $(VENV)/ready load-tools ## compare instructions, allocations and system calls per message with the recorded ones (BENCH_ARGS=--record)
+	@scripts/setup.sh check-counts
+	$(PYTHON) Benchmarks/counts.py $(BENCH_ARGS)
+
+.PHONY: bench-webhooks
+bench-webhooks: build $(VENV)/ready load-tools ## measure a webhook with default settings, beside a bare libcurl loop
 	$(PYTHON) Benchmarks/webhooks.py
 
 .PHONY: bench-state
-bench-state: build $(VENV)/ready ## measure a tumbling average of 100,000 keys, beside a batched webhook
-	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
-	@$(MAKE) --silent -C .build-bench/webhooks all
+bench-state: build $(VENV)/ready load-tools ## measure a tumbling average of 100,000 keys, beside a batched webhook
 	$(PYTHON) Benchmarks/state.py
 
 .PHONY: bench-servers
-bench-servers: build $(VENV)/ready ## measure the PostgreSQL, Kafka and MQTT actions, each beside its reference
+bench-servers: build $(VENV)/ready load-tools ## measure the PostgreSQL, Kafka and MQTT actions, each beside its reference
 	@scripts/setup.sh test
-	@mkdir -p .build-bench/webhooks && cp -p Benchmarks/Load/* .build-bench/webhooks
-	@$(MAKE) --silent -C .build-bench/webhooks all pq_loop
 	$(PYTHON) Benchmarks/servers.py
 
 # One seed, or the first and the last.
@@ -373,6 +386,7 @@ soak: test-build $(VENV)/ready ## the long runs: full-size tests, new seeds, an 
 	@scripts/setup.sh browser
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
 	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 999))
+	@$(MAKE) check-counts
 	@$(MAKE) test-upgrade
 	@$(MAKE) chaos
 	@$(MAKE) durability
