@@ -4,6 +4,8 @@ import Storage
 
 /// Moves dead letters back into sinks' buffers. Each row is rendered by the action as it is configured at that moment, and keeps
 /// its `webhook-id`. A dead letter is removed when its row is stored.
+///
+/// The rules may change during a replay, and give an inline action's id to another one. So a destination is a queue, not an id.
 package struct DeadLetterReplay {
     /// Dead letters that were queued, or would be in a dry run.
     package private(set) var replayed = 0
@@ -21,30 +23,35 @@ package struct DeadLetterReplay {
     {
         self.outlets = outlets
         self.isDryRun = isDryRun
+        let targetQueue = target.flatMap(outlets.sinkWithID)?.queue
         try outlets.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
             var rest = page[...]
             while let first = rest.first, replayed < limit {
-                let letters = rest.prefix(limit - replayed).prefix {
-                    $0.sink == first.sink && $0.isOrphan == first.isOrphan
-                }
+                let letters = rest.prefix(limit - replayed).prefix { $0.sink == first.sink && $0.owner == first.owner }
                 rest = rest.dropFirst(letters.count)
-                // An inline action's id is only its position, while a name that is defined again means the same action.
-                if target == nil, first.isOrphan, first.sink.contains("~") || outlets.injector(first.sink) == nil {
+                let own = try outlets.queues.queue(of: first)
+                if let target {
+                    try replay(letters, to: targetQueue, named: target, isOwn: own === targetQueue)
+                } else if !first.isOrphan {
+                    try replay(letters, to: own, named: first.sink, isOwn: true)
+                } else if !first.sink.contains("~"), let redefined = outlets.sinkWithID(first.sink) {
+                    // A name that is defined again means the same action.
+                    try replay(letters, to: redefined.queue, named: first.sink, isOwn: false)
+                } else {
                     skip(
                         letters.count,
                         "\(first.sink) is not running, since it was removed; define it again, or replay with --to <action>"
                     )
-                } else {
-                    try replay(
-                        letters, to: target ?? first.sink, isOwn: target ?? first.sink == first.sink && !first.isOrphan)
                 }
             }
             return replayed < limit
         }
     }
 
-    private mutating func replay(_ letters: ArraySlice<DeadLetter>, to sink: String, isOwn: Bool) throws(SinkFailure) {
-        guard let injector = outlets.injector(sink) else {
+    private mutating func replay(
+        _ letters: ArraySlice<DeadLetter>, to queue: ActionQueue?, named sink: String, isOwn: Bool
+    ) throws(SinkFailure) {
+        guard let injector = queue.flatMap(outlets.sinkOfQueue)?.injector else {
             return skip(letters.count, "\(sink) is not running; define or enable it, then replay again")
         }
         guard !isDryRun else { return replayed += letters.count }

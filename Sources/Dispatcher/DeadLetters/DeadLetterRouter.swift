@@ -19,8 +19,10 @@ package struct ArchivedParent: Sendable {
 struct DeadLetterOutlets: Sendable {
     let queues: RowQueues
     let publish: DeadLetterPublisher
-    /// Of the running sink with that id.
-    let injector: @Sendable (String) -> RowInjector?
+    /// The running sink with that id.
+    let sinkWithID: @Sendable (String) -> SinkHandle?
+    /// The running sink of that queue.
+    let sinkOfQueue: @Sendable (ActionQueue) -> SinkHandle?
     /// Of the running archives.
     let archives: @Sendable () -> [RowInjector]
 
@@ -125,7 +127,7 @@ final class DeadLetterRouter {
             let action = RepublishAction(arguments, ruleID: letter.ruleID)
             return canPublish && outlets.publish(action, letter.ruleID, row, templates, parent(of: frame))
         case .action(let id):
-            guard let injector = outlets.injector(id),
+            guard let injector = outlets.sinkWithID(id)?.injector,
                 injector.hasRoom(for: 2 * frame.length, beside: injector.heldBytes)
             else { return false }
             let use = injector.use(

@@ -65,7 +65,8 @@ package final class SinkRuntime: Sendable {
         self.logger = logger
         outlets = DeadLetterOutlets(
             queues: queues, publish: publish,
-            injector: { [directory] id in directory.running.withLock { $0[id] }?.injector },
+            sinkWithID: { [directory] id in directory.running.withLock { $0[id] } },
+            sinkOfQueue: { [directory] queue in directory.running.withLock { $0.values.first { $0.queue === queue } } },
             archives: { [directory] in directory.archives.withLock { $0 } })
         polledLoop = poller.map { SinkLoop($0, runtime: queues.runtime) }
     }

@@ -50,7 +50,9 @@ package struct DeadLetter: Sendable {
     /// The key of its queue in its log; nil in a dead letter of version 0.2.
     private(set) var key: UInt64?
     /// Whether its action no longer exists, although another may have its id.
-    package internal(set) var isOrphan = false
+    package var isOrphan: Bool { owner == nil }
+    /// Its action's key in its log's catalog; nil for an orphan. Unlike ``sink``, it stays right while the rules change.
+    package internal(set) var owner: UInt64?
     /// For a frame without its row: the target if it has none, and the origin that it was made for.
     package var fallback: (target: [UInt8], origin: UInt64)?
     var place = Place(isShared: false, queue: 0, position: 0)

@@ -136,18 +136,18 @@ package final class DeadLetterQueue: Sendable {
         for source in sources where source.log.isShared || !filter.isReplicatedOnly {
             defer { countDamaged(in: source) }
             let catalog = source.contents.catalog
-            var owners: [DeadLetterIndex.Owner: (sink: String, isOrphan: Bool)] = [:]
+            var owners: [DeadLetterIndex.Owner: (sink: String, key: UInt64?)] = [:]
             func visit(_ page: [DeadLetter]) throws(SinkFailure) -> Bool {
                 let matching = page.map { stored in
                     let owner = DeadLetterIndex.Owner(key: stored.key, sink: stored.sink)
                     let known =
                         owners[owner] ?? source.entry(key: owner.key, sink: owner.sink).map {
-                            (catalog.shownID(of: $0), $0.removedAt != nil)
-                        } ?? (owner.sink, true)
+                            (catalog.shownID(of: $0), $0.removedAt == nil ? $0.key : nil)
+                        } ?? (owner.sink, nil)
                     owners[owner] = known
                     var letter = stored
                     letter.sink = known.sink
-                    letter.isOrphan = known.isOrphan
+                    letter.owner = known.key
                     return letter
                 }.filter(filter.matches)
                 return matching.isEmpty ? true : try body(matching)

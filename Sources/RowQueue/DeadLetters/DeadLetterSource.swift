@@ -61,7 +61,6 @@ struct DeadLetterSource {
                 letter.request = RequestPreview(
                     url: entry.action.shownURL, body: row.frame.isBodyRow ? Array(row.frame.body) : nil)
                 letter.fallback = (Array(row.target), row.definition)
-                letter.isOrphan = true
                 letter.place = .init(isShared: log.isShared, queue: stream.id, position: message.position)
                 letter.number = DeadLetter.number(at: letter.place, isParked: true)
                 made = letter

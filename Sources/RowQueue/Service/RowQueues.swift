@@ -17,6 +17,9 @@ package final class RowQueues: @unchecked Sendable {
         var observer: @Sendable (Set<QueueAlarm>) -> Void = { _ in }
     }
 
+    /// Milliseconds.
+    private static let catalogTimeout: Int64 = 5000
+
     package let deadLetters: DeadLetterQueue
     private let logs: RowLogs
     private let registry: QueueRegistry
@@ -48,6 +51,22 @@ package final class RowQueues: @unchecked Sendable {
     package var shared: SharedRowLog { logs.shared }
     /// Those of the active rules, and of removed actions that still have a worker.
     package var queues: [ActionQueue] { registry.queues }
+
+    /// The queue that a dead letter came from; nil if its action was removed. Blocks until the shared catalog has this
+    /// node's rules.
+    package func queue(of letter: DeadLetter) throws(SinkFailure) -> ActionQueue? {
+        guard let key = letter.owner else { return nil }
+        guard letter.isShared else { return registry.queue(of: key) }
+        let deadline = runtime.now + Self.catalogTimeout
+        while runtime.now < deadline {
+            guard let catalog = sharedContents.value.withLock({ $0?.catalog }) else { throw DeadLetterSource.closed }
+            let streams = catalog.index(of: key).map { catalog.entries[$0].streams } ?? []
+            let queue = registry.queues.first { !$0.isRemoved && streams.contains($0.binding.sharedStream) }
+            if queue != nil || announcer.latest.map(catalog.includes) ?? true { return queue }
+            runtime.sleep(milliseconds: 5)
+        }
+        throw SinkFailure("the cluster has not applied this node's latest rules; run the command again")
+    }
 
     /// - Parameter observer: gets all active alarms when they change, on the queues' thread.
     package func observeAlarms(_ observer: @escaping @Sendable (Set<QueueAlarm>) -> Void) {
