@@ -86,7 +86,7 @@ def mqttload(node: Node, options: str) -> Any:
 
 
 def measure(nodes: Sequence[Node], job: Job, topics: str = "w/%i", url: str = "") -> Result:
-    """Until all messages are acknowledged, and until the receiver at `url` has them."""
+    """Publishes until all messages are acknowledged, and the receiver at `url` has them."""
     cpu = sum(cpu_seconds(node.pid) for node in nodes)
     began = time.monotonic()
     load = f"drain --qos 1 --json-payload --topic {topics} --pubs 200 --count {job.messages} --rate {job.rate}"

@@ -36,7 +36,7 @@ def create_sessions(nodes: list[Sluice], count: int) -> None:
 
 
 def footprint(nodes: list[Sluice]) -> str:
-    """Of the largest core."""
+    """The memory and disk space of the largest core."""
     disk = max(sum(f.stat().st_blocks for f in Path(node.data).rglob("*") if f.is_file()) for node in nodes)
     return f"{max(node.rss_kb() for node in nodes) // 1024} MB of memory, {disk * 512 >> 20} MB of disk"
 

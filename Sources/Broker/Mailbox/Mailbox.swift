@@ -113,15 +113,16 @@ final class Mailbox: Sendable {
     /// Bytes waiting at which senders stop reading from the clients that publish to this shard.
     static let highWaterMark = 16 * 1024 * 1024
 
-    /// Of the drained streams that are kept for reuse. A saturated shard's whole tick fits into one.
-    private static let maxSpare = (count: 64, bytes: 4 << 20)
+    /// The drained streams that are kept for reuse. A batch from another node fits into a small one, and a saturated
+    /// shard's tick into a large one.
+    private static let spareLimits = (small: (count: 64, capacity: 128 << 10), large: (count: 2, capacity: 2 << 20))
     /// Streams that may wait without the owner being woken.
     private static let maxUnannounced = 32
 
     private struct State {
         var streams: [OutputBuffer] = []
         var spare: [OutputBuffer] = []
-        var spareBytes = 0
+        var largeSpare: [OutputBuffer] = []
         /// Somebody wakes the owner for these streams.
         var isAnnounced = false
     }
@@ -156,9 +157,8 @@ final class Mailbox: Sendable {
             state.streams.append(stream)
             let mustWake = !state.isAnnounced && (isUrgent || state.streams.count >= Self.maxUnannounced)
             if mustWake { state.isAnnounced = true }
-            let spare = state.spare.popLast()
-            state.spareBytes -= spare?.capacity ?? 0
-            return (mustWake, spare)
+            let large = stream.count > Self.spareLimits.small.capacity ? state.largeSpare.popLast() : nil
+            return (mustWake, large ?? state.spare.popLast())
         }
         outbox.stream = spare ?? OutputBuffer(capacity: 4096)
         return mustWake
@@ -178,10 +178,13 @@ final class Mailbox: Sendable {
     func recycle(_ streams: [OutputBuffer], bytes: Int) {
         backlog.wrappingSubtract(bytes, ordering: .relaxed)
         state.withLock { state in
-            for stream in streams
-            where state.spare.count < Self.maxSpare.count && state.spareBytes + stream.capacity <= Self.maxSpare.bytes {
-                state.spare.append(stream)
-                state.spareBytes += stream.capacity
+            let (small, large) = Self.spareLimits
+            for stream in streams {
+                if stream.capacity <= small.capacity {
+                    if state.spare.count < small.count { state.spare.append(stream) }
+                } else if stream.capacity <= large.capacity, state.largeSpare.count < large.count {
+                    state.largeSpare.append(stream)
+                }
             }
         }
     }

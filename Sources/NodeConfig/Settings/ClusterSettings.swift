@@ -86,8 +86,9 @@ package struct ClusterSettings: Sendable {
         commitWindow = keys.declare(
             "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(8), emqx: .absent,
             doc:
-                "Under steady load, the messages of this time share one replicated commit. That saves CPU time, and delays an "
-                + "acknowledgement by up to twice as long. Whole milliseconds count; `0` commits at once.")
+                "Under steady load, messages that arrive within this window share one replicated commit, which saves CPU time. "
+                + "An acknowledgement is delayed by up to two windows. Rounded down to milliseconds; `0` commits at once."
+        )
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
             doc:

@@ -10,7 +10,7 @@ struct CommitPacer {
 
     /// 0 sends everything at once.
     let window: Int64
-    /// Of the commands that have not been sent; nil without any.
+    /// The urgency and the deadline of the unsent commands; nil without any.
     private(set) var pending: (urgency: Urgency, deadline: Int64)?
     /// When the first of the pending ``Urgency/paced`` commands arrived.
     private var delayedAt: Int64?

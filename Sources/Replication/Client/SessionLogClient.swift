@@ -114,7 +114,7 @@ package final class SessionLogClient: @unchecked Sendable {
         lock.withLock { append(commands, urgency, walSequence: walSequence, shard: shard, completion: nil) }
     }
 
-    /// Copies the commands, and appends them to the log. Without a completion they wait for another commit to share.
+    /// Copies the commands, and appends them to the log. Without a completion they are not urgent.
     package func submit(_ commands: OutputBuffer, completion: Completion?) {
         let isWaiting = lock.withLock {
             let isWaiting = !state.contains(.unavailable)

@@ -54,7 +54,8 @@ final class SessionLogLoop {
             tick(now: now)
         }
         let batchDeadline = service.client.sendDueBatch(now: now) ?? nextTick
-        return min(runRound(now: now, isInline: false) ?? .max, min(batchDeadline, nextTick) - now)
+        let roundDelay = runRound(now: now, isInline: false) ?? .max
+        return max(0, min(roundDelay, min(batchDeadline, nextTick) - runtime.now))
     }
 
     /// It leads without Raft.

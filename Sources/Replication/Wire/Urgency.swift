@@ -2,7 +2,7 @@
 package enum Urgency: UInt8, Comparable, Sendable {
     /// Nobody waits for the commit.
     case background = 0
-    /// Clients wait for the commit, but do not depend on it to send more.
+    /// Clients wait for the commit. It is delayed only while more commands keep arriving.
     case paced = 1
     case immediate = 2
 

@@ -16,5 +16,7 @@ bool __real_progressMaybeUpdate(struct raft *raft, unsigned server, raft_index l
 
 bool __wrap_progressMaybeUpdate(struct raft *raft, unsigned server, raft_index last_index) {
     if (__real_progressMaybeUpdate(raft, server, last_index)) return true;
+    // The library would tell a transferee to stand for election before it has the remaining entries.
+    if (raft_transferee(raft) != 0 && last_index < raft_last_index(raft)) return false;
     return progressState(raft, server) == PROGRESS_PROBE && last_index > 0 && last_index == progressMatchIndex(raft, server);
 }

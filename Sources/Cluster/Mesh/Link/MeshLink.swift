@@ -16,6 +16,8 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     /// Of batches: when so many have come they are acknowledged at once. A small part of ``MeshOptions/window``.
     private static let mostOwedBytes = 256 * 1024
     private static let acknowledgementDelay = TimeAmount.milliseconds(5)
+    /// Longer than a commit window, so that the acknowledgement usually goes with the next batch. Only a stop waits for it.
+    private static let replicationAcknowledgementDelay = TimeAmount.milliseconds(50)
     static let mostCalls = 1024
     /// Bytes of requests that may wait to be written.
     static let mostCallBytes = 16 << 20
@@ -36,7 +38,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     /// Of batches that have come and were not acknowledged.
     private var owedBytes = 0
     private var isAcknowledgementDue = false
-    private var isPromised = false
+    private var promisedBy: NIODeadline?
     var calls: [UInt64: PendingCall] = [:]
     private var lastCall: UInt64 = 0
     /// Calls of the other end that are being answered.
@@ -305,9 +307,8 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard peer.lanes.contains(where: { owes($0) }) else { return }
         let isDue = isAcknowledgementDue || owedBytes >= Self.mostOwedBytes || scratch.readableBytes > 0
         guard isDue || peer.lanes.contains(where: { $0.sent < $0.unacknowledged.count }) else {
-            // Nobody waits for those of the replication lane, so they go with the next frame or keep-alive.
-            if peer.lanes.contains(where: { $0.lane != .replication && owes($0) }) { promise() }
-            return
+            let isAwaited = peer.lanes.contains { $0.lane != .replication && owes($0) }
+            return promise(within: isAwaited ? Self.acknowledgementDelay : Self.replicationAcknowledgementDelay)
         }
         for lane in peer.lanes where owes(lane) {
             lane.acknowledged = lane.received
@@ -321,12 +322,13 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     }
 
     /// Has what has come acknowledged in a moment.
-    private func promise() {
-        guard !isPromised else { return }
-        isPromised = true
-        core.loop.scheduleTask(in: Self.acknowledgementDelay) { [weak self] in
-            guard let self else { return }
-            isPromised = false
+    private func promise(within delay: TimeAmount) {
+        let deadline = NIODeadline.now() + delay
+        guard deadline < promisedBy ?? .distantFuture else { return }
+        promisedBy = deadline
+        core.loop.scheduleTask(deadline: deadline) { [weak self] in
+            guard let self, promisedBy == deadline else { return }
+            promisedBy = nil
             isAcknowledgementDue = true
             pump()
             isAcknowledgementDue = false
