@@ -23,7 +23,7 @@ package struct DeadLetterReplay {
     {
         self.outlets = outlets
         self.isDryRun = isDryRun
-        let targetQueue = target.flatMap(outlets.sinkWithID)?.queue
+        let targetQueue = target.flatMap(outlets.injector)?.queue
         try outlets.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
             var rest = page[...]
             while let first = rest.first, replayed < limit {
@@ -34,7 +34,7 @@ package struct DeadLetterReplay {
                     try replay(letters, to: targetQueue, named: target, isOwn: own === targetQueue)
                 } else if !first.isOrphan {
                     try replay(letters, to: own, named: first.sink, isOwn: true)
-                } else if !first.sink.contains("~"), let redefined = outlets.sinkWithID(first.sink) {
+                } else if !first.sink.contains("~"), let redefined = outlets.injector(first.sink) {
                     // A name that is defined again means the same action.
                     try replay(letters, to: redefined.queue, named: first.sink, isOwn: false)
                 } else {
@@ -51,7 +51,7 @@ package struct DeadLetterReplay {
     private mutating func replay(
         _ letters: ArraySlice<DeadLetter>, to queue: ActionQueue?, named sink: String, isOwn: Bool
     ) throws(SinkFailure) {
-        guard let injector = queue.flatMap(outlets.sinkOfQueue)?.injector else {
+        guard let injector = queue.flatMap(outlets.queueInjector) else {
             return skip(letters.count, "\(sink) is not running; define or enable it, then replay again")
         }
         guard !isDryRun else { return replayed += letters.count }

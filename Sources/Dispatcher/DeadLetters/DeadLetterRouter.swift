@@ -19,10 +19,10 @@ package struct ArchivedParent: Sendable {
 struct DeadLetterOutlets: Sendable {
     let queues: RowQueues
     let publish: DeadLetterPublisher
-    /// The running sink with that id.
-    let sinkWithID: @Sendable (String) -> SinkHandle?
-    /// The running sink of that queue.
-    let sinkOfQueue: @Sendable (ActionQueue) -> SinkHandle?
+    /// Of the running sink with that id.
+    let injector: @Sendable (String) -> RowInjector?
+    /// Of that queue's running sink.
+    let queueInjector: @Sendable (ActionQueue) -> RowInjector?
     /// Of the running archives.
     let archives: @Sendable () -> [RowInjector]
 
@@ -127,7 +127,7 @@ final class DeadLetterRouter {
             let action = RepublishAction(arguments, ruleID: letter.ruleID)
             return canPublish && outlets.publish(action, letter.ruleID, row, templates, parent(of: frame))
         case .action(let id):
-            guard let injector = outlets.sinkWithID(id)?.injector,
+            guard let injector = outlets.injector(id),
                 injector.hasRoom(for: 2 * frame.length, beside: injector.heldBytes)
             else { return false }
             let use = injector.use(

@@ -17,7 +17,7 @@ final class RowInjector: @unchecked Sendable {
 
     private let version: SinkVersion
     private let inbox: SinkInbox
-    private let queue: ActionQueue
+    let queue: ActionQueue
     private let runtime: any Runtime
     private let lock = Mutex(())
     private lazy var appender = SinkAppender(version, inbox, queue, runtime: runtime)

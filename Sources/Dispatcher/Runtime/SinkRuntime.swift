@@ -65,8 +65,10 @@ package final class SinkRuntime: Sendable {
         self.logger = logger
         outlets = DeadLetterOutlets(
             queues: queues, publish: publish,
-            sinkWithID: { [directory] id in directory.running.withLock { $0[id] } },
-            sinkOfQueue: { [directory] queue in directory.running.withLock { $0.values.first { $0.queue === queue } } },
+            injector: { [directory] id in directory.running.withLock { $0[id] }?.injector },
+            queueInjector: { [directory] queue in
+                directory.running.withLock { $0.values.first { $0.queue === queue } }?.injector
+            },
             archives: { [directory] in directory.archives.withLock { $0 } })
         polledLoop = poller.map { SinkLoop($0, runtime: queues.runtime) }
     }
