@@ -58,5 +58,5 @@ package final class StateChannel: Sendable {
     package var refusesMessages: Bool { !rule.settings.skipsWhenUnavailable && obstacle != nil }
 
     /// Whether the log takes inputs, but not as fast as they come.
-    package var holdsPublishers: Bool { log.conditions.intersection([.behind, .refusing]) == .behind }
+    package var holdsPublishers: Bool { log.conditions.contains(.behind) && !log.conditions.contains(.refusing) }
 }

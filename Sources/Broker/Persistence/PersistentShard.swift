@@ -128,7 +128,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         let congestion = context.congestion
         congestion.isLogBehind =
             local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.delaysRows
-            || !state.isDisjoint(with: [.behind, .lacksFilters]) && !state.refusesWrites
+            || state.delaysWrites
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
         congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.stateInputs.mayRefuse

@@ -40,6 +40,8 @@ package struct SessionLogState: OptionSet, Sendable {
     static let lacksLeases = SessionLogState(rawValue: 1 << 16)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
+    /// Publishers of stored messages should wait. In another module, the set's literal would allocate.
+    package var delaysWrites: Bool { !isDisjoint(with: [.behind, .lacksFilters]) && !refusesWrites }
 
     var rowConditions: SharedRowLog.Conditions {
         let all: [(SharedRowLog.Conditions, Bool)] = [
