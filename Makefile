@@ -220,7 +220,7 @@ bench-sizing: build $(VENV)/ready load-tools ## measure three cores with up to 1
 
 .PHONY: check-counts
 check-counts: build $(VENV)/ready load-tools ## compare instructions, allocations and system calls per message with the recorded ones (BENCH_ARGS=--record)
-	@scripts/setup.sh check-counts
+	@scripts/setup.sh test check-counts
 	$(PYTHON) Benchmarks/counts.py $(BENCH_ARGS)
 
 .PHONY: bench-webhooks

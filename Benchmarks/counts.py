@@ -24,7 +24,7 @@ from webhooks import ROOT, TOOLS, delivered, receiver
 from support.waiting import wait_for
 
 RECORDED = ROOT / "Benchmarks/counts.json"
-SHORT, LONG = 500, 4500
+SHORT_RUN = 500
 # A count may exceed the recorded one by this share, and by half an event per message.
 TOLERANCE = 0.2
 LOCK_STEP = "--qos 1 --json-payload --inflight 1 --burst 1"
@@ -33,12 +33,14 @@ LOCK_STEP = "--qos 1 --json-payload --inflight 1 --burst 1"
 class Row(NamedTuple):
     nodes: int
     load: str
+    # Beyond those of the short run. A cheap row needs more to outweigh the variation of a start.
+    messages: int = 4000
     has_session: bool = False
     has_webhook: bool = False
 
 
 ROWS = {
-    "pair": Row(1, "p2p --subs 1 --pubs 1"),
+    "pair": Row(1, "p2p --subs 1 --pubs 1", messages=15_000),
     "session": Row(1, "drain --pubs 1 --topic w/%i", has_session=True),
     "webhook": Row(1, "drain --pubs 1 --topic w/%i", has_webhook=True),
     "session on three cores": Row(3, "drain --pubs 1 --topic w/%i", has_session=True),
@@ -46,6 +48,8 @@ ROWS = {
 
 
 def run(row: Row, messages: int, wrapper: list[str]) -> None:
+    # With several shards, the counts depend on where the clients land.
+    wrapper = ["env", "SLUICE_NODE__SHARDS=1", *wrapper]
     with receiver() as url:
         with sluice(row.nodes, webhook_rules(url, 1) if row.has_webhook else None, wrapper=wrapper) as nodes:
             if row.has_session:
@@ -58,8 +62,12 @@ def run(row: Row, messages: int, wrapper: list[str]) -> None:
 
 
 def instructions(row: Row, messages: int, folder: Path) -> int:
-    valgrind = ["valgrind", "-q", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
-    run(row, messages, [*valgrind, f"--cachegrind-out-file={folder}/%p"])
+    valgrind = ["valgrind", "-q", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes", "--trace-children=yes"]
+    run(
+        row,
+        messages,
+        ["env", f"LD_PRELOAD={TOOLS}/writable_mask.so", *valgrind, f"--cachegrind-out-file={folder}/%p"],
+    )
     return sum(
         int(total) for file in folder.iterdir() for total in re.findall(r"(?m)^summary: (\d+)", file.read_text())
     )
@@ -87,18 +95,21 @@ COUNTERS = {"instructions": instructions, "allocations": allocations, "system ca
 
 def per_message(row: Row, counter: str) -> float:
     totals = []
-    for messages in (SHORT, LONG):
+    for messages in (SHORT_RUN, SHORT_RUN + row.messages):
         with tempfile.TemporaryDirectory(prefix="counts-") as folder:
             totals.append(COUNTERS[counter](row, messages, Path(folder)))
-    return round(max(0, totals[1] - totals[0]) / (LONG - SHORT), 1)
+    if totals[1] <= totals[0]:
+        raise RuntimeError(f"the {counter} were not counted: {totals}")
+    return round((totals[1] - totals[0]) / row.messages, 1)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--record", action="store_true", help="write the counts to counts.json")
     is_recording = parser.parse_args().record
-    source = ROOT / "Benchmarks/malloc_count.c"
-    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", TOOLS / "malloc_count.so", source], check=True)
+    for name in ("malloc_count", "writable_mask"):
+        source = ROOT / f"Benchmarks/{name}.c"
+        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", TOOLS / f"{name}.so", source], check=True)
     recorded = {name: {} for name in ROWS} if is_recording else json.loads(RECORDED.read_text())
     has_risen = False
     for name, row in ROWS.items():
