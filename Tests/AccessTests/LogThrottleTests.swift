@@ -76,7 +76,7 @@ struct LogThrottleTests {
         #expect(log.take() == [])
         log.set(100)
         throttle.flush()
-        #expect(log.take() == ["warning Lines of a kind were left out. log.line=Noise. repeated=1000"])
+        #expect(log.take() == ["warning Repeated log lines were suppressed. log.line=Noise. repeated=1000"])
         throttle.flush()
         #expect(log.take() == [])
         throttle.warning("Noise.", metadata: [:])

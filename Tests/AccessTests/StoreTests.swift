@@ -98,7 +98,7 @@ struct StoreTests {
         let folder = try Folder()
         let path = folder.path + "/users.json"
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        #expect(throws: AccessFailure("the file \(path) can't be read: Is a directory")) { try UserStore(path: path) }
+        #expect(throws: AccessFailure("the file \(path) cannot be read: Is a directory")) { try UserStore(path: path) }
     }
 
     @Test func `who has no name is looked for by the others`() throws {

@@ -94,7 +94,7 @@ import Testing
     @Test func `Who asks for what is there already, or not there, is told so by every node`() throws {
         let (one, two) = (try rig("n1@h", joined: 1), try rig("n2@h", joined: 2))
         try one.add("ann")
-        #expect(throws: AccessFailure("there is a user \"ann\" already", .alreadyExists)) { try two.add("ann") }
+        #expect(throws: AccessFailure("the user \"ann\" already exists", .alreadyExists)) { try two.add("ann") }
         #expect(throws: AccessFailure("there is no user \"bob\"", .notFound)) {
             try two.manager.change([.remove("bob")])
         }

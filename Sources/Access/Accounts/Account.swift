@@ -72,7 +72,7 @@ package struct Account: Codable, Sendable, Equatable {
     /// Takes tens of milliseconds.
     package static func hash(password: String) throws(AccessFailure) -> PasswordHash {
         guard password.count >= 8, password.utf8.count <= 1024 else {
-            throw AccessFailure("a password has at least 8 characters and at most 1024 bytes")
+            throw AccessFailure("a password must have at least 8 characters and at most 1024 bytes")
         }
         return try hash(unchecked: password)
     }

@@ -107,14 +107,14 @@ package final class AccountTable: AccessTable {
         case .add(let account):
             let key = key(account.kind, account.name)
             guard accounts[key] == nil else {
-                throw AccessFailure("the \(account.kind.noun) \"\(account.name)\" exists already", .alreadyExists)
+                throw AccessFailure("the \(account.kind.noun) \"\(account.name)\" already exists", .alreadyExists)
             }
-            guard accounts.count < maxAccounts else { throw AccessFailure("there are \(maxAccounts) accounts already") }
+            guard accounts.count < maxAccounts else { throw AccessFailure("account limit (\(maxAccounts)) reached") }
             accounts[key] = account
             return key
         case .addFirstAdministrator(let account):
             guard !hasAdministrator(accounts) else {
-                throw AccessFailure("an administrator exists already", .alreadyExists)
+                throw AccessFailure("an administrator already exists", .alreadyExists)
             }
             return try apply(.add(account), to: &accounts)
         case .update(let kind, let name, let update):

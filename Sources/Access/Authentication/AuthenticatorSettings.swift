@@ -66,11 +66,11 @@ package struct AuthenticatorSettings: EntrySettings {
     package static let variants: [Variant<AuthenticatorSettings>] = types.map { type in
         let backends = types.filter { $0.mechanism == type.mechanism }.compactMap { $0.backend }
         return Variant(backends.count > 1 ? type.id.replacing(":", with: ", ") : type.mechanism) { keys in
-            keys.accept(Field("mechanism", .choice(mechanisms), .required, doc: "How clients prove who they are."))
+            keys.accept(Field("mechanism", .choice(mechanisms), .required, doc: "The authentication mechanism."))
             if let first = backends.first {
-                keys.accept(Field("backend", .choice(backends), default: first, doc: "Who knows the passwords."))
+                keys.accept(Field("backend", .choice(backends), default: first, doc: "Where credentials are checked."))
             }
-            guard keys.declare("enable", .bool, default: true, doc: "Whether it is asked.") else { return nil }
+            guard keys.declare("enable", .bool, default: true, doc: "Enables this authenticator.") else { return nil }
             keys.accept(UnsupportedField("precondition", accepts: ""))
             return AuthenticatorSettings(type.init(keys), keys)
         }

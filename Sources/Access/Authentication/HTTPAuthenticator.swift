@@ -34,7 +34,7 @@ final class HTTPAuthenticator: Authenticator {
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         service = try HTTPAccessService(
             settings, name: "authentication", allowed: Template.credentials,
-            failure: "The HTTP authenticator gave no answer.", resources)
+            failure: "The HTTP authenticator did not respond.", resources)
         lines = resources.lines
     }
 
@@ -56,7 +56,7 @@ final class HTTPAuthenticator: Authenticator {
         if answer.status == 401 || answer.status == 403 { return .deny(.badCredentials) }
         guard answer.status == 200, let json = answer.fields, let result = json["result"]?.string else {
             lines.warning(
-                "The HTTP authenticator's answer can't be understood.",
+                "The HTTP authenticator's response is invalid.",
                 metadata: ["client.id": "\(request.clientID.escaped)", "http.status": "\(answer.status)"])
             return .deny(.unavailable)
         }
@@ -80,7 +80,7 @@ final class HTTPAuthenticator: Authenticator {
             return .allow(grant)
         } catch {
             lines.warning(
-                "The HTTP authenticator's answer has an invalid field.",
+                "The HTTP authenticator's response has an invalid field.",
                 metadata: ["client.id": "\(request.clientID.escaped)", "error": "\(error.description.escaped)"])
             return .deny(.notAuthorized)
         }

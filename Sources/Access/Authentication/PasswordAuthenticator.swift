@@ -13,7 +13,7 @@ final class PasswordAuthenticator: Authenticator {
 
         init(_ keys: KeySection) {
             self = keys.declare(
-                "user_id_type", FieldType<UserID>.choice, default: .username, doc: "What a password belongs to.")
+                "user_id_type", FieldType<UserID>.choice, default: .username, doc: "The field that identifies a user.")
         }
     }
 
@@ -30,9 +30,9 @@ final class PasswordAuthenticator: Authenticator {
             let hash = PasswordHashSettings(in: keys)
             algorithm = PasswordAlgorithm(hash)
             let path: String? = keys.declare(
-                "bootstrap_file", .string, doc: "CSV or JSON with users that are added at the start.")
+                "bootstrap_file", .string, doc: "A CSV or JSON file of users to add at startup.")
             let type = keys.declare(
-                "bootstrap_type", .choice("plain", "hash"), default: "plain", doc: "What the file holds.")
+                "bootstrap_type", .choice("plain", "hash"), default: "plain", doc: "The form of the file's passwords.")
             let content = type == "hash" ? UserFile.Content.hash(PasswordAlgorithm(hash.ofImports)) : .plain(algorithm)
             builtInUsers = BuiltInUserOptions(
                 algorithm: algorithm, importedHashes: hash.ofImports,
@@ -41,7 +41,7 @@ final class PasswordAuthenticator: Authenticator {
 
         func check(readFile: (String) -> [UInt8]?) throws {
             guard let (path, content) = builtInUsers?.bootstrap else { return }
-            guard let bytes = readFile(path) else { throw AccessFailure("bootstrap_file: \(path) is not there") }
+            guard let bytes = readFile(path) else { throw AccessFailure("bootstrap_file: \(path) does not exist") }
             // Hashing the passwords would find nothing more, and take long.
             _ = try UserFile.parse(bytes, content: content == .plain(algorithm) ? .plain(.plain) : content)
         }
@@ -64,7 +64,7 @@ final class PasswordAuthenticator: Authenticator {
             hash = PasswordHashSettings(in: keys)
             path = keys.declare(
                 "path", .nonEmptyString, .required, emqx: .absent,
-                doc: "mosquitto_passwd's format, or EMQX's CSV or JSON.")
+                doc: "A file in mosquitto_passwd's format, or EMQX's CSV or JSON.")
         }
 
         var files: [String] { [path] }
@@ -97,7 +97,7 @@ final class PasswordAuthenticator: Authenticator {
     {
         guard case .file(let path) = users else { return [:] }
         guard let bytes = try SecretFile.read(path) else {
-            throw AccessFailure("the password file \(path) is not there")
+            throw AccessFailure("the password file \(path) does not exist")
         }
         do throws(AccessFailure) {
             let list = try UserFile.parse(bytes, content: .hash(algorithm))

@@ -15,7 +15,7 @@ final class PostgreSQLAuthenticator: Authenticator {
         init(_ keys: KeySection) {
             query = QuerySettings(
                 keys,
-                queryDoc: "Its first row has `password_hash` or `password`, and may have `salt` and `is_superuser`.")
+                queryDoc: "The first row needs `password_hash` or `password`; `salt` and `is_superuser` are optional.")
             hash = PasswordHashSettings(in: keys, default: .sha256)
         }
 

@@ -17,7 +17,7 @@ final class ScramAuthenticator: Authenticator {
             digest = algorithm == "sha256" ? .sha256 : .sha512
             iterations = keys.declare(
                 "iteration_count", .int(defaultIterations...10_000_000), default: defaultIterations,
-                doc: "Of new users' passwords.")
+                doc: "Iterations for hashing new users' passwords.")
         }
 
         var builtInUsers: BuiltInUserOptions? { BuiltInUserOptions(algorithm: .scram(digest, iterations: iterations)) }

@@ -21,23 +21,23 @@ package struct AuthorizationSettings: Sendable {
     init(_ keys: KeySection, isConfigured: Bool) {
         self.isConfigured = isConfigured
         noMatch = keys.declare(
-            "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "What holds when no source has an opinion.")
+            "no_match", FieldType<NoMatch>.choice, default: .deny, doc: "The decision when no source matches.")
         denyAction = keys.declare(
             "deny_action", FieldType<DenyAction>.choice, default: .ignore,
-            doc: "Whether a client that does what it may not is closed.")
+            doc: "Whether a client is disconnected when an action is denied.")
 
-        keys.accept(IgnoredField("node_cache", because: "decisions are cached by connection"))
-        let cache = keys.group("cache", doc: "Decisions that a client's connection keeps.")
-        caches = cache.declare("enable", .bool, default: true, doc: "Whether decisions are kept.")
-        cacheSize = cache.declare("max_size", .int(1...65_536), default: 32, doc: "How many for a client.")
+        keys.accept(IgnoredField("node_cache", because: "decisions are cached per connection"))
+        let cache = keys.group("cache", doc: "The per-connection cache of decisions.")
+        caches = cache.declare("enable", .bool, default: true, doc: "Whether decisions are cached.")
+        cacheSize = cache.declare("max_size", .int(1...65_536), default: 32, doc: "Maximum entries per client.")
         cacheTime = cache.declare(
-            "ttl", .duration(.milliseconds(1) ... .seconds(86_400)), default: .seconds(60), doc: "For how long.")
+            "ttl", .duration(.milliseconds(1) ... .seconds(86_400)), default: .seconds(60), doc: "Entry lifetime.")
         cacheExcludes = cache.declare(
-            "excludes", .list(.nonEmptyString), default: [], doc: "Filters of topics whose decisions are not kept.")
+            "excludes", .list(.nonEmptyString), default: [], doc: "Topic filters whose decisions are not cached.")
 
         sources = keys.declare(
             "sources", .list(SourceSettings.fieldType), default: [],
-            doc: "Asked in this order; the first that has an opinion decides."
+            doc: "Checked in this order; the first source that matches decides."
         ).compactMap(SourceSettings.init)
         setsNoMatch = keys.isSet("no_match")
     }
@@ -61,7 +61,7 @@ package struct AuthorizationSettings: Sendable {
     /// These settings with other values for the keys that ``json`` has.
     func applying(_ changes: JSONValue) throws(AccessFailure) -> AuthorizationSettings {
         guard changes.members != nil, changes["sources"] == nil else {
-            throw AccessFailure("the settings are an object with no_match, deny_action and cache")
+            throw AccessFailure("the settings must be an object with no_match, deny_action and cache")
         }
         var context = ReadContext(path: ["authorization"])
         let node = try YAMLNode(definition: json.overlaid(by: changes))

@@ -29,7 +29,7 @@ struct FileSourceOptions: SourceType {
     init(_ keys: KeySection) {
         let path = Field("path", .nonEmptyString, doc: "A YAML file with \"rules\", or EMQX's `acl.conf`.")
         let rules = Field(
-            "rules", FieldType<YAMLNode>.any, doc: "The rules themselves: a list, or the text of an `acl.conf`.")
+            "rules", FieldType<YAMLNode>.any, doc: "Inline rules: a list, or the text of an `acl.conf`.")
         keys.check { values, context in
             if (values[path] == nil) == (values[rules] == nil) {
                 context.report(values.node.problem(.missingKey, "a file source needs either \"path\" or \"rules\""))
@@ -52,7 +52,7 @@ struct BuiltInSourceOptions: SourceType {
     static let name = "built_in_database"
 
     init(_ keys: KeySection) {
-        keys.accept(IgnoredField("max_rules", because: "the number of rules is not limited by client"))
+        keys.accept(IgnoredField("max_rules", because: "the number of rules is not limited per client"))
     }
 
     func make(_ resources: AccessResources) -> AuthorizationSource { .builtIn(resources.rules) }

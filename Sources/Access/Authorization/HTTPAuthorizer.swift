@@ -29,7 +29,7 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
         service = try HTTPAccessService(
             settings, name: "authorization", allowed: Template.request,
-            failure: "The HTTP authorizer gave no answer, which denies.", resources)
+            failure: "The HTTP authorizer did not respond; access is denied.", resources)
     }
 
     var problem: String? { service.problem }

@@ -13,7 +13,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
 
         init(_ keys: KeySection) {
             query = QuerySettings(
-                keys, queryDoc: "Its rows have `permission`, `action` and `topic`, and may have `qos` and `retain`.")
+                keys, queryDoc: "Rows must have `permission`, `action` and `topic`, and may have `qos` and `retain`.")
         }
 
         var files: [String] { query.server.tls.files }
@@ -31,7 +31,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(
-            options.query, allowed: Template.client, failure: "The PostgreSQL authorizer's query failed, which denies.",
+            options.query, allowed: Template.client, failure: "The PostgreSQL authorizer failed; access is denied.",
             resources)
         lines = resources.lines
     }
@@ -61,7 +61,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
                 }
             } catch {
                 lines.warning(
-                    "An access rule in PostgreSQL is malformed, which denies.",
+                    "An access rule in PostgreSQL is malformed; access is denied.",
                     metadata: ["client.id": "\(client.clientID.escaped)", "error": "\(error.description.escaped)"])
                 return .denies
             }

@@ -41,8 +41,8 @@ package struct SourceSettings: EntrySettings {
 
     package static let variants: [Variant<SourceSettings>] = types.map { type in
         Variant(type.name) { keys in
-            keys.accept(Field("type", .choice(types.map { $0.name }), .required, doc: "Which kind of source."))
-            guard keys.declare("enable", .bool, default: true, doc: "Whether it is asked.") else { return nil }
+            keys.accept(Field("type", .choice(types.map { $0.name }), .required, doc: "The type of source."))
+            guard keys.declare("enable", .bool, default: true, doc: "Enables this source.") else { return nil }
             keys.accept(UnsupportedField("precondition", accepts: ""))
             return SourceSettings(type.init(keys), keys)
         }

@@ -99,7 +99,7 @@ package final class BanTable: AccessTable {
         var known = State()
         if let path, let bytes = try SecretFile.read(path) {
             guard let list = JSONValue(bytes)?["banned"]?.items else {
-                throw AccessFailure("the file \(path) is damaged: it is no list of bans")
+                throw AccessFailure("the file \(path) is damaged: it is not a list of bans")
             }
             for (index, item) in list.enumerated() {
                 guard let ban = Self.ban(item) else {
@@ -112,14 +112,14 @@ package final class BanTable: AccessTable {
     }
 
     private static func add(_ ban: Ban, to state: inout State) throws(AccessFailure) {
-        guard !ban.who.isEmpty else { throw AccessFailure("a ban needs to say whom it is for") }
+        guard !ban.who.isEmpty else { throw AccessFailure("a ban needs a non-empty \"who\"") }
         let key = Key(ban.kind, ban.who)
         do throws(AccessRuleError) {
             switch ban.kind {
             case .clientIDPattern, .usernamePattern: state.matchers[key] = .pattern(try AccessPattern(ban.who))
             case .network: state.matchers[key] = .network(try AddressRange(rule: ban.who))
             case .peerHost where NetworkAddress(ban.who) == nil:
-                throw AccessRuleError("\"\(ban.who)\" is no address; peerhost_net takes networks")
+                throw AccessRuleError("\"\(ban.who)\" is not an IP address; use peerhost_net for networks")
             case .peerHost: break
             case .clientID, .username: break
             }
@@ -170,13 +170,13 @@ package final class BanTable: AccessTable {
     private static func apply(_ change: Change, to state: inout State) throws(AccessFailure) -> [Key] {
         switch change {
         case .create(let ban) where holds(state.bans[Key(ban.kind, ban.who)], ban.at):
-            throw AccessFailure("\(ban.kind.rawValue) \(ban.who) is banned already", .alreadyExists)
+            throw AccessFailure("\(ban.kind.rawValue) \(ban.who) is already banned", .alreadyExists)
         case .add(let ban), .create(let ban):
             let over = state.bans.filter { ($0.value.until ?? .max) <= ban.at }.map(\.key)
             for key in over { _ = state.remove(key) }
             let key = Key(ban.kind, ban.who)
             guard state.bans.count < maximumBans || state.bans[key] != nil else {
-                throw AccessFailure("there are \(maximumBans) bans already")
+                throw AccessFailure("ban limit (\(maximumBans)) reached")
             }
             try add(ban, to: &state)
             state.own.remove(key)
@@ -288,7 +288,7 @@ package final class BanTable: AccessTable {
         var known: [(key: Key, ban: Ban?)] = []
         var unreadable = Self.read(rows) { row, item throws(AccessFailure) in
             let ban = item.flatMap(Self.ban)
-            guard let key = Key(row.key), item == nil || ban != nil else { throw AccessFailure("it is no ban") }
+            guard let key = Key(row.key), item == nil || ban != nil else { throw AccessFailure("it is not a ban") }
             known.append((key, ban))
         }
         unreadable += state.withLock { state in

@@ -35,7 +35,7 @@ package struct PeerCertificate: Sendable, Equatable {
         }
     }
 
-    private static func malformed(_ what: String) -> AccessFailure { AccessFailure("a certificate: \(what)") }
+    private static func malformed(_ what: String) -> AccessFailure { AccessFailure("invalid certificate: \(what)") }
 
     private mutating func readSubject(_ name: ASN1Node) throws {
         var parts: [String] = []
@@ -50,12 +50,12 @@ package struct PeerCertificate: Sendable, Equatable {
 
     /// Whatever it is: left out, it would make one name of two.
     private mutating func readAttribute(_ items: [ASN1Node]) throws -> String {
-        guard items.count == 2 else { throw Self.malformed("a part of the subject is no pair") }
+        guard items.count == 2 else { throw Self.malformed("a subject attribute is not a pair") }
         let kind = try ASN1ObjectIdentifier(derEncoded: items[0])
         guard let short = Self.attributeNames[kind] else {
             return "\(kind)=#\(Array(items[1].encodedBytes).hexadecimal.uppercased())"
         }
-        guard let value = items[1].text else { throw Self.malformed("a part of the subject is no text") }
+        guard let value = items[1].text else { throw Self.malformed("a subject attribute is not text") }
         if kind == .commonName { commonName = value }
         return "\(short)=\(Self.escaped(value))"
     }

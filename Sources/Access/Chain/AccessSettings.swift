@@ -24,15 +24,15 @@ package struct AccessSettings: Sendable {
     package init(root: KeySection) {
         allowsAnonymous = root.declare(
             "allow_anonymous", .bool, default: false, emqx: .absent,
-            doc: "Whether listeners that other machines reach may take clients that nobody asks who they are.")
+            doc: "Whether listeners that other machines can reach may accept unauthenticated clients.")
         authenticators = AuthenticatorSettings.list(
-            root, doc: "Who clients are: authenticators, asked in this order. [EMQX authentication]")
+            root, doc: "Authenticators, tried in this order. [EMQX authentication]")
         authorization = AuthorizationSettings(
-            root.group("authorization", doc: "What clients may do. [EMQX authorization]"),
+            root.group("authorization", doc: "Publish and subscribe permissions. [EMQX authorization]"),
             isConfigured: root.isSet("authorization"))
-        flapping = FlappingSettings(root.group("flapping_detect", doc: "Bans clients that come and go too often."))
+        flapping = FlappingSettings(root.group("flapping_detect", doc: "Bans clients that disconnect too often."))
         let files = root.group(
-            "seed", doc: "What a new data directory starts with. Later changes of these files have no effect.")
+            "seed", doc: "Initial data for a new data directory. Later changes to these files have no effect.")
         seed = (
             files.declare("users", .nonEmptyString, emqx: .absent, doc: "A `users.json` with the built-in users."),
             files.declare("acl", .nonEmptyString, emqx: .absent, doc: "An `acl.json` with the built-in access rules.")
@@ -47,9 +47,9 @@ package struct FlappingSettings: Sendable {
     package var banTime: Duration
 
     init(_ keys: KeySection) {
-        isEnabled = keys.declare("enable", .bool, default: false, doc: "Whether it is looked for.")
-        maximumCount = keys.declare("max_count", .int(1...1_000_000), default: 15, doc: "Disconnections in the window.")
-        window = keys.declare("window_time", .duration, default: .seconds(60), doc: "The window.")
+        isEnabled = keys.declare("enable", .bool, default: false, doc: "Enables flapping detection.")
+        maximumCount = keys.declare("max_count", .int(1...1_000_000), default: 15, doc: "Disconnections per window.")
+        window = keys.declare("window_time", .duration, default: .seconds(60), doc: "The detection window.")
         banTime = keys.declare("ban_time", .duration, default: .seconds(300), doc: "How long the client is banned.")
     }
 }

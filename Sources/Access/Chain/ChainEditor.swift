@@ -45,7 +45,7 @@ package struct ChainEditor: Sendable {
         let id = try validate(definition, mayReadFiles: mayReadFiles)
         let change: ChainTable.Change = { definitions throws(AccessFailure) in
             guard !entries(of: definitions).contains(where: { $0.id == id }) else {
-                throw AccessFailure("the \(noun) \(id) exists already", .alreadyExists)
+                throw AccessFailure("the \(noun) \(id) already exists", .alreadyExists)
             }
             let isLast = kind == .authentication
             var list = definitions.entries[kind] ?? []
@@ -66,7 +66,7 @@ package struct ChainEditor: Sendable {
         let definition = try Self.normalized(definition).restoringSecrets(of: isMoved ? nil : stored, shown: shown)
         let newID = try validate(definition, mayReadFiles: mayReadFiles)
         guard newID == id else {
-            throw AccessFailure("the \(noun) \(id) cannot become \(newID); create that one instead")
+            throw AccessFailure("the \(noun) \(id) cannot be changed to \(newID); create that one instead")
         }
         return { definitions throws(AccessFailure) in
             let index = try index(of: id, in: definitions)
@@ -137,7 +137,7 @@ package struct ChainEditor: Sendable {
         func checkFiles(_ settings: (some EntrySettings)?) throws(AccessFailure) {
             guard let path = settings?.files.first, !mayReadFiles else { return }
             throw AccessFailure(
-                "it names the node's file \(path)\nNext: send the file's content, or set dashboard.allow_host_access",
+                "it uses the node's file \(path)\nNext: send the file's content, or set dashboard.allow_host_access",
                 .forbidden)
         }
         guard kind == .authentication else {

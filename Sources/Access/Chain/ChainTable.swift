@@ -70,7 +70,7 @@ package final class ChainTable: AccessTable {
         var known = ChainDefinitions()
         if let path, let bytes = try SecretFile.read(path) {
             guard let read = ChainDefinitions(JSONValue(bytes)) else {
-                throw AccessFailure("the file \(path) is damaged: it does not hold authenticators and sources")
+                throw AccessFailure("the file \(path) is damaged: it does not contain authenticators and sources")
             }
             known = read
         }
@@ -107,7 +107,7 @@ package final class ChainTable: AccessTable {
         var known = replacesAll ? ChainDefinitions() : definitions
         let unreadable = Self.read(rows) { _, item throws(AccessFailure) in
             guard let read = item == nil ? ChainDefinitions() : ChainDefinitions(item) else {
-                throw AccessFailure("it does not hold authenticators and sources")
+                throw AccessFailure("it does not contain authenticators and sources")
             }
             known = read
         }

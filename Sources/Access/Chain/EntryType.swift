@@ -78,7 +78,7 @@ extension JSONValue {
         guard string?.contains(YAMLNode.hiddenText) == true else { return self }
         guard self == shown, let stored else {
             throw AccessFailure(
-                "a value contains \(YAMLNode.hiddenText), which hides no secret that is stored for this address; send the secret"
+                "a value contains \(YAMLNode.hiddenText), but no matching secret is stored for this address; send the secret"
             )
         }
         return stored

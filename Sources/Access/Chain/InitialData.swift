@@ -17,7 +17,7 @@ package struct InitialData: Sendable {
         for entry in settings.authenticators + settings.listenerAuthenticators.values.joined() {
             guard let (path, content) = entry.builtInUsers?.bootstrap else { continue }
             guard let bytes = try SecretFile.read(path) else {
-                throw AccessFailure("bootstrap_file: \(path) is not there")
+                throw AccessFailure("bootstrap_file: \(path) does not exist")
             }
             do throws(AccessFailure) { users += try UserFile.parse(bytes, content: content) } catch {
                 throw AccessFailure("bootstrap_file \(path): \(error)")
@@ -28,7 +28,7 @@ package struct InitialData: Sendable {
         if let path = settings.seed.users, let bytes = try Self.read(seed: path, of: usersFile) {
             do throws(AccessFailure) {
                 guard JSONValue(bytes)?["users"] != nil else {
-                    throw AccessFailure("it is not what sluice ctl users export writes")
+                    throw AccessFailure("it is not the output of sluice ctl users export")
                 }
                 seededUsers = Set(try UserFile.parse(bytes, content: .hash(.standard)).map(\.id.bytes))
                 userNames.formUnion(seededUsers)
@@ -68,7 +68,7 @@ package struct InitialData: Sendable {
     /// - Returns: nil if the file has been removed after it filled the table.
     private static func read(seed path: String, of table: String?) throws(AccessFailure) -> [UInt8]? {
         if let bytes = try SecretFile.read(path) { return bytes }
-        guard let table, try SecretFile.read(table) != nil else { throw AccessFailure("seed: \(path) is not there") }
+        guard let table, try SecretFile.read(table) != nil else { throw AccessFailure("seed: \(path) does not exist") }
         return nil
     }
 

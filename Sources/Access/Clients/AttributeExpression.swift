@@ -44,7 +44,7 @@ indirect enum AttributeExpression: Sendable {
         defer { rest = rest.drop { $0.properties.isWhitespace } }
         if let quote = rest.first, quote == "'" || quote == "\"" {
             guard let end = rest.dropFirst().firstIndex(of: quote) else {
-                throw AccessRuleError("a string does not end")
+                throw AccessRuleError("a string is not terminated")
             }
             self = .literal(.string(String(rest[..<end].dropFirst())))
             rest = rest[end...].dropFirst()
@@ -64,7 +64,7 @@ indirect enum AttributeExpression: Sendable {
             self = .variable(word)
         } else {
             let known = (Self.variables + Self.namespaces.map { $0 + "NAME" }).joined(separator: ", ")
-            throw AccessRuleError("\"\(word)\" is not a variable; there are \(known)")
+            throw AccessRuleError("\"\(word)\" is not a variable; available: \(known)")
         }
     }
 
@@ -88,7 +88,7 @@ indirect enum AttributeExpression: Sendable {
         }
         guard ruleFunctions.contains(name) else {
             let known = (ruleFunctions + ownFunctions.keys).sorted().joined(separator: ", ")
-            throw AccessRuleError("\"\(name)\" is not a function; there are \(known)")
+            throw AccessRuleError("\"\(name)\" is not a function; available: \(known)")
         }
         let parameters = arguments.indices.map { "payload.a\($0)" }.joined(separator: ", ")
         do {

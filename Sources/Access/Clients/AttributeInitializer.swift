@@ -13,7 +13,7 @@ package struct AttributeInitializer: Sendable {
         expression = keys.declare(
             Field(
                 "expression", type, .required,
-                doc: "Such as `nth(1, tokens(clientid, '-'))`. An empty result sets nothing."),
+                doc: "An expression such as `nth(1, tokens(clientid, '-'))`. An empty result sets nothing."),
             placeholder: .literal(.null))
         name = keys.declare(
             "set_as_attr", FieldType.string.limited("a name of letters, digits, - and _", ClientAttributes.isName),

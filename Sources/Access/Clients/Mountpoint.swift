@@ -10,7 +10,7 @@ package struct Mountpoint: Sendable {
         let template = try Template(text, allowed: [.clientID, .username, .anyAttribute])
         guard isValid(template.render { _ in "x".bytes }) else {
             throw AccessRuleError(
-                "a mountpoint has no + or #, does not begin with $, and has at most \(maxBytes) bytes")
+                "a mountpoint must not contain + or #, begin with $, or exceed \(maxBytes) bytes")
         }
         return Mountpoint(template: template)
     }

@@ -167,7 +167,7 @@ final class QueryPool: Sendable {
     private func finish(_ result: Result<[PostgreSQLConnection.Row], PostgreSQLError>, _ done: Completion) {
         if case .failure(let error) = result, error.kind == .data {
             lines.warning(
-                "A row in PostgreSQL does not fit the query.", metadata: ["error": "\(error.description.escaped)"])
+                "A row in PostgreSQL does not match the query.", metadata: ["error": "\(error.description.escaped)"])
         }
         var nextProbe: Int64?
         if case .failure(let error) = result, !error.concernsValue {

@@ -11,9 +11,9 @@ struct QuerySettings: Sendable {
     init(_ keys: KeySection, queryDoc: String) {
         server = PostgreSQLServer(keys)
         query = keys.declare("query", .nonEmptyString, .required, doc: queryDoc)
-        poolSize = keys.declare("pool_size", .int(1...256), default: 8, doc: "Connections, opened as they are needed.")
+        poolSize = keys.declare("pool_size", .int(1...256), default: 8, doc: "Maximum connections, opened on demand.")
         timeout = keys.declare(
             "query_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5), emqx: .absent,
-            doc: "Of a query, with the time that it is queued and the time to connect.")
+            doc: "Query timeout, including the time spent queued and connecting.")
     }
 }

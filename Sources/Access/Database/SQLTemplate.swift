@@ -23,7 +23,7 @@ struct SQLTemplate: Sendable {
                 }
                 guard !Self.endsInString(sql[...]) else {
                     throw AccessFailure(
-                        "query: ${\(placeholder.name)} stands inside a string; join the parts, as in 'a' || ${\(placeholder.name)}"
+                        "query: ${\(placeholder.name)} is inside a string; join the parts, as in 'a' || ${\(placeholder.name)}"
                     )
                 }
                 placeholders.append(placeholder)

@@ -22,7 +22,7 @@ final class HTTPAccessService: Sendable {
         _ resources: AccessResources
     ) throws(AccessFailure) {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
-            throw AccessFailure("\(name) by http: \(error)")
+            throw AccessFailure("\(name) over HTTP: \(error)")
         }
         client = try HTTPRequestQueue(
             url: settings.url, posts: settings.method == .post, limit: settings.poolSize,

@@ -13,30 +13,30 @@ struct HTTPAccessSettings: Sendable {
     var tls: ClientTLSSettings
 
     init(_ keys: KeySection) {
-        method = keys.declare("method", FieldType<Method>.choice, default: .post, doc: "get or post.")
+        method = keys.declare("method", FieldType<Method>.choice, default: .post, doc: "The HTTP method.")
         url = keys.declare(
-            "url", .url(.nonEmptyString), .required, doc: "http:// or https://; placeholders in the path.")
-        headers = keys.declare("headers", .headers, default: [], doc: "Of the request; they take placeholders.").map {
+            "url", .url(.nonEmptyString), .required, doc: "An http:// or https:// URL; the path may have placeholders.")
+        headers = keys.declare("headers", .headers, default: [], doc: "Request headers; may have placeholders.").map {
             ($0.name, $0.value)
         }
         body = keys.declare(
-            "body", .headers, default: [], doc: "Fields with placeholders; with get they are the query."
+            "body", .headers, default: [], doc: "Request fields with placeholders; sent as the query with `get`."
         ).map { ($0.name, $0.value) }
         timeout = keys.declare(
-            "request_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5), doc: "Of a request."
+            "request_timeout", .duration(.milliseconds(10) ... .seconds(60)), default: .seconds(5), doc: "The timeout."
         )
-        poolSize = keys.declare("pool_size", .int(1...1024), default: 8, doc: "Requests under way at once.")
-        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS to the service."))
+        poolSize = keys.declare("pool_size", .int(1...1024), default: 8, doc: "Maximum concurrent requests.")
+        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the service."))
         keys.accept(
             Field(
-                "connect_timeout", .duration, default: .seconds(15), noEffect: "request_timeout counts it in",
-                doc: "Read for EMQX's files."),
+                "connect_timeout", .duration, default: .seconds(15), noEffect: "request_timeout includes it",
+                doc: "Accepted for EMQX compatibility."),
             Field(
-                "enable_pipelining", .int, default: 100, noEffect: "pool_size is the bound",
-                doc: "Read for EMQX's files."),
+                "enable_pipelining", .int, default: 100, noEffect: "pool_size is the limit",
+                doc: "Accepted for EMQX compatibility."),
             IgnoredField("max_inactive", because: "connections are replaced after five minutes"),
             IgnoredField("pool_type", because: "any free connection is used"),
-            IgnoredField("max_retries", because: "a request is not repeated"),
-            IgnoredField("retry_interval", because: "a request is not repeated"))
+            IgnoredField("max_retries", because: "requests are not retried"),
+            IgnoredField("retry_interval", because: "requests are not retried"))
     }
 }

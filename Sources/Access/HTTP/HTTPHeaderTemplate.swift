@@ -26,13 +26,13 @@ struct HTTPHeaderTemplate: Sendable {
         _ name: String, _ value: String, _ allowed: Set<Template.Placeholder>
     ) throws(AccessRuleError) -> (name: Template, value: Template) {
         guard !allowed.isEmpty || !(name + value).contains("${") else {
-            throw AccessRuleError("it takes no placeholders")
+            throw AccessRuleError("placeholders are not allowed")
         }
         let name = try Template(name, allowed: allowed)
         let value = try Template(String(value.trimmingWhitespace), allowed: allowed)
         let sample: (Template.Placeholder) -> [UInt8]? = { _ in "x".bytes }
         guard name.beginsWithText, isName(name.render(sample)) else {
-            throw AccessRuleError("a name consists of letters, digits and hyphens, and begins with no placeholder")
+            throw AccessRuleError("a name must have only letters, digits and hyphens, and not begin with a placeholder")
         }
         guard isValue(value.render(sample)) else { throw AccessRuleError("a value must be one line") }
         return (name, value)

@@ -29,12 +29,12 @@ final class HTTPRequestQueue: @unchecked Sendable {
         case timedOut
         case failed(String)
 
-        static let stopping = failed("the node stops")
+        static let stopping = failed("the node is stopping")
 
         var description: String {
             switch self {
-            case .busy: "too many requests wait"
-            case .timedOut: "no answer in time"
+            case .busy: "too many requests are queued"
+            case .timedOut: "the request timed out"
             case .failed(let reason): reason
             }
         }
@@ -172,7 +172,7 @@ final class HTTPRequestQueue: @unchecked Sendable {
 
     private func start(_ pending: Pending, _ now: Int64) {
         guard let slot = idleSlots.popLast() ?? makeSlot() else {
-            return finish(pending, .failure(.failed("no memory for a request")))
+            return finish(pending, .failure(.failed("out of memory for a request")))
         }
         slot.pending = pending
         let (request, transfer) = (pending.request, slot.transfer)

@@ -15,12 +15,12 @@ struct HTTPRequestTemplate: Sendable {
         method = settings.method
         let url = settings.url
         guard url.hasPrefix("http://") || url.hasPrefix("https://"), let slashes = url.firstRange(of: "://") else {
-            throw AccessRuleError("the URL begins with http:// or https://")
+            throw AccessRuleError("the URL must begin with http:// or https://")
         }
         let end = url[slashes.upperBound...].firstIndex { $0 == "/" || $0 == "?" } ?? url.endIndex
         origin = String(url[..<end])
         guard end > slashes.upperBound, !origin.contains("${"), !origin.contains("@") else {
-            throw AccessRuleError("the URL needs a host without placeholders and without user name")
+            throw AccessRuleError("the URL needs a host without placeholders and without a user name")
         }
         path = try Template(String(url[end...]), allowed: allowed)
         var fields: [(name: String, value: Template)] = []

@@ -25,22 +25,22 @@ package struct PasswordHashSettings: Sendable {
         isNamed = keys.isSet(name.name)
         saltPosition = keys.declare(
             "salt_position", FieldType<SaltPosition>.choice, default: .prefix,
-            doc: "Of plain digests: where the salt stands.")
-        function = keys.declare("mac_fun", FieldType<MACFunction>.choice, default: .sha256, doc: "Of pbkdf2.")
-        iterations = keys.declare("iterations", .int(1...10_000_000), default: 10_000, doc: "Of pbkdf2.")
-        length = keys.declare("dk_length", .int(16...128), doc: "Of pbkdf2: bytes of the key.")
-        bcryptCost = keys.declare("salt_rounds", .int(4...16), default: 10, doc: "Of bcrypt: its cost.")
-        let rounds = Field("rounds", .int(2...(1 << 24)), default: 16_384, doc: "Of scrypt: N.")
+            doc: "The position of the salt, for plain digests.")
+        function = keys.declare("mac_fun", FieldType<MACFunction>.choice, default: .sha256, doc: "The pbkdf2 digest.")
+        iterations = keys.declare("iterations", .int(1...10_000_000), default: 10_000, doc: "pbkdf2 iterations.")
+        length = keys.declare("dk_length", .int(16...128), doc: "The pbkdf2 key length in bytes.")
+        bcryptCost = keys.declare("salt_rounds", .int(4...16), default: 10, doc: "The bcrypt cost factor.")
+        let rounds = Field("rounds", .int(2...(1 << 24)), default: 16_384, doc: "The scrypt parameter N.")
         scryptRounds = keys.declare(rounds, emqx: .absent)
-        let blockSize = Field("block_size", .int(1...64), default: 8, doc: "Of scrypt: r.")
+        let blockSize = Field("block_size", .int(1...64), default: 8, doc: "The scrypt parameter r.")
         scryptBlockSize = keys.declare(blockSize, emqx: .absent)
-        scryptParallelism = keys.declare("parallelism", .int(1...64), default: 1, emqx: .absent, doc: "Of scrypt: p.")
+        scryptParallelism = keys.declare("parallelism", .int(1...64), default: 1, emqx: .absent, doc: "scrypt's p.")
         keys.check { values, context in
             let count = values[rounds]
             if values[name] == .scrypt, count & (count - 1) != 0 || count * values[blockSize] * 128 > 256 << 20 {
                 context.report(
                     values.problem(
-                        .outOfRange, "rounds takes a power of two with which scrypt needs at most 256 MB", at: rounds))
+                        .outOfRange, "rounds must be a power of two for which scrypt needs at most 256 MB", at: rounds))
             }
         }
     }

@@ -84,7 +84,7 @@ package final class LogThrottle: Sendable {
         }
         for (sentence, kind) in ended.sorted(by: { $0.key < $1.key }) {
             logger.log(
-                level: kind.level, "Lines of a kind were left out.",
+                level: kind.level, "Repeated log lines were suppressed.",
                 metadata: ["log.line": "\(sentence)", "repeated": "\(kind.unwritten)"])
         }
     }

@@ -7,7 +7,7 @@ package enum AccessFile {
     /// - Throws: when it is not there, is empty, or has a rule that can't be understood: an access list that says nothing
     ///   is a mistake, not an open door. [CVE-2018-12550]
     package static func read(_ path: String) throws(AccessFailure) -> AccessRules {
-        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("the access list \(path) is not there") }
+        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("the access list \(path) is missing") }
         return try rules(in: SourceFile(name: path, bytes: bytes))
     }
 
@@ -33,10 +33,11 @@ package enum AccessFile {
         var rules: [AccessRule] = []
         for item in items {
             do throws(AccessRuleError) {
-                guard let json = json(ofRule: item) else { throw AccessRuleError("it can't be read") }
+                guard let json = json(ofRule: item) else { throw AccessRuleError("it cannot be read") }
                 rules.append(try AccessRule(json))
             } catch {
-                throw AccessFailure("\(item.source.name):\(item.start.line):\(item.start.column): the rule: \(error)")
+                throw AccessFailure(
+                    "\(item.source.name):\(item.start.line):\(item.start.column): invalid rule: \(error)")
             }
         }
         return AccessRules(rules)

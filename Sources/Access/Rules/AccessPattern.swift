@@ -20,7 +20,7 @@ package final class AccessPattern: Sendable {
         let bytes = source.bytes
         guard bytes.count <= 4096, let code = pcre2_compile_8(bytes, bytes.count, 0, &error, &offset, nil),
             let limits = pcre2_match_context_create_8(nil)
-        else { throw AccessRuleError("\"\(source)\" is no regular expression (at byte \(offset))") }
+        else { throw AccessRuleError("\"\(source)\" is not a valid regular expression (at byte \(offset))") }
         // A fifth of a millisecond: strangers choose the names, which are short where they are meant well.
         pcre2_set_match_limit_8(limits, 10_000)
         pcre2_set_depth_limit_8(limits, 1000)

@@ -17,19 +17,19 @@ extension AccessRule {
     /// `username`, `clientid`, `ipaddr` and their like may also stand in the rule itself. [EMQX authz rule]
     /// - Throws: what is wrong with it; a key that is not known might have been a condition.
     package init(_ json: JSONValue) throws(AccessRuleError) {
-        guard let members = json.members else { throw AccessRuleError("a rule is a mapping with \"permission\"") }
+        guard let members = json.members else { throw AccessRuleError("a rule must be a mapping with \"permission\"") }
         if let unknown = members.keys.sorted().first(where: { !Self.keys.contains($0) && !$0.hasPrefix("x-") }) {
             throw AccessRuleError("unknown key \"\(unknown)\"")
         }
         guard let permission = members["permission"]?.string.flatMap(Permission.init) else {
-            throw AccessRuleError("\"permission\" takes allow or deny")
+            throw AccessRuleError("\"permission\" must be allow or deny")
         }
         self.permission = permission
         action = try Self.action(members["action"])
         qos = try Self.qos(members["qos"])
         retain = try Self.retain(members["retain"])
         guard let matchesDollar = (members["match_dollar"] ?? false).boolean else {
-            throw AccessRuleError("\"match_dollar\" takes true or false")
+            throw AccessRuleError("\"match_dollar\" must be true or false")
         }
         topics = try Self.topics(members["topics"], members["topic"], matchesDollar: matchesDollar)
         var conditions = try Self.conditions(members.filter { $0.key != "who" })
@@ -47,7 +47,7 @@ extension AccessRule {
             if let action = AccessAction(rawValue: text) { return action }
         case nil: break
         }
-        throw AccessRuleError("\"action\" takes publish, subscribe or all")
+        throw AccessRuleError("\"action\" must be publish, subscribe or all")
     }
 
     private static func qos(_ json: JSONValue?) throws(AccessRuleError) -> UInt8 {
@@ -58,7 +58,7 @@ extension AccessRule {
         for level in levels {
             let trimmed = level.string.flatMap { Int64($0.filter { $0 != " " }) }
             guard let number = level.seconds ?? trimmed, (0...2).contains(number) else {
-                throw AccessRuleError("\"qos\" takes 0, 1, 2 or a list of them")
+                throw AccessRuleError("\"qos\" must be 0, 1, 2 or a list of them")
             }
             mask |= 1 << UInt8(number)
         }
@@ -72,18 +72,18 @@ extension AccessRule {
         case .boolean(let value): return value
         case .string("true"), .string("1"), .integer(1): return true
         case .string("false"), .string("0"), .integer(0): return false
-        default: throw AccessRuleError("\"retain\" takes true, false or all")
+        default: throw AccessRuleError("\"retain\" must be true, false or all")
         }
     }
 
     private static func topics(_ many: JSONValue?, _ one: JSONValue?, matchesDollar: Bool) throws(AccessRuleError)
         -> [TopicPattern]
     {
-        guard many == nil || one == nil else { throw AccessRuleError("\"topic\" and \"topics\" stand there both") }
+        guard many == nil || one == nil else { throw AccessRuleError("use either \"topic\" or \"topics\"") }
         guard let json = many ?? one else { return [] }
         if json == .string("all") { return [] }
         let items = json.items ?? [json]
-        guard !items.isEmpty else { throw AccessRuleError("\"topics\" is an empty list; leave it out for all topics") }
+        guard !items.isEmpty else { throw AccessRuleError("\"topics\" is an empty list; omit it for all topics") }
         var patterns: [TopicPattern] = []
         for item in items {
             if let text = item.string {
@@ -91,7 +91,7 @@ extension AccessRule {
             } else if let text = item["eq"]?.string {
                 patterns.append(try TopicPattern("eq \(text)"))
             } else {
-                throw AccessRuleError("a topic is a text, or {eq: text}")
+                throw AccessRuleError("a topic must be a string or {eq: text}")
             }
         }
         return patterns
@@ -100,7 +100,7 @@ extension AccessRule {
     private static func who(_ json: JSONValue) throws(AccessRuleError) -> Who {
         if json == .string("all") { return .all }
         guard let members = json.members, !members.isEmpty else {
-            throw AccessRuleError("\"who\" takes all, or a mapping such as {username: app}")
+            throw AccessRuleError("\"who\" must be all, or a mapping such as {username: app}")
         }
         let known: Set<String> = [
             "username", "user", "username_re", "clientid", "client", "clientid_re", "client_attr", "ipaddr", "ipaddrs",
@@ -123,7 +123,7 @@ extension AccessRule {
             case "clientid_re": parts.append(.clientIDMatches(try AccessPattern(try text(key, value))))
             case "client_attr":
                 guard let attributes = value.members, !attributes.isEmpty else {
-                    throw AccessRuleError("\"client_attr\" takes a mapping such as {group: sensors}")
+                    throw AccessRuleError("\"client_attr\" must be a mapping such as {group: sensors}")
                 }
                 for (name, value) in attributes.sorted(by: { $0.key < $1.key }) {
                     parts.append(
@@ -136,7 +136,7 @@ extension AccessRule {
                 parts.append(.addresses(ranges))
             case "and", "or":
                 guard let items = value.items, !items.isEmpty else {
-                    throw AccessRuleError("\"\(key)\" takes a list")
+                    throw AccessRuleError("\"\(key)\" must be a list")
                 }
                 var inner: [Who] = []
                 for item in items { inner.append(try who(item)) }
@@ -159,7 +159,7 @@ extension AccessRule {
         switch value {
         case .string(let text): return text
         case .integer(let number): return "\(number)"
-        default: throw AccessRuleError("\"\(key)\" takes a text")
+        default: throw AccessRuleError("\"\(key)\" must be a string")
         }
     }
 }
@@ -171,7 +171,7 @@ extension AccessRules {
     }
 
     init(_ json: JSONValue, reading rule: (JSONValue) throws(AccessRuleError) -> AccessRule) throws(AccessRuleError) {
-        guard let items = json.items else { throw AccessRuleError("rules are a list") }
+        guard let items = json.items else { throw AccessRuleError("rules must be a list") }
         var rules: [AccessRule] = []
         for (index, item) in items.enumerated() {
             do throws(AccessRuleError) { rules.append(try rule(item)) } catch {

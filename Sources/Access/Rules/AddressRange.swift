@@ -4,7 +4,7 @@ extension AddressRange {
     /// An address or a network such as `10.0.0.0/8` or `fd00::/8`; bits behind the prefix do not count. [EMQX acl: ipaddr]
     init(rule text: String) throws(AccessRuleError) {
         guard let range = AddressRange(text, masks: true) else {
-            throw AccessRuleError("\"\(text)\" is no address or network")
+            throw AccessRuleError("\"\(text)\" is not an IP address or network")
         }
         self = range
     }

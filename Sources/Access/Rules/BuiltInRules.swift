@@ -59,7 +59,7 @@ package final class BuiltInRules: AccessTable {
         var known: [Subject: Entry] = [:]
         if let path, let bytes = try SecretFile.read(path) {
             guard let list = JSONValue(bytes)?["acl"]?.items else {
-                throw AccessFailure("the file \(path) is damaged: it is no access list")
+                throw AccessFailure("the file \(path) is damaged: it is not an access list")
             }
             for (index, item) in list.enumerated() {
                 do throws(AccessFailure) {
@@ -131,7 +131,7 @@ package final class BuiltInRules: AccessTable {
             entries[subject] = try entry((entries[subject]?.source ?? []) + [rule.stored])
             return subject
         case .create(_, let subject) where entries[subject] != nil:
-            throw AccessFailure("there are rules for \(subject.name) already", .alreadyExists)
+            throw AccessFailure("rules for \(subject.name) already exist", .alreadyExists)
         case .create(let rules, let subject), .replace(let rules, let subject):
             entries[subject] = try entry(rules.map(\.stored))
             return subject
@@ -154,7 +154,7 @@ package final class BuiltInRules: AccessTable {
     private static func entry(_ item: JSONValue) throws(AccessFailure) -> (Subject, Entry) {
         guard let subject = subject(item["for"]?.string ?? "", item["name"]?.string ?? ""),
             let source = item["rules"]?.items
-        else { throw AccessFailure("it says nothing of whom it is for, or has no rules") }
+        else { throw AccessFailure("it has no valid \"for\" and \"name\", or no \"rules\"") }
         return (subject, try entry(source))
     }
 

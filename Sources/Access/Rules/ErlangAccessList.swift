@@ -3,7 +3,7 @@ package import EMQXSyntax
 
 /// Reads the rules of EMQX's `acl.conf`.
 package enum ErlangAccessList {
-    package static let syntax = "a rule is {allow | deny, Who, Action, Topics} or {allow | deny, all}"
+    package static let syntax = "a rule must be {allow | deny, Who, Action, Topics} or {allow | deny, all}"
 
     /// - Throws: for a rule that Sluice cannot express, since skipping it could allow more.
     static func rules(in source: SourceFile) throws(AccessFailure) -> AccessRules {
@@ -15,7 +15,7 @@ package enum ErlangAccessList {
         for (term, place) in terms where !matchesNothing(term) {
             guard let rule = rule(term) else {
                 let reason =
-                    "the rule has a condition or placeholder that Sluice lacks; sluice import emqx converts the others"
+                    "the rule has an unsupported condition or placeholder; sluice import emqx converts the other rules"
                 throw AccessFailure("\(place): \(permission(of: term) == nil ? syntax : reason)")
             }
             rules.append(rule)

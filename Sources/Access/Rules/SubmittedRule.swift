@@ -18,7 +18,7 @@ package struct SubmittedRule: Sendable {
         let key = members["topics"] == nil ? "topic" : "topics"
         if let flag = members.removeValue(forKey: Self.allTopics) {
             guard flag == .boolean(true), members[key] == nil else {
-                throw AccessRuleError("\"all_topics\" takes only true, and excludes \"topic\" and \"topics\"")
+                throw AccessRuleError("\"all_topics\" can only be true, and excludes \"topic\" and \"topics\"")
             }
         } else if members[key] == nil || members[key] == .array([]) {
             throw AccessRuleError("\"topic\" is missing; for every topic, write \"all_topics\": true")

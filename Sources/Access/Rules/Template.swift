@@ -78,7 +78,7 @@ struct Template: Sendable, Equatable {
             }
             guard let placeholder = Placeholder(name: name), placeholder.isAllowed(by: allowed) else {
                 let known = allowed.map(\.name).sorted().map { "${\($0)}" }.joined(separator: ", ")
-                throw AccessRuleError("${\(name)} is no placeholder here; there are \(known)")
+                throw AccessRuleError("${\(name)} is not a valid placeholder here; available: \(known)")
             }
             if !literal.isEmpty { pieces.append(.text(exchange(&literal, with: []))) }
             pieces.append(.value(placeholder))

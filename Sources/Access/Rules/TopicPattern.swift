@@ -34,7 +34,7 @@ package struct TopicPattern: Sendable, Equatable {
         exact = nil
         var bytes = text
         guard bytes.withUTF8({ TopicSyntax.isFilter(Bytes($0)) }) else {
-            throw AccessRuleError("\"\(text)\" is no topic filter")
+            throw AccessRuleError("\"\(text)\" is not a valid topic filter")
         }
         var levels: [Level] = []
         // By bytes: as characters, a slash and a combining mark behind it would be one.

@@ -49,7 +49,7 @@ extension AccessTable {
                     try body(row, nil)
                     continue
                 }
-                guard let item = JSONValue(value) else { throw AccessFailure("it is no JSON") }
+                guard let item = JSONValue(value) else { throw AccessFailure("it is not JSON") }
                 try body(row, item)
             } catch { unreadable += 1 }
         }
@@ -58,6 +58,6 @@ extension AccessTable {
 
     static func check(unreadable: Int, _ what: String) throws(AccessFailure) {
         guard unreadable > 0 else { return }
-        throw AccessFailure("\(unreadable) \(what) of the cluster can't be read by this version: upgrade this node")
+        throw AccessFailure("this version cannot read \(unreadable) \(what) of the cluster: upgrade this node")
     }
 }

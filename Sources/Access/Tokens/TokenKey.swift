@@ -82,9 +82,9 @@ package struct TokenKeySet: Sendable {
 
     /// - Throws: when it is no set or none of its keys can be used.
     package init(json bytes: [UInt8]) throws(AccessFailure) {
-        guard let items = JSONValue(bytes)?["keys"]?.items else { throw AccessFailure("it is no JWK set") }
+        guard let items = JSONValue(bytes)?["keys"]?.items else { throw AccessFailure("it is not a JWK set") }
         keys = items.compactMap { item in TokenKey(jwk: item).map { (item["kid"]?.string, $0) } }
-        guard !keys.isEmpty else { throw AccessFailure("no key of the JWK set can be used") }
+        guard !keys.isEmpty else { throw AccessFailure("the JWK set has no usable key") }
     }
 
     /// Whether the token names a `kid` that is not in the set, so that a newer set might verify it.

@@ -37,7 +37,7 @@ final class TokenKeySource: Sendable {
     private static let retryInterval: Int64 = 1000
 
     init(_ settings: TokenSettings, lines: LogThrottle) throws(AccessFailure) {
-        health = SourceHealth("The keys of tokens could not be read; the previous ones stay active.", lines: lines)
+        health = SourceHealth("Cannot read the JWT keys; the previous keys stay active.", lines: lines)
         var state = State()
         if let place = settings.keySet {
             if place.hasPrefix("http://") || place.hasPrefix("https://") {
@@ -55,7 +55,7 @@ final class TokenKeySource: Sendable {
             origin = text.hasPrefix("-----BEGIN") ? .fixed : .publicKeyFile(text)
             state.keys = try Self.publicKey(text)
         } else {
-            throw AccessFailure("jwt: there is no key")
+            throw AccessFailure("jwt: no key is available")
         }
         self.state = Mutex(state)
         if isRemote { refresh() }
@@ -169,7 +169,7 @@ extension TokenKeySource {
         guard let text = settings.secret?.revealed, !text.isEmpty else { throw AccessFailure("jwt: secret is empty") }
         guard settings.secretIsBase64 else { return .secret(text.bytes) }
         guard let bytes = Encoding.unbase64(text), !bytes.isEmpty else {
-            throw AccessFailure("jwt: secret is no Base64")
+            throw AccessFailure("jwt: secret is not valid Base64")
         }
         return .secret(bytes)
     }
@@ -178,18 +178,18 @@ extension TokenKeySource {
         var pem = text
         if !text.hasPrefix("-----BEGIN") {
             guard let bytes = try SecretFile.read(text) else {
-                throw AccessFailure("jwt: the file \(text) is not there")
+                throw AccessFailure("jwt: the file \(text) does not exist")
             }
             pem = String(decoding: bytes, as: UTF8.self)
         }
         guard let key = TokenKey(pem: pem) else {
-            throw AccessFailure("jwt: public_key is no PEM of an RSA (from 2048 bits), P-256 or P-384 key")
+            throw AccessFailure("jwt: public_key is not an RSA (2048 bits or more), P-256 or P-384 key in PEM format")
         }
         return TokenKeySet(keys: [(nil, key)])
     }
 
     private static func readSet(_ path: String) throws(AccessFailure) -> TokenKeySet {
-        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("jwt: the file \(path) is not there") }
+        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("jwt: the file \(path) is missing") }
         do throws(AccessFailure) { return try TokenKeySet(json: bytes) } catch {
             throw AccessFailure("jwt: the file \(path): \(error)")
         }
@@ -201,10 +201,10 @@ extension TokenKeySource {
         switch result {
         case .failure(let failure): throw AccessFailure("jwt: the JWK set: \(failure)")
         case .success(let answer) where answer.status != 200:
-            throw AccessFailure("jwt: the JWK set: the service answers with \(answer.status)")
+            throw AccessFailure("jwt: the JWK set: the service returned HTTP \(answer.status)")
         case .success(let answer):
             do throws(AccessFailure) { return try TokenKeySet(json: answer.body) } catch {
-                throw AccessFailure("jwt: the service's answer: \(error)")
+                throw AccessFailure("jwt: the service's response: \(error)")
             }
         }
     }

@@ -28,7 +28,7 @@ struct TokenSettings: Sendable {
     var tls: ClientTLSSettings
 
     init(_ keys: KeySection) {
-        place = keys.declare("from", FieldType<Place>.choice, default: .password, doc: "Where the token stands.")
+        place = keys.declare("from", FieldType<Place>.choice, default: .password, doc: "The field with the token.")
         keepsUsername = keys.declare(
             "keep_token_as_username", .bool, default: false, emqx: .absent,
             doc:
@@ -38,31 +38,31 @@ struct TokenSettings: Sendable {
             "algorithm", FieldType<Algorithm>.choice, default: .hmac,
             doc: "HS256, HS384, HS512 with a secret; RS256, RS384, RS512, ES256, ES384 with a public key.")
         self.algorithm = keys.declare(algorithm)
-        let useJWKS = Field("use_jwks", .bool, default: false, doc: "Whether the keys are a JWK set.")
+        let useJWKS = Field("use_jwks", .bool, default: false, doc: "Whether the keys come from a JWK set.")
         let usesKeySet = keys.declare(useJWKS)
-        let secret = Field("secret", .secret, doc: "Of the HMAC.")
+        let secret = Field("secret", .secret, doc: "The HMAC secret.")
         self.secret = keys.declare(secret)
-        secretIsBase64 = keys.declare("secret_base64_encoded", .bool, default: false, doc: "Whether it is Base64.")
-        let publicKey = Field("public_key", .nonEmptyString, doc: "PEM, or the path of a file with it.")
+        secretIsBase64 = keys.declare("secret_base64_encoded", .bool, default: false, doc: "The secret is Base64.")
+        let publicKey = Field("public_key", .nonEmptyString, doc: "The key as PEM text, or the path of a PEM file.")
         self.publicKey = keys.declare(publicKey)
         let endpoint = Field("endpoint", .url(.nonEmptyString), doc: "The JWK set: a URL or a file.")
         let location = keys.declare(endpoint)
         keySet = usesKeySet ? location : nil
         refreshInterval = keys.declare(
             "refresh_interval", .durationOrSeconds(.seconds(1) ... .seconds(86_400)), default: .seconds(300),
-            doc: "Between two refreshes of the JWK set. An unknown `kid` triggers one at most every 10 s.")
-        headers = keys.declare("headers", .headers, default: [], doc: "Of the request for the JWK set.").map {
+            doc: "Refresh interval of the JWK set. An unknown `kid` triggers one at most every 10 s.")
+        headers = keys.declare("headers", .headers, default: [], doc: "Headers of the JWK set request.").map {
             ($0.name, $0.value)
         }
         claims = keys.declare(
             "verify_claims", Self.claimsType, default: [],
-            doc: "Claims and what they must be; placeholders are allowed."
+            doc: "Claims and their required values; placeholders are allowed."
         ).map { ($0.name, $0.value) }
         aclClaim = keys.declare("acl_claim_name", .nonEmptyString, default: "acl", doc: "The claim with the rules.")
         disconnectsAfterExpiry = keys.declare(
             "disconnect_after_expire", .bool, default: true,
-            doc: "Whether the client is disconnected when its token expires; if not, it loses the token's rights.")
-        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS to the endpoint."))
+            doc: "Whether the client is disconnected when its token expires; if not, it loses the token's permissions.")
+        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the endpoint."))
         keys.accept(
             IgnoredField("pool_size", because: "one request fetches the JWK set"),
             UnsupportedField("on_missing_jwt", accepts: "ignore"))
@@ -82,7 +82,7 @@ struct TokenSettings: Sendable {
     }
 
     /// A mapping, or a list of `{name, value}`. [EMQX jwt: verify_claims]
-    private static let claimsType = FieldType<[Named<String>]>("a mapping of claims to texts", show: { _ in "{}" }) {
+    private static let claimsType = FieldType<[Named<String>]>("a mapping of claims to strings", show: { _ in "{}" }) {
         node, context in
         guard let items = node.items else { return FieldType.map(.string).read(node, &context) }
         var claims: [Named<String>] = []

@@ -8,7 +8,7 @@ package enum SecretFile {
     package static func replace(_ path: String, with bytes: [UInt8]) throws(AccessFailure) {
         do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path) } catch {
             throw AccessFailure(
-                "the file \(path) can't be written: \(String(cString: strerror(error.code)))", .unavailable)
+                "the file \(path) cannot be written: \(String(cString: strerror(error.code)))", .unavailable)
         }
     }
 
@@ -20,7 +20,7 @@ package enum SecretFile {
     static func read(_ path: String) throws(AccessFailure) -> [UInt8]? {
         do throws(FileReading.Failure) { return try FileReading.contents(ofFile: path, limit: limit) } catch {
             if error.code == ENOENT { return nil }
-            throw AccessFailure("the file \(path) can't be read: \(error)")
+            throw AccessFailure("the file \(path) cannot be read: \(error)")
         }
     }
 }
@@ -38,6 +38,6 @@ package struct AccessFailure: Error, CustomStringConvertible, Equatable {
     }
 
     static func noThread(_ code: Int32) -> AccessFailure {
-        AccessFailure("no thread: \(String(cString: strerror(code)))")
+        AccessFailure("cannot create a thread: \(String(cString: strerror(code)))")
     }
 }

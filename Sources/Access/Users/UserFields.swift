@@ -28,7 +28,7 @@ struct UserFields {
     init(_ json: JSONValue) throws(AccessFailure) {
         for (key, value) in json.members ?? [:] {
             guard let column = Column(title: key) else { continue }
-            guard values[column] == nil else { throw AccessFailure("\"\(column.rawValue)\" is there twice") }
+            guard values[column] == nil else { throw AccessFailure("\"\(column.rawValue)\" appears twice") }
             switch value {
             case .null: continue
             case .string(let text): values[column] = text
@@ -54,7 +54,7 @@ struct UserFields {
             if let hash = algorithm.imported(hash: try required(.passwordHash), salt: values[.salt] ?? "") {
                 return hash
             }
-            throw AccessFailure("the hash is not of the configured algorithm; check password_hash_algorithm")
+            throw AccessFailure("the hash does not match the configured algorithm; check password_hash_algorithm")
         }
     }
 

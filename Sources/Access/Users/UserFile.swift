@@ -48,12 +48,12 @@ package enum UserFile {
     private static func json(_ file: JSONValue, _ content: Content) throws(AccessFailure) -> [User] {
         let exported = file["users"]?.items
         guard let items = exported ?? file.items else {
-            throw AccessFailure("it is no JSON list, and has no \"users\"")
+            throw AccessFailure("it is neither a JSON list nor an object with \"users\"")
         }
         return try users(items.enumerated(), place: { "entry \($0.offset + 1)" }) { item throws(AccessFailure) in
             guard exported != nil else { return try UserFields(item.element).user(content) }
             guard let (id, user) = UserStore.user(item.element), !id.isEmpty else {
-                throw AccessFailure("it is no user that sluice ctl users export has written")
+                throw AccessFailure("it is not a user in the format of sluice ctl users export")
             }
             return (String(decoding: id, as: UTF8.self), user)
         }

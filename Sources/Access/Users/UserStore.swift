@@ -26,7 +26,7 @@ package final class UserStore: AccessTable {
         if let path, let bytes = try SecretFile.read(path) {
             let file = JSONValue(bytes)
             guard let list = file?["users"]?.items else {
-                throw AccessFailure("the file \(path) is damaged: it is no list of users")
+                throw AccessFailure("the file \(path) is damaged: it is not a list of users")
             }
             key = file?["decoy_key"]?.string.flatMap { Encoding.unbase64($0) }
             for (index, item) in list.enumerated() {
@@ -98,9 +98,9 @@ package final class UserStore: AccessTable {
                 guard !id.isEmpty, id.utf8.count <= 65_535 else { throw AccessFailure("a user needs a name") }
                 if users[id.bytes] != nil {
                     if case .addMissing = change { continue }
-                    if case .add = change { throw AccessFailure("there is a user \"\(id)\" already", .alreadyExists) }
+                    if case .add = change { throw AccessFailure("the user \"\(id)\" already exists", .alreadyExists) }
                 }
-                guard users.count < maximumUsers else { throw AccessFailure("there are \(maximumUsers) users already") }
+                guard users.count < maximumUsers else { throw AccessFailure("user limit (\(maximumUsers)) reached") }
                 users[id.bytes] = user
                 changed.append(id.bytes)
             case .update(let id, let hash, let isSuperuser):
@@ -164,7 +164,7 @@ package final class UserStore: AccessTable {
                 users[row.key] = nil
                 return
             }
-            guard let (_, user) = Self.user(item) else { throw AccessFailure("it is no user") }
+            guard let (_, user) = Self.user(item) else { throw AccessFailure("it is not a user") }
             users[row.key] = user
         }
         let decoyKey = rows.first { $0.key.isEmpty }?.value

@@ -129,7 +129,7 @@ def test_a_login_with_a_known_key_does_not_wait_for_a_hanging_key_set(sluice, se
         {"mechanism": "jwt", "use_jwks": True, "endpoint": endpoint.url, "refresh_interval": 1}]})
     wait_for(lambda: len(endpoint.seen) == 2, 10, "a refresh without a login")
     assert login_with_key(broker, "first") == ACCEPTED
-    assert "could not be read" not in broker.output, "the login ended before the refresh timed out"
+    assert "Cannot read the JWT keys" not in broker.output, "the login ended before the refresh timed out"
 
 
 def test_an_ignored_emqx_variable_is_reported_at_the_start(sluice):

@@ -91,7 +91,7 @@ def test_an_error_in_a_row_denies_only_its_user(sluice, database):
     )
     node = sluice(config={"authentication": [entry]}, env=database.environment)
     assert [login(node, name) for name in ("bob", "ada")] == [0x88, 0]
-    node.wait_for_output("does not fit the query")
+    node.wait_for_output("does not match the query")
 
 
 def test_rules_are_read_in_order_and_a_superuser_has_none(sluice, client, database, users):
@@ -197,7 +197,7 @@ def test_the_import_keeps_the_keys(tmp_path):
         mechanism = password_based, backend = postgresql, server = "db:5432", database = mqtt, username = emqx
         password = hunter22, ssl.enable = false, query = "SELECT password FROM u WHERE name LIKE '%${username}%'"}]""")
     report = run_sluice("import", "emqx", "emqx.conf", "--out", "out", cwd=tmp_path).stdout
-    assert "${username} stands inside a string" in report
+    assert "${username} is inside a string" in report
     (tmp_path / "emqx.conf").write_text((tmp_path / "emqx.conf").read_text().replace("%", ""))
     run_sluice("import", "emqx", "emqx.conf", "--out", "good", "--strict", cwd=tmp_path)
     written = (tmp_path / "good/sluice.yaml").read_text()

@@ -244,7 +244,7 @@ def test_keys_of_a_url_are_replaced_and_those_before_stay_while_it_fails(sluice,
         assert code(first, "one") == 0, "the keys before stay in force"
         answer[0] = (200, {"keys": [jwk(first_public, "one")]})
         wait_for(lambda: code(first, "one") == 0 and alarms() == [], 10, "the alarm's end")
-    assert "The keys of tokens could not be read; the previous ones stay active." in broker.output
+    assert "Cannot read the JWT keys; the previous keys stay active." in broker.output
     assert "canary" not in broker.output
     answer[0] = (200, {"keys": [jwk(second_public, "two")]})
     wait_for(lambda: code(second, "two") == 0, 10, "the new key")
@@ -262,7 +262,7 @@ def test_a_file_of_keys_that_breaks_is_said_and_the_keys_before_stay(sluice, tmp
     path.write_text("{")
     wait_for(lambda: connack(broker.port, username="a", password=signed(key, claims, kid="one")) == 0
              and broker.ctl_json("alarms", "activated"), 10, "the alarm")
-    assert "the previous ones stay active" in broker.output
+    assert "the previous keys stay active" in broker.output
     assert connack(broker.port, username="a", password=signed(key, claims, kid="one")) == 0
 
 
