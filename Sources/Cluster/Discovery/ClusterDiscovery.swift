@@ -74,7 +74,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
             close(descriptor)
         } else {
             logger.warning(
-                "Cannot store that discovery is disabled; it is enabled again at the next start.",
+                "Cannot persist that discovery is disabled; it will be enabled again at the next start.",
                 metadata: ["cluster.file": "\(switchFile)", "errno": "\(errno)"])
         }
         state.withLock { state in
@@ -137,12 +137,12 @@ package final class ClusterDiscovery: @unchecked Sendable {
         state.withLock { $0.failure = nil }
         guard addresses != nil else { return }
         if let reason {
-            guard note("waiting to join or found the cluster: \(reason)") else { return }
+            guard note("waiting to join or create the cluster: \(reason)") else { return }
             return logger.notice(
                 "The node accepts no clients until it is in a cluster.", metadata: ["reason": "\(reason)"])
         }
         let names = Set(candidates.map(\.name)).sorted().joined(separator: ", ")
-        _ = note(candidates.isEmpty ? "no other node answers" : "waiting for \(names) to join")
+        _ = note(candidates.isEmpty ? "no other node responds" : "waiting for \(names) to join")
     }
 
     /// - Returns: why the node stays pending.
@@ -150,19 +150,19 @@ package final class ClusterDiscovery: @unchecked Sendable {
         let options = node.options
         let decision: DiscoveryChoice.Founding =
             options.role == .replicant
-            ? .wait("no core answers from a cluster")
+            ? .wait("no core that belongs to a cluster responds")
             : DiscoveryChoice.founding(
                 answers, name: options.name, clusterName: options.clusterName, expectedCores: expectedCores)
         switch decision {
         case .found:
             // A stop has cut the probes short.
             guard !node.isStopping else { return nil }
-            logger.notice("The node founds the cluster.")
+            logger.notice("The node is creating the cluster.")
             node.endPending()
             return nil
         case .awaitFounder(let name):
             state.withLock { $0.isWaiting = false }
-            return "\(name) founds it"
+            return "\(name) is creating it"
         case .wait(let reason):
             state.withLock { $0.isWaiting = true }
             return reason
@@ -172,7 +172,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
     private func join(_ candidate: DiscoveryChoice.Candidate) {
         do throws(MetaFailure) {
             _ = try node.join(candidate.address, discards: false)
-            logger.notice("The node has found its cluster.", metadata: ["cluster.via": "\(candidate.name)"])
+            logger.notice("The node has discovered its cluster.", metadata: ["cluster.via": "\(candidate.name)"])
             state.withLock { state in
                 state.failure = nil
                 state.lastResult = "joined \(candidate.name)"
@@ -184,7 +184,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
         state.withLock { $0.failure = "\(place): \(failure.prefix { $0 != "\n" })" }
         guard note(failure) else { return }
         logger.warning(
-            "The node could not join; it tries again.", metadata: ["cluster.via": "\(place)", "error": "\(failure)"])
+            "Cannot join the cluster; retrying.", metadata: ["cluster.via": "\(place)", "error": "\(failure)"])
     }
 
     // MARK: In a cluster
@@ -214,7 +214,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
     private func lookUp() -> Result<[String], DiscoveryFailure> {
         do throws(DiscoveryFailure) { return .success(try seeds()) } catch {
             if note(error.description) {
-                logger.warning("Discovery finds nobody to ask; it tries again.", metadata: ["error": "\(error)"])
+                logger.warning("Discovery found no nodes; retrying.", metadata: ["error": "\(error)"])
             }
             return .failure(error)
         }

@@ -27,9 +27,9 @@ package struct ClientCalls: Sendable {
         switch context.calls.call(NodeName(node), .kick, Array(clientID.utf8), timeoutMilliseconds: Self.timeout) {
         case .success(let answer): return answer.first == 1
         case .failure(.refused(let reason)): throw .refused(reason: "\(node): \(reason)", next: "try again")
-        case .failure(.notConnected): throw .refused(reason: "\(node) can't be reached", next: "give the command there")
+        case .failure(.notConnected): throw .refused(reason: "\(node) is unreachable", next: "run the command there")
         case .failure(.timedOut), .failure(.linkLost):
-            throw .outcomeUnknown(reason: "\(node) has not answered", next: "sluice ctl clients list, there")
+            throw .outcomeUnknown(reason: "\(node) did not respond", next: "run sluice ctl clients list there")
         }
     }
 
@@ -37,9 +37,9 @@ package struct ClientCalls: Sendable {
         switch context.calls.call(NodeName(node), .drain, request.encoded, timeoutMilliseconds: Self.timeout) {
         case .success: return
         case .failure(.refused(let reason)): throw .refused(reason: "\(node): \(reason)", next: "")
-        case .failure(.notConnected): throw .refused(reason: "\(node) can't be reached", next: "look at its log")
+        case .failure(.notConnected): throw .refused(reason: "\(node) is unreachable", next: "check its log")
         case .failure(.timedOut), .failure(.linkLost):
-            throw .outcomeUnknown(reason: "\(node) has not answered", next: "sluice ctl cluster status")
+            throw .outcomeUnknown(reason: "\(node) did not respond", next: "sluice ctl cluster status")
         }
     }
 }

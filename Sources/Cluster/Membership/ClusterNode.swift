@@ -83,7 +83,7 @@ package final class ClusterNode: Sendable {
         leaver.resume()
         guard !identity.joining.isEmpty else { return }
         context.logger.notice(
-            options.role == .core ? "A join that was interrupted goes on." : "The replicant joins its cluster.",
+            options.role == .core ? "Resuming an interrupted join." : "The replicant is joining its cluster.",
             metadata: ["cluster.via": "\(identity.joining)"])
         entry.resume()
     }

@@ -79,7 +79,7 @@ package final class RaftStorage: ClusterStorage {
         do throws(ConsensusStartError) { try node.start() } catch {
             guard error.kind != .unusable else { throw ClusterStorageError(error.description) }
             throw ClusterStorageError(
-                "\(error.description)\nNext: move \(folder) away and start again; the node then begins anew, and joins its cluster again "
+                "\(error.description)\nNext: move \(folder) away and restart; the node then starts empty, and can rejoin its cluster "
                     + "with sluice ctl cluster join")
         }
         return node
@@ -97,7 +97,7 @@ package final class RaftStorage: ClusterStorage {
         let place = try renamed()
         guard !isJoining else { return place }
         do { try FormerClusters.removeSuperseded(by: place) } catch {
-            logger.warning("A former cluster's folder could not be removed.", metadata: ["error": "\(error)"])
+            logger.warning("Cannot remove a former cluster's directory.", metadata: ["error": "\(error)"])
         }
         return place
     }
@@ -171,7 +171,7 @@ package final class RaftStorage: ClusterStorage {
         var (identity, _, _, members) = try inspect(name: name)
         guard var own = members.first(where: { $0.name == name }) else {
             throw ClusterStorageError(
-                "\(name) is no core of this cluster; there are \(members.map(\.name).joined(separator: ", "))")
+                "\(name) is not a core of this cluster; its cores are \(members.map(\.name).joined(separator: ", "))")
         }
         own.role = .voter
         // The epoch first: a crash in between leaves a node that others refuse, not one that they believe.
@@ -208,7 +208,7 @@ package final class RaftStorage: ClusterStorage {
 
     private func write(_ bytes: [UInt8], to path: String) throws(ClusterStorageError) {
         do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path) } catch {
-            throw ClusterStorageError("writing \(error)")
+            throw ClusterStorageError("cannot write \(error)")
         }
     }
 }

@@ -22,7 +22,7 @@ package final class Mesh: MeshLinks {
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do { core = try MeshCore(options, loop: group.next(), logger: logger) } catch {
             group.shutdownGracefully { _ in }
-            throw MeshFileError("TLS of the mesh: \(error)")
+            throw MeshFileError("cannot set up cluster TLS: \(error)")
         }
         wakers = (0..<MeshCore.slotCount).map { [core] slot in { core.wake(slot) } }
     }
@@ -37,7 +37,7 @@ package final class Mesh: MeshLinks {
         let (listen, beat) = (core.options.listen, core.options.keepAliveMilliseconds)
         if let listen {
             do { try self.listen(listen) } catch {
-                throw MeshFileError("nodes can't be waited for at \(listen): \(error)")
+                throw MeshFileError("cannot listen for other nodes on \(listen): \(error)")
             }
         }
         core.loop.execute { core.start() }
@@ -200,7 +200,7 @@ package final class Mesh: MeshLinks {
         completion: @escaping @Sendable (Result<MeshPeer, MeshError>) -> Void
     ) {
         guard let parsed = MeshAddress(address) else {
-            return completion(.failure(.refused("\"\(address)\" is no host:port")))
+            return completion(.failure(.refused("\"\(address)\" is not a valid host:port")))
         }
         let isRunning = run { core in
             guard !core.isStopped else { return completion(.failure(.notConnected)) }

@@ -129,7 +129,7 @@ extension MeshCore {
         if peer.lastFailure != failure, peer.lastLogged.map({ now - $0 > .seconds(5) }) ?? true {
             peer.lastLogged = now
             logger.info(
-                "There is no link to a node.", metadata: ["peer.name": "\(peer.name)", "reason": "\(failure)"])
+                "Cannot connect to a node.", metadata: ["peer.name": "\(peer.name)", "reason": "\(failure)"])
         }
         peer.lastFailure = failure
         peer.lastFailureTime = time(nil)
@@ -160,7 +160,7 @@ extension MeshCore {
                 guard let hello = connection.hello else { return finish(.failure(.notConnected)) }
                 // One with calls under way ends by itself when it is not used any more.
                 if let old = guests[hello.name], old.calls.isEmpty {
-                    old.connection.close("another connection took its place")
+                    old.connection.close("replaced by another connection")
                 }
                 guests[hello.name] = receive(guest: connection, hello)
                 acquaint(hello, address)

@@ -16,7 +16,7 @@ extension MeshCore {
         // From now on it says itself where it is.
         if peer.member != nil { peer.acquaintance = nil }
         connection.user = link
-        old?.connection.close("another connection took its place")
+        old?.connection.close("replaced by another connection")
         link.pump()
     }
 
@@ -40,7 +40,7 @@ extension MeshCore {
         if peer.isUp {
             let restarted = peer.peer?.incarnation != hello.incarnation
             settle(
-                peer, restarted ? "the node was restarted" : "the node took this one to be down")
+                peer, restarted ? "the node was restarted" : "the node declared this node down")
         }
         var identity = hello.peer(slot: peer.slot)
         identity.association = association
@@ -144,7 +144,7 @@ extension MeshCore {
         guard peer.outbox.drain(into: peer.lanes) else {
             counters.overflows += 1
             return takeDown(
-                peer, "more than \(options.backlogLimit >> 20) MB waited for it: it doesn't read what it is sent")
+                peer, "its send queue exceeded \(options.backlogLimit >> 20) MB: it is not reading")
         }
         peer.link?.pump()
     }
@@ -186,11 +186,11 @@ extension MeshCore {
             peer.member = nil
             // Those that let this node in stay, until there is a list.
             if !members.isEmpty { peer.acquaintance = nil }
-            if !peer.isWanted, !mayStay(peer.link?.hello) { retire(peer, "the node is no member any more") }
+            if !peer.isWanted, !mayStay(peer.link?.hello) { retire(peer, "the node is no longer a member") }
         }
         for member in members.values.sorted(by: { $0.name < $1.name }) { enlist(member) }
         for bridge in Array(streams.values) where !mayStay(bridge.hello) {
-            bridge.connection.close("the node is no member any more")
+            bridge.connection.close("the node is no longer a member")
         }
     }
 
@@ -200,7 +200,7 @@ extension MeshCore {
 
     private func enlist(_ member: MeshMember) {
         guard let peer = peer(named: member.name) else {
-            logger.error("There are more nodes than links may be.", metadata: ["peer.name": "\(member.name)"])
+            logger.error("Peer limit reached.", metadata: ["peer.name": "\(member.name)"])
             return
         }
         let isNew = peer.member == nil
@@ -242,11 +242,11 @@ extension MeshCore {
         options.role = role
         guard isOther else { return }
         for peer in slots.compactMap({ $0 }) {
-            peer.link?.connection.close("this node has another identity now")
-            takeDown(peer, "this node has another identity now")
+            peer.link?.connection.close("this node's identity has changed")
+            takeDown(peer, "this node's identity has changed")
         }
-        for bridge in Array(streams.values) { bridge.connection.close("this node has another identity now") }
-        for connection in opening { connection.close("this node has another identity now") }
+        for bridge in Array(streams.values) { bridge.connection.close("this node's identity has changed") }
+        for connection in opening { connection.close("this node's identity has changed") }
     }
 
     /// Writes what has been posted.
@@ -266,7 +266,7 @@ extension MeshCore {
         for peer in slots.compactMap({ $0 }) {
             peer.dialTask?.cancel()
             let link = peer.link
-            settle(peer, "this node stops")
+            settle(peer, "this node is stopping")
             link?.sayGoodbye()
         }
         for link in Array(guestLinks.values) { link.connection.closeAfterFlush("stopped") }

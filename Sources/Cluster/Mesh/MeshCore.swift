@@ -116,7 +116,7 @@ final class MeshCore: @unchecked Sendable {
         guard opening.count > options.openHandshakes else { return }
         // The oldest: who is honest has long finished.
         counters.refused.evicted += 1
-        opening.removeFirst().close("too many handshakes are open")
+        opening.removeFirst().close("too many handshakes are in progress")
     }
 
     func proven(_ connection: MeshConnection, _ hello: MeshHello) {

@@ -127,38 +127,38 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         switch self {
         case .cookie: "the cookie is not the same on both nodes"
         case .version:
-            "the two nodes' versions cannot work together: stop all nodes, replace the binary on each, and start them"
-        case .busy: "too many handshakes are open there"
-        case .removed: "this node was removed from the cluster; it has to join again"
+            "the two nodes' versions are incompatible: stop all nodes, replace the binary on each, and start them"
+        case .busy: "that node has too many handshakes in progress"
+        case .removed: "this node was removed from the cluster; it must join again"
         case .sameName: "both nodes have the same name"
         case .copied: "another running node has the same node id: a data directory was copied"
-        case .otherCluster: "that is another cluster"
-        case .oldEpoch: "the node has an older epoch: the cluster was recovered without it; it has to join again"
-        case .newerEpoch: "the cluster was recovered without this node, which has an older epoch; it has to join again"
-        case .unknown: "the node is no member of the cluster"
-        case .otherID: "the member of that name has another node id: its data directory is new; it has to join again"
-        case .duplicate: "there is a link already"
-        case .unexpectedName: "another node answers at that address"
-        case .notServed: "that node takes no such streams"
-        case .full: "there are as many nodes as there may be"
-        case .malformed: "it does not speak the protocol of the mesh"
+        case .otherCluster: "that node is in another cluster"
+        case .oldEpoch: "the node has an older epoch: the cluster was recovered without it; it must join again"
+        case .newerEpoch: "the cluster was recovered without this node, which has an older epoch; it must join again"
+        case .unknown: "the node is not a member of the cluster"
+        case .otherID: "the member of that name has a different node id: its data directory is new; it must join again"
+        case .duplicate: "a link already exists"
+        case .unexpectedName: "a different node responds at that address"
+        case .notServed: "that node does not accept this type of stream"
+        case .full: "the peer limit is reached"
+        case .malformed: "it does not speak the cluster protocol"
         }
     }
 
     /// What an operator can do about it, on the node that was refused.
     var remedy: String {
         switch self {
-        case .cookie: "both nodes need the same node.cookie; start the one again that gets another"
-        case .sameName: "give one of them another node.name, and start it again"
+        case .cookie: "both nodes need the same node.cookie; restart the node whose cookie you change"
+        case .sameName: "give one of them a different node.name, and restart it"
         case .copied: "start the copy with an empty data directory"
         case .otherCluster:
-            "if that node has lost its data, it has to join this one; if no quorum is left, first stop this node and: "
+            "if that node has lost its data, it must join this one; if no quorum is left, first stop this node and run "
                 + "sluice ctl cluster recover --keep <this Node>. If that node has the data to keep: sluice ctl cluster join <Node>"
         case .unknown, .otherID, .newerEpoch, .oldEpoch, .removed:
-            "to go on with that node's cluster: sluice ctl cluster join <Node> --discard"
+            "to continue with that node's cluster: sluice ctl cluster join <Node> --discard"
         case .version: "run the same version of Sluice on all nodes"
         case .busy, .duplicate, .unexpectedName, .notServed, .full, .malformed:
-            "look at the other node's log"
+            "check the other node's log"
         }
     }
 }

@@ -49,7 +49,7 @@ package enum MetaAnswer: Hashable, Sendable {
         case 5:
             self = .missing(
                 try reader.list(limit: MetaLimits.files + 1) { reader throws(MetaFormatError) in try reader.blob() })
-        case let other: throw MetaFormatError("there is no answer \(other)")
+        case let other: throw MetaFormatError("unknown response \(other)")
         }
         try reader.end()
     }

@@ -68,7 +68,7 @@ package struct MetaReader: ~Copyable {
         switch try byte() {
         case 0: false
         case 1: true
-        case let other: throw MetaFormatError("\(other) is neither yes nor no")
+        case let other: throw MetaFormatError("\(other) is not a boolean")
         }
     }
 
@@ -86,13 +86,13 @@ package struct MetaReader: ~Copyable {
 
     package mutating func data(limit: Int) throws(MetaFormatError) -> [UInt8] {
         let count = Int(try number32())
-        guard count <= limit else { throw MetaFormatError("\(count) bytes where at most \(limit) may be") }
+        guard count <= limit else { throw MetaFormatError("\(count) bytes exceed the limit of \(limit)") }
         return try raw(count)
     }
 
     package mutating func text(limit: Int = 4096) throws(MetaFormatError) -> String {
         let data = try data(limit: limit)
-        guard let text = String(validating: data, as: UTF8.self) else { throw MetaFormatError("a text is no UTF-8") }
+        guard let text = String(validating: data, as: UTF8.self) else { throw MetaFormatError("a string is not UTF-8") }
         return text
     }
 
@@ -101,14 +101,14 @@ package struct MetaReader: ~Copyable {
     ) throws(MetaFormatError) -> [Element] {
         let count = Int(try number32())
         // Each element has at least one byte.
-        guard count <= limit, count <= remaining else { throw MetaFormatError("\(count) elements are too many") }
+        guard count <= limit, count <= remaining else { throw MetaFormatError("too many elements: \(count)") }
         var values: [Element] = []
         for _ in 0..<count { values.append(try body(&self)) }
         return values
     }
 
     package func end() throws(MetaFormatError) {
-        guard remaining == 0 else { throw MetaFormatError("\(remaining) bytes too many") }
+        guard remaining == 0 else { throw MetaFormatError("\(remaining) trailing bytes") }
     }
 }
 

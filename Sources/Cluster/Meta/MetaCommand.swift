@@ -199,7 +199,7 @@ extension MetaCommand {
 
     package static func decode(_ bytes: [UInt8]) -> Decoded {
         guard bytes.count >= 18, bytes.count <= MetaLimits.command else {
-            return .malformed("a command has 18 to \(MetaLimits.command) bytes, not \(bytes.count)")
+            return .malformed("a command must have 18 to \(MetaLimits.command) bytes, not \(bytes.count)")
         }
         guard let known = versions[bytes[0]], (1...known).contains(bytes[1]) else {
             return .unknown(code: bytes[0], version: bytes[1])
@@ -239,7 +239,7 @@ extension MetaCommand {
             return .configure(key: change.key, value: change.value)
         case 10:
             let raw = try reader.byte()
-            guard let name = MetaTableName(rawValue: raw) else { throw MetaFormatError("there is no table \(raw)") }
+            guard let name = MetaTableName(rawValue: raw) else { throw MetaFormatError("unknown table \(raw)") }
             let expected = try reader.optionalNumber()
             let changes = try reader.list(limit: MetaLimits.tableChanges) { reader throws(MetaFormatError) in
                 TableChange(
@@ -330,7 +330,7 @@ extension MetaReader {
         let name = try text(limit: 256)
         let id = try number()
         let role = try byte()
-        guard let role = NodeRole(rawValue: role) else { throw MetaFormatError("there is no role \(role)") }
+        guard let role = NodeRole(rawValue: role) else { throw MetaFormatError("unknown role \(role)") }
         return ClusterMember(
             name: name, id: id, role: role, address: try text(limit: 512), joined: try number(),
             version: try text(limit: 64), featureLevel: try number32())
@@ -345,7 +345,7 @@ extension MetaReader {
             let hash = try reader.number()
             let line = try reader.number32()
             let file = Int(try reader.number32())
-            guard file < files.count else { throw MetaFormatError("an object stands in no file") }
+            guard file < files.count else { throw MetaFormatError("an object refers to an unknown file") }
             return RuleObject(id: id, hash: hash, file: files[file].path, line: line)
         }
         return RuleBundle(files: files, objects: objects)
@@ -357,7 +357,7 @@ extension MetaReader {
         switch try byte() {
         case 0: manifest = .inline(try bundle())
         case 1: manifest = .blob(try blob())
-        case let other: throw MetaFormatError("there is no form \(other) of a list of files")
+        case let other: throw MetaFormatError("unknown file list format \(other)")
         }
         return RuleChange(
             owner: owner, manifest: manifest, offer: try number(), expected: try optionalNumber(),

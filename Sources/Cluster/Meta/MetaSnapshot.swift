@@ -126,8 +126,8 @@ struct MetaSnapshot: Equatable {
             let length = (0..<4).reduce(0) { $0 | Int(start[1 + $1]) << (8 * $1) }
             let body = try reader.raw(length)
             guard Self.checksum(start, body) == sum else { throw MetaFormatError("chunk \(count) is damaged") }
-            guard let kind = Kind(rawValue: start[0]) else { throw MetaFormatError("there is no chunk \(start[0])") }
-            guard hasHead || kind == .head else { throw MetaFormatError("the head is missing") }
+            guard let kind = Kind(rawValue: start[0]) else { throw MetaFormatError("unknown chunk type \(start[0])") }
+            guard hasHead || kind == .head else { throw MetaFormatError("the header is missing") }
             hasHead = true
             var inner = MetaReader(body)
             if kind == .end {
@@ -156,7 +156,7 @@ struct MetaSnapshot: Equatable {
                 total: total, bytes: try reader.data(limit: MetaLimits.blob), sequence: sequence)
         case .table:
             guard let name = MetaTableName(rawValue: try reader.byte()) else {
-                throw MetaFormatError("there is no such table")
+                throw MetaFormatError("unknown table")
             }
             var table = MetaTable()
             table.version = try reader.number()
@@ -178,7 +178,7 @@ struct MetaSnapshot: Equatable {
 
     private mutating func readHead(_ reader: inout MetaReader) throws(MetaFormatError) {
         let format = try reader.byte()
-        guard format == Self.format else { throw MetaFormatError("the format \(format) is of a later version") }
+        guard format == Self.format else { throw MetaFormatError("format \(format) needs a newer version") }
         state.sequence = try reader.number()
         state.index = try reader.number()
         state.rollingHash = try reader.number()

@@ -49,20 +49,20 @@ extension MetaState {
     private mutating func put(_ member: ClusterMember) -> (answer: MetaAnswer, change: MetaChange) {
         if let old = members[member.name], old == member { return (unchanged, []) }
         guard member.id != 0, !member.name.isEmpty else {
-            return (.refused(reason: "a member has a name and an id", next: "report this as a defect"), [])
+            return (.refused(reason: "a member needs a name and an id", next: "report this as a defect"), [])
         }
         if let other = members.values.first(where: { $0.id == member.id && $0.name != member.name }) {
             if members.count == 1 { return rename(other, to: member) }
             return (
                 .conflict(
-                    reason: "\(other.name) has the id of \(member.name)",
+                    reason: "\(other.name) has the same id as \(member.name)",
                     next: "a data directory was copied: start \(member.name) with an empty one"), []
             )
         }
         if let old = members[member.name], old.id != member.id {
             return (
                 .conflict(
-                    reason: "\(member.name) is a member with another data directory",
+                    reason: "\(member.name) is a member with a different data directory",
                     next: "sluice ctl cluster force-leave \(member.name), then join again"), []
             )
         }
@@ -75,7 +75,7 @@ extension MetaState {
         guard members.count < MetaLimits.members || members[member.name] != nil else {
             return (
                 .refused(
-                    reason: "a cluster has at most \(MetaLimits.members) nodes", next: "remove one first"), []
+                    reason: "a cluster can have at most \(MetaLimits.members) nodes", next: "remove one first"), []
             )
         }
         members[member.name] = member
@@ -99,7 +99,7 @@ extension MetaState {
 
     private mutating func remove(_ name: String, _ id: UInt64, _ time: UInt64) -> (MetaAnswer, MetaChange) {
         guard let member = members[name], member.id == id else {
-            return (removed.contains { $0.id == id } ? unchanged : .notFound("\(name) is no member"), [])
+            return (removed.contains { $0.id == id } ? unchanged : .notFound("\(name) is not a member"), [])
         }
         members[name] = nil
         removed.append(RemovedMember(name: name, id: id, time: time))
@@ -165,7 +165,7 @@ extension MetaState {
     ) -> (MetaAnswer, MetaChange) {
         var table = tables[name] ?? MetaTable()
         if let expected, expected != table.version {
-            return (.conflict(reason: "\(name) have been changed meanwhile", next: "try again"), [])
+            return (.conflict(reason: "\(name) were changed concurrently", next: "try again"), [])
         }
         var isChanged = false
         for change in changes where table.set(change.key, change.value) { isChanged = true }
@@ -175,7 +175,7 @@ extension MetaState {
             return (
                 .refused(
                     reason:
-                        "a cluster has room for \(MetaLimits.tableEntries) \(name), and \(MetaLimits.tableBytes >> 20) MiB for all tables",
+                        "a cluster is limited to \(MetaLimits.tableEntries) \(name), and to \(MetaLimits.tableBytes >> 20) MiB for all tables",
                     next: "remove some first"), []
             )
         }

@@ -9,7 +9,7 @@ extension MetaState {
         guard total <= MetaLimits.blob, offset + bytes.count <= total else {
             return (
                 .refused(
-                    reason: "a rule file has at most \(MetaLimits.blob) bytes", next: "split it into several files"), []
+                    reason: "a rule file exceeds \(MetaLimits.blob) bytes", next: "split it into several files"), []
             )
         }
         forgetStaged()
@@ -18,7 +18,7 @@ extension MetaState {
         guard Int(entry.total) == total, offset <= entry.bytes.count else { return (.missing([blob]), []) }
         let held = staged.reduce(0) { $0 + ($1.key == blob ? 0 : $1.value.bytes.count) }
         guard held + total <= MetaLimits.staged else {
-            return (.refused(reason: "too many rule files are on their way", next: "try again in a minute"), [])
+            return (.refused(reason: "too many rule files are being uploaded", next: "try again in a minute"), [])
         }
         entry.bytes = Array(entry.bytes.prefix(offset)) + bytes
         entry.sequence = sequence
@@ -104,8 +104,8 @@ extension MetaState {
             let known = history.map { "\($0.number)" }.joined(separator: ", ")
             return (
                 .notFound(
-                    "generation \(number) is not kept; "
-                        + (known.isEmpty ? "there is no earlier one" : "kept are \(known)")
+                    "generation \(number) is not in the history; "
+                        + (known.isEmpty ? "there is no earlier one" : "available: \(known)")
                 ), []
             )
         }
@@ -151,8 +151,8 @@ extension MetaState {
 
     private func changedMeanwhile(_ expected: UInt64) -> MetaAnswer {
         .conflict(
-            reason: "the rules are at generation \(rules.number), not \(expected) any more",
-            next: "look at them again: sluice rules diff")
+            reason: "the rules are at generation \(rules.number), no longer at \(expected)",
+            next: "review them again: sluice rules diff")
     }
 
     /// The first object that another owner has with another text. Nodes that are no members any more own nothing.
@@ -162,16 +162,16 @@ extension MetaState {
             return present.owner != owner && present.object.hash != object.hash && isOwner(present.owner)
         }
         guard let taken, let present = rules.objects[taken.id] else { return nil }
-        let takeOver = "or make it the cluster's with sluice rules apply --take-over"
+        let takeOver = "or transfer it to the cluster with sluice rules apply --take-over"
         let (owner, next) =
             switch present.owner {
             case RuleOwner.applied:
-                ("the cluster", "change it with sluice rules apply, or take it out of \(taken.file)")
+                ("the cluster", "change it with sluice rules apply, or remove it from \(taken.file)")
             case RuleOwner.api: ("the API", "change or delete it there, \(takeOver)")
             default: ("the files of \(present.owner)", "change it there (\(present.object.origin)), \(takeOver)")
             }
         return .conflict(
-            reason: "\(taken.id) (\(taken.origin)) belongs to \(owner) and says something else there",
+            reason: "\(taken.id) (\(taken.origin)) belongs to \(owner) and is defined differently there",
             next: next)
     }
 

@@ -96,7 +96,7 @@ package final class MetaStateMachine: StateMachine {
 
     private func unknown(_ code: UInt8, _ version: UInt8) -> AppliedCommand {
         let text =
-            "command \(code) of format \(version) is of a later version of Sluice: upgrade this node and start it again"
+            "command \(code) of format \(version) needs a newer version of Sluice: upgrade this node and restart it"
         published.withLock { $0.failure = text }
         return .unknown(text)
     }

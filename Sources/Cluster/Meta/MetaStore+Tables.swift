@@ -39,7 +39,7 @@ extension MetaStore {
             guard change.key.count <= MetaLimits.tableKey, value <= MetaLimits.tableValue else {
                 throw .refused(
                     reason:
-                        "in a cluster, a name has at most \(MetaLimits.tableKey) bytes and what belongs to it \(MetaLimits.tableValue)",
+                        "in a cluster, a name is limited to \(MetaLimits.tableKey) bytes and its value to \(MetaLimits.tableValue)",
                     next: "make it shorter")
             }
             let bytes = change.key.count + value + 16

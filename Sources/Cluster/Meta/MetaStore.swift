@@ -53,7 +53,7 @@ package final class MetaStore: Sendable {
         precedence.attach(links)
         links.handle(.propose) { [weak self] _, body, reply in
             guard let self else { return reply(.failure(.refused("stopping"))) }
-            guard let steps = body.first else { return reply(.failure(.refused("there is no command"))) }
+            guard let steps = body.first else { return reply(.failure(.refused("the command is missing"))) }
             self.take(Array(body.dropFirst()), steps: steps) { reply(.success($0)) }
         }
     }
@@ -82,8 +82,8 @@ package final class MetaStore: Sendable {
             completion(
                 .failure(
                     .refused(
-                        reason: "the change has \(bytes.count) bytes, at most \(MetaLimits.command) are possible",
-                        next: "make it in smaller steps")))
+                        reason: "the change has \(bytes.count) bytes, and the limit is \(MetaLimits.command)",
+                        next: "split it into smaller changes")))
             return
         }
         let attempt = Attempt(
@@ -117,13 +117,13 @@ package final class MetaStore: Sendable {
         switch answer {
         case .done(let generation): return (true, generation)
         case .unchanged(let generation): return (false, generation)
-        default: throw MetaFailure.of(answer) ?? Self.unknown("the answer is none")
+        default: throw MetaFailure.of(answer) ?? Self.unknown("unexpected response")
         }
     }
 
     private static func unknown(_ reason: String) -> MetaFailure {
         .outcomeUnknown(
-            reason: reason, next: "look whether it was done before you try again: sluice ctl cluster status")
+            reason: reason, next: "check whether it was applied before you try again: sluice ctl cluster status")
     }
 
     /// One command on its way. Confined to the queue.
@@ -185,7 +185,7 @@ package final class MetaStore: Sendable {
     private func way(_ ways: Ways) -> Way {
         guard let consensus = ways.consensus else {
             guard let upstream = ways.upstream, let links = ways.links else {
-                return .none("no core node can be reached")
+                return .none("no core is reachable")
             }
             return .over(upstream, links)
         }
@@ -204,7 +204,7 @@ package final class MetaStore: Sendable {
             switch way(ways.withLock { $0 }) {
             case .over(node, _), .none: watch(attempt, turn, node)
             case .here, .over:
-                took(attempt, turn, .unknown("\(node), which led, has not answered"))
+                took(attempt, turn, .unknown("\(node), the leader at the time, did not respond"))
                 attempt.unanswered = 0
             }
         }
@@ -214,7 +214,7 @@ package final class MetaStore: Sendable {
         let voters = status.members.filter { $0.role == .voter }.count
         return voters > 1
             ? "the cores have no leader: fewer than \(voters / 2 + 1) of \(voters) can reach each other"
-            : "the replicated log has no leader yet"
+            : "the Raft group has no leader yet"
     }
 
     private func hand(
@@ -228,7 +228,7 @@ package final class MetaStore: Sendable {
                 self?.spread(by: consensus)
             case .failure(.notLeader): next(.notNow("the leader has changed"))
             case .failure(.refused(let reason)): next(.never(reason))
-            case .failure(.outcomeUnknown): next(.unknown("leadership was lost while the change was under way"))
+            case .failure(.outcomeUnknown): next(.unknown("leadership was lost while the change was in progress"))
             }
         }
     }
@@ -265,9 +265,9 @@ package final class MetaStore: Sendable {
         ) { result in
             switch result {
             case .success(let body): next(ProposalOutcome(decoding: body))
-            case .failure(.notConnected): next(.notNow("there is no link to \(node), which leads"))
-            case .failure(.refused(let reason)): next(.notNow("\(node) has refused it: \(reason)"))
-            case .failure(.timedOut), .failure(.linkLost): next(.unknown("\(node), which leads, has not answered"))
+            case .failure(.notConnected): next(.notNow("there is no link to the leader, \(node)"))
+            case .failure(.refused(let reason)): next(.notNow("\(node) refused it: \(reason)"))
+            case .failure(.timedOut), .failure(.linkLost): next(.unknown("the leader, \(node), did not respond"))
             }
         }
     }
@@ -295,7 +295,7 @@ package final class MetaStore: Sendable {
     private func finish(_ attempt: Attempt, _ sequence: UInt64, _ bytes: [UInt8]) {
         let answer: MetaAnswer
         do throws(MetaFormatError) { answer = try MetaAnswer(decoding: bytes) } catch {
-            attempt.completion(.failure(Self.unknown("the answer can't be read: \(error)")))
+            attempt.completion(.failure(Self.unknown("cannot read the response: \(error)")))
             return
         }
         guard attempt.awaitsHere else { return attempt.completion(.success(answer)) }
@@ -305,8 +305,8 @@ package final class MetaStore: Sendable {
                     ? .success(answer)
                     : .failure(
                         .outcomeUnknown(
-                            reason: "the change is committed, but this node has not got it yet",
-                            next: "sluice ctl cluster status shows how far this node is")))
+                            reason: "the change is committed, but this node has not received it yet",
+                            next: "sluice ctl cluster status shows this node's progress")))
         }
     }
 
@@ -324,7 +324,7 @@ package final class MetaStore: Sendable {
     }
 
     private func give(up attempt: Attempt, _ reason: String) {
-        let reason = reason.isEmpty ? "no answer in time" : reason
+        let reason = reason.isEmpty ? "no response in time" : reason
         attempt.completion(
             .failure(
                 attempt.mayBeDone
@@ -332,8 +332,8 @@ package final class MetaStore: Sendable {
                     : .refused(
                         reason: reason,
                         next:
-                            "start the cores that are missing (sluice ctl cluster status), or, if they are lost for good, "
-                            + "sluice ctl cluster recover on one that is left")))
+                            "start the cores that are down (sluice ctl cluster status), or, if they are permanently lost, "
+                            + "run sluice ctl cluster recover on a remaining core")))
     }
 
     // MARK: What others forward
@@ -342,7 +342,7 @@ package final class MetaStore: Sendable {
     private func take(_ bytes: [UInt8], steps: UInt8, _ reply: @escaping @Sendable ([UInt8]) -> Void) {
         let ways = ways.withLock { $0 }
         guard let consensus = ways.consensus, !ways.isStopped else {
-            return reply(ProposalOutcome.notNow("it has no part in the log").encoded)
+            return reply(ProposalOutcome.notNow("it is not a member of the Raft group").encoded)
         }
         let status = consensus.status
         if status.state == .leader {

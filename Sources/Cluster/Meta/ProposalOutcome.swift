@@ -36,6 +36,6 @@ enum ProposalOutcome: Sendable {
             case 2: self = .never(try reader.text(limit: 65_536))
             default: self = .unknown(try reader.text(limit: 65_536))
             }
-        } catch { self = .unknown("the leader's answer can't be read: \(error)") }
+        } catch { self = .unknown("cannot read the leader's response: \(error)") }
     }
 }

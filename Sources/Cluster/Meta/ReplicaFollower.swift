@@ -169,7 +169,7 @@ package final class ReplicaFollower: Sendable {
             next()
         } catch {
             logger.info(
-                "A core is not followed any more.", metadata: ["cluster.node": "\(core)", "error": "\(error)"])
+                "Stopped following a core.", metadata: ["cluster.node": "\(core)", "error": "\(error)"])
             state.withLock { state in
                 state.core = nil
                 state.snapshot = nil
@@ -185,10 +185,10 @@ package final class ReplicaFollower: Sendable {
         for entry in entries {
             let expected = machine.state.sequence + 1
             guard entry.sequence == expected else {
-                throw MetaFormatError("entry \(entry.sequence) came where \(expected) was due")
+                throw MetaFormatError("expected entry \(expected), but received \(entry.sequence)")
             }
             if case .unknown(let reason) = machine.apply(index: entry.index, command: entry.command) {
-                logger.error("The replicant stops following.", metadata: ["error": "\(reason)"])
+                logger.error("The replicant has stopped following the cores.", metadata: ["error": "\(reason)"])
                 stop()
                 return
             }
@@ -201,7 +201,7 @@ package final class ReplicaFollower: Sendable {
             if offset == 0 { state.snapshot = (sequence, []) }
             guard var snapshot = state.snapshot, snapshot.sequence == sequence, snapshot.bytes.count == offset,
                 !bytes.isEmpty, offset + bytes.count <= total
-            else { throw MetaFormatError("a part of a snapshot does not fit") }
+            else { throw MetaFormatError("a part of a snapshot does not match the others") }
             // One owner, or each part would copy those before it.
             state.snapshot = nil
             snapshot.bytes += bytes

@@ -27,7 +27,7 @@ package final class RulePrecedence: Sendable {
                 let claim = (reader.integer(UInt64.self), reader.integer(UInt16.self))
                 return reader.hasFailed ? nil : claim
             }
-            guard let claim else { return reply(.failure(.refused("that is no claim"))) }
+            guard let claim else { return reply(.failure(.refused("the claim is malformed"))) }
             self?.note(claim.change, claim.milliseconds)
             reply(.success([]))
         }

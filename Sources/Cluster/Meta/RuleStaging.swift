@@ -47,21 +47,21 @@ extension MetaStore {
             default: throw MetaFailure.of(answer) ?? .notFound("")
             }
         }
-        throw .refused(reason: "the rule files did not arrive whole", next: "try again")
+        throw .refused(reason: "the rule files arrived incomplete", next: "try again")
     }
 
     static func checkLimits(_ files: [RuleFileContent], objectCount: Int) throws(MetaFailure) {
         if let large = files.first(where: { $0.bytes.count > MetaLimits.blob }) {
             throw .refused(
-                reason: "\(large.path) has more than \(MetaLimits.blob) bytes", next: "split it into several files")
+                reason: "\(large.path) exceeds \(MetaLimits.blob) bytes", next: "split it into several files")
         }
         guard files.count <= MetaLimits.files, objectCount <= MetaLimits.objects else {
             throw .refused(
                 reason: "there are more than \(MetaLimits.files) rule files or \(MetaLimits.objects) objects in them",
-                next: "take some away")
+                next: "remove some")
         }
         guard Set(files.map(\.path)).count == files.count else {
-            throw .refused(reason: "two rule files have one name", next: "rename one")
+            throw .refused(reason: "two rule files have the same name", next: "rename one")
         }
     }
 

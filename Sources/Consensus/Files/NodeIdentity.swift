@@ -25,7 +25,7 @@ package struct NodeIdentity: Sendable, Equatable {
         guard let bytes = try AtomicFile.read(path) else { return nil }
         guard let identity = Self(text: String(decoding: bytes, as: UTF8.self)) else {
             throw ConsensusStartError(
-                .damaged, "\(path) is not what was written: its four lines or their checksum do not fit")
+                .damaged, "\(path) is damaged: its four lines or their checksum are invalid")
         }
         return identity
     }

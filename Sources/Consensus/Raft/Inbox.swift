@@ -50,7 +50,7 @@ final class Inbox: Sendable {
             guard let core = state.core else { return .refused("the node is stopping") }
             let bytes = proposal.command.count
             guard state.commands < limits.queuedCommands, state.bytes + bytes <= limits.queuedBytes || state.bytes == 0
-            else { return .refused("too many proposals are waiting") }
+            else { return .refused("too many proposals are pending") }
             state.commands += 1
             state.bytes += bytes
             state.proposals.append(proposal)

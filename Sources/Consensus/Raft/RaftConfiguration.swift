@@ -86,6 +86,6 @@ package struct ConsensusStartError: Error, Sendable, Equatable, CustomStringConv
     }
 
     static func noThread(_ code: Int32) -> ConsensusStartError {
-        ConsensusStartError(.unusable, "no thread could be made: \(String(cString: strerror(code)))")
+        ConsensusStartError(.unusable, "cannot create a thread: \(String(cString: strerror(code)))")
     }
 }

@@ -19,7 +19,7 @@ extension RaftEngine {
         _ core: OpaquePointer
     ) {
         let now = craft_now(core)
-        guard changes.count < 64 else { return completion(.failure(.refused("too many changes are waiting"))) }
+        guard changes.count < 64 else { return completion(.failure(.refused("too many changes are pending"))) }
         changes.append(
             PendingChange(change: change, completion: completion, begin: now, deadline: now + Self.patience))
     }
@@ -30,7 +30,7 @@ extension RaftEngine {
         guard !isReadmitting, let member = members(core).first(where: { $0.id == id }) else { return }
         isReadmitting = true
         log.warning(
-            "A member has lost entries that it had acknowledged. It is made a member anew.",
+            "A member has lost entries that it had acknowledged; removing it and adding it again.",
             metadata: ["log.group": "\(configuration.group)", "log.member": "\(member.name)"])
         addChange(.remove(id: id), { _ in }, core)
         addChange(.add(id: id, name: member.name), { _ in }, core)
@@ -41,7 +41,7 @@ extension RaftEngine {
         isReadmitting = false
         guard case .failure(let error) = result else { return }
         log.error(
-            "The member could not be made one anew. Remove it, and let it join again.",
+            "Cannot add the member again. Remove it, then join it again.",
             metadata: ["log.member": "\(member.name)", "reason": "\(error)"])
     }
 
@@ -94,7 +94,7 @@ extension RaftEngine {
             guard craft_now(core) + Self.pause < first.deadline else { return endFirstChange(.failure(error(result))) }
             changes[0].begin = craft_now(core) + Self.pause
         case CRAFT_FAILED where first.change.isTransfer:
-            endFirstChange(.failure(.refused("no other member has taken the leadership over in time")))
+            endFirstChange(.failure(.refused("the leadership transfer timed out")))
         default: endFirstChange(.failure(error(result)))
         }
     }

@@ -108,14 +108,14 @@ extension RaftEngine {
     func error(_ result: Int32) -> ProposalError {
         switch craft_result(rawValue: UInt32(bitPattern: result)) {
         case CRAFT_NOT_LEADER: .notLeader(published.withLock { $0.leader })
-        case CRAFT_NO_SPACE: .refused("the disks of a majority are full")
-        case CRAFT_CANNOT_CHANGE: .refused("another change of the members is under way")
-        case CRAFT_DUPLICATE_ID: .refused("a member with this identity exists, under another name")
-        case CRAFT_DUPLICATE_NAME: .refused("a member with this name exists, with another identity: remove it first")
+        case CRAFT_NO_SPACE: .refused("the disks of a majority of cores are full")
+        case CRAFT_CANNOT_CHANGE: .refused("another membership change is in progress")
+        case CRAFT_DUPLICATE_ID: .refused("a member with this identity exists under a different name")
+        case CRAFT_DUPLICATE_NAME: .refused("a member with this name exists with a different identity: remove it first")
         case CRAFT_UNKNOWN_MEMBER: .refused("there is no such member")
         case CRAFT_NO_CONNECTION: .refused("the member could not be brought up to date")
         case CRAFT_NO_MEMORY, CRAFT_LEADERSHIP_LOST, CRAFT_SHUTTING_DOWN: .outcomeUnknown
-        default: .refused("the engine refused it")
+        default: .refused("the Raft engine refused it")
         }
     }
 }

@@ -69,7 +69,7 @@ extension RaftEngine {
             try AtomicFile.write("This member has taken part in the group.\n", to: configuration.markFile)
             isMarked = true
         } catch {
-            log.warning("A file of the replicated log cannot be written.", metadata: ["reason": "\(error)"])
+            log.warning("Cannot write a file of the Raft log.", metadata: ["reason": "\(error)"])
         }
     }
 }

@@ -229,7 +229,7 @@ final class RaftEngine: @unchecked Sendable {
         guard failure == nil else { return }
         failure = reason
         log.error(
-            "The replicated log has stopped on this node.",
+            "The Raft log has stopped on this node.",
             metadata: ["log.group": "\(configuration.group)", "reason": "\(reason)"])
     }
 
@@ -239,7 +239,7 @@ final class RaftEngine: @unchecked Sendable {
     func apply(index: UInt64, entry: UnsafeRawBufferPointer) -> Bool {
         guard index > machineIndex else { return true }
         guard let commands = EntryBatch.decode(entry) else {
-            fail("entry \(index) of the log is not of a format that this version knows")
+            fail("entry \(index) of the Raft log has a format that this version cannot read")
             return false
         }
         let token = tokenOfIndex[index]
@@ -247,7 +247,7 @@ final class RaftEngine: @unchecked Sendable {
             switch machine.apply(index: index, command: command) {
             case .result(let bytes): if let token { underWay[token]?.results.append(bytes) }
             case .unknown(let reason):
-                fail("entry \(index) of the log needs a later version: \(reason)")
+                fail("entry \(index) of the Raft log needs a newer version: \(reason)")
                 return false
             }
         }
@@ -282,7 +282,7 @@ final class RaftEngine: @unchecked Sendable {
         guard configuration.cachesState, failure == nil, machineIndex > cachedIndex, term != 0 else { return }
         let began = MonotonicClock.milliseconds
         earlyCache = EncodedState(index: machineIndex, term: term, machine.encodeSnapshot())
-        if earlyCache == nil { log.error("There is no memory for the cache of the replicated state.") }
+        if earlyCache == nil { log.error("Out of memory for the cache of the replicated state.") }
         // A large state is written less often: encoding takes a twentieth of this thread's time at most.
         cacheNotBefore = craft_now(core) + 20 * UInt64(MonotonicClock.milliseconds - began)
     }
@@ -293,7 +293,7 @@ final class RaftEngine: @unchecked Sendable {
         earlyCache = nil
         cachedIndex = state.index
         if let problem = cacheWriter.write(state) {
-            log.warning("The cache of the replicated state cannot be written.", metadata: ["reason": "\(problem)"])
+            log.warning("Cannot write the cache of the replicated state.", metadata: ["reason": "\(problem)"])
         }
     }
 }

@@ -85,7 +85,7 @@ final class DataGroup {
         guard !pending.isChanging.exchange(true, ordering: .acquiringAndReleasing) else { return }
         raft.change(change) { [pending, logger] result in
             if case .failure(let error) = result {
-                logger.debug("A change of the session log's members failed.", metadata: ["error": "\(error)"])
+                logger.debug("A membership change of the session log failed.", metadata: ["error": "\(error)"])
             }
             pending.isChanging.store(false, ordering: .releasing)
         }

@@ -98,7 +98,7 @@ package final class SessionImporter: Sendable {
             if let failure {
                 if state.retries.updateValue(runtime.now + Self.retryInterval, forKey: source.name) == nil {
                     logger.error(
-                        "Cannot import sessions; trying again.",
+                        "Cannot import sessions; retrying.",
                         metadata: ["import.source": "\(source.name)", "error": "\(failure)"])
                 }
             } else {

@@ -149,7 +149,7 @@ final class SessionServer {
 
     private func handleDamaged(_ session: SessionState, position: UInt64) {
         if hasOtherCopy { return needsRepair = true }
-        logger.error("A queued message is damaged on the disk, and is dropped.")
+        logger.error("A queued message is damaged on disk; it is dropped.")
         proposer.propose(LogEntry.removeDamaged(epoch: session.epoch, position: position).encoded)
     }
 

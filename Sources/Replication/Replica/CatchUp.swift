@@ -46,7 +46,7 @@ final class CatchUp {
             } catch {
                 // Every core is asked in turn, so most attempts say nothing new.
                 logger.log(
-                    level: attempts % 100 == 10 ? .warning : .debug, "Cannot copy the session store; trying again.",
+                    level: attempts % 100 == 10 ? .warning : .debug, "Cannot copy the session store; retrying.",
                     metadata: ["cluster.node": "\(source)", "error": "\(error)"])
             }
             return try folder.remove(folder.copy)

@@ -10,7 +10,7 @@ import Synchronization
 /// whose store ends before that number copies another core's. Thread-safe. [ADR-0032]
 final class EntryLog: StateMachine {
     struct UnknownSnapshot: Error, CustomStringConvertible {
-        var description: String { "the session log's snapshot is of a later version" }
+        var description: String { "the session log's snapshot needs a newer version" }
     }
 
     /// Raft commands that are no ``LogEntry``.

@@ -113,7 +113,7 @@ final class SessionReplica {
     /// Has the store replaced by another core's.
     func markDamaged() {
         guard isCurrent else { return }
-        logger.error("The session store is damaged or unreadable. This core copies another core's.")
+        logger.error("The session store is damaged or unreadable; copying it from another core.")
         (isDamaged, lineage) = (true, nil)
         do throws(StorageError) { try folder.markDamaged() } catch { fail("\(error)") }
     }
@@ -195,7 +195,7 @@ final class SessionReplica {
         } catch {
             switch error {
             case .storage(let error): fail("\(error)")
-            case .unknownEntry: fail("entry \(machine.position.sequence + 1) of the log needs a later version")
+            case .unknownEntry: fail("entry \(machine.position.sequence + 1) of the session log needs a newer version")
             }
             return nil
         }
@@ -240,7 +240,7 @@ final class SessionReplica {
             }.get()
         }
         if machine.oversizedCommands > oversized {
-            logger.error("A message or row above 256 MB was dropped from the session log.")
+            logger.error("A message or row larger than 256 MB was dropped from the session log.")
         }
         guard machine.position.sequence != before else { return nil }
         do throws(StorageError) { return try machine.commit() } catch { throw .storage(error) }

@@ -56,7 +56,7 @@ int craft_check_ballot(const char *directory, uint64_t term, uint64_t vote, char
         return CRAFT_OK;
     if (ballot.term < term || (ballot.term == term && (ballot.vote == 0 || ballot.vote == vote))) return CRAFT_OK;
     craft_say(
-        error, "%s/metadata1 and metadata2 say term %llu and vote %llu, but this member has been in term %llu and voted for %llu",
+        error, "%s/metadata1 and metadata2 record term %llu and vote %llu, but this member has been in term %llu and voted for %llu",
         directory, (unsigned long long)term, (unsigned long long)vote, (unsigned long long)ballot.term,
         (unsigned long long)ballot.vote);
     return CRAFT_DAMAGED;

@@ -97,7 +97,7 @@ static int check_metadata(const char *directory, const struct snapshot_name *nam
         memcpy(header, bytes, sizeof header);
         if (header[0] != 1) damage = "its format, at offset 0, is unknown";
         else if (header[3] != length - sizeof header) damage = "the length at offset 24 is wrong";
-        else if (header[1] != craft_library_crc(bytes + 16, length - 16, 0)) damage = "the checksum at offset 8 does not fit";
+        else if (header[1] != craft_library_crc(bytes + 16, length - 16, 0)) damage = "the checksum at offset 8 is wrong";
     }
     free(bytes);
     if (!damage) return CRAFT_OK;
@@ -176,7 +176,7 @@ int craft_check_open_segments(const char *directory, char error[CRAFT_ERROR_SIZE
         size_t offset = find_overrun(bytes, length);
         free(bytes);
         if (offset == 0) continue;
-        craft_say(error, "%s/%s is damaged at offset %zu: entries go on beyond its end", directory, entry->d_name, offset);
+        craft_say(error, "%s/%s is damaged at offset %zu: entries continue beyond its end", directory, entry->d_name, offset);
         result = CRAFT_DAMAGED;
     }
     closedir(listing);
@@ -217,7 +217,7 @@ int craft_recover(
     int result = craft_inspect(directory, &inspection, error);
     if (result != CRAFT_OK) return result;
     if (inspection.last_index == 0) {
-        craft_say(error, "%s holds no log to recover", directory);
+        craft_say(error, "%s contains no Raft log to recover", directory);
         return CRAFT_FAILED;
     }
     craft_node *node = open_directory(directory, &result, error);

@@ -37,19 +37,19 @@ static int guard_load(
     raft_index last = *start_index + *count - 1;
     uint64_t known = node->applied_index;
     if (node->has_taken_part && *term == 0) {
-        craft_say(node->problem, "the log is gone, but this member has taken part in a cluster");
+        craft_say(node->problem, "the Raft log is missing, but this member has taken part in a cluster");
     } else if (known > last) {
         craft_say(
-            node->problem, "the log ends at entry %llu, but entries up to %llu have been applied here: some are missing",
+            node->problem, "the Raft log ends at entry %llu, but entries up to %llu have been applied here: some are missing",
             last, (unsigned long long)known);
     } else if (
         known != 0 && known >= *start_index && (*entries)[known - *start_index].term != node->applied_term) {
         craft_say(
-            node->problem, "entry %llu of the log has term %llu, but the one applied here had term %llu",
+            node->problem, "entry %llu of the Raft log has term %llu, but the one applied here had term %llu",
             (unsigned long long)known, (*entries)[known - *start_index].term, (unsigned long long)node->applied_term);
     } else if (*count > 0 && (*entries)[*count - 1].term > *term) {
         craft_say(
-            node->problem, "the log ends in term %llu, but metadata1 and metadata2 know no term beyond %llu",
+            node->problem, "the Raft log ends in term %llu, but metadata1 and metadata2 record no term after %llu",
             (*entries)[*count - 1].term, *term);
     } else {
         return 0;
@@ -380,7 +380,7 @@ static int guard_append(
     craft_node *node = node_of(io);
     if (node->halted) return 0;
     int rv = node->original.append(io, request, entries, count, done);
-    if (rv != 0) storage_failed(node, "the log cannot be written");
+    if (rv != 0) storage_failed(node, "the Raft log cannot be written");
     return 0;
 }
 
@@ -388,12 +388,12 @@ static int guard_truncate(struct raft_io *io, raft_index index) {
     craft_node *node = node_of(io);
     if (node->halted) return 0;
     int rv = node->original.truncate(io, index);
-    if (rv != 0) storage_failed(node, "the log cannot be shortened");
+    if (rv != 0) storage_failed(node, "the Raft log cannot be truncated");
     return 0;
 }
 
 static int ballot_failed(struct raft_io *io) {
-    snprintf(io->errmsg, sizeof io->errmsg, "the file ballot: %s", strerror(errno));
+    snprintf(io->errmsg, sizeof io->errmsg, "the ballot file: %s", strerror(errno));
     return RAFT_IOERR;
 }
 

@@ -136,7 +136,7 @@ craft_node *craft_create(
         return NULL;
     }
     if (!options_make_sense(options)) {
-        craft_say(error, "the options of the replicated log contradict each other");
+        craft_say(error, "the Raft options are inconsistent");
         return NULL;
     }
     craft_node *node = calloc(1, sizeof *node);
@@ -145,7 +145,7 @@ craft_node *craft_create(
         node->directory = strdup(options->directory);
     }
     if (!node || !node->entry_sizes || !node->directory || !set_up_loop(node)) {
-        craft_say(error, "no memory or descriptors for a loop");
+        craft_say(error, "out of memory or file descriptors for an event loop");
         release(node);
         return NULL;
     }

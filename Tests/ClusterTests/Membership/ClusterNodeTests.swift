@@ -150,7 +150,7 @@ import Testing
         #expect(fixture.storages["n2"]?.asideCount == 0)
         #expect {
             try second.join("nowhere:5370", discards: false)
-        } throws: { "\($0)".contains("nobody answers at nowhere:5370") }
+        } throws: { "\($0)".contains("no node responds at nowhere:5370") }
     }
 
     @Test func `A join whose answer was lost is not taken back because the next core has not heard of it`() throws {
@@ -316,7 +316,7 @@ import Testing
         _ = try third.join("n1:5370", discards: false)
         #expect {
             try first.forceLeave("n3@h", mayBeAlive: false)
-        } throws: { "\($0)".contains("is alive") }
+        } throws: { "\($0)".contains("is running") }
         fixture.world.network.setDown("n3@h", true)
         try second.forceLeave("n3@h", mayBeAlive: false)
         #expect(first.store.state.members.keys.sorted() == ["n1@h", "n2@h"])

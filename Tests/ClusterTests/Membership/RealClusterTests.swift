@@ -86,7 +86,7 @@ import Testing
             try await eventually("the link is lost") { mesh.peers.isEmpty }
         }
         try await lose()
-        #expect(replica.status().problem?.contains("no member") ?? false)
+        #expect(replica.status().problem?.contains("not a member") ?? false)
         mesh.unblock()
         try await eventually("there is a link") { mesh.peers.count == 1 }
         try await lose()

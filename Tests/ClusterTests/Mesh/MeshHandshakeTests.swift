@@ -51,7 +51,7 @@ import Testing
                 member.nodeID = 77
                 return member
             })
-        #expect(reason.contains("another node id"))
+        #expect(reason.contains("a different node id"))
     }
 
     @Test func `A removed node is told so`() async throws {
@@ -72,7 +72,7 @@ import Testing
         try await fixture.join(n1, n2)
         n3.mesh.setPeers([n1.member])
         try await eventually("it is told") {
-            n3.mesh.linkStatuses.first?.lastFailure?.contains("no member") == true
+            n3.mesh.linkStatuses.first?.lastFailure?.contains("not a member") == true
         }
         #expect(n1.mesh.peers.map(\.name) == [n2.options.name])
     }
@@ -96,7 +96,7 @@ import Testing
         n1.mesh.setPeers([wrong, n3.member])
         n3.mesh.setPeers([n1.member])
         try await eventually("it says so") {
-            n1.mesh.linkStatuses.first { $0.name == n2.options.name }?.lastFailure?.contains("another node answers")
+            n1.mesh.linkStatuses.first { $0.name == n2.options.name }?.lastFailure?.contains("different node responds")
                 == true
         }
     }

@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("emqxsecretcookie", "EMQX's default"), ("short", "5 characters"), ("", "0 characters"),
+        ("emqxsecretcookie", "known default"), ("short", "5 characters"), ("", "0 characters"),
         (String(repeating: "ab", count: 20), "only 2 different"),
     ])
     func `A cookie that is no secret is refused`(cookie: String, part: String) {

@@ -242,7 +242,7 @@ import Testing
         n2.mesh.setPeers([n1.member])
         n1.mesh.setPeers(others + [n2.member])
         try await eventually("there is no room") {
-            n2.mesh.linkStatuses.first?.lastFailure?.contains("as many nodes") == true
+            n2.mesh.linkStatuses.first?.lastFailure?.contains("peer limit") == true
         }
         n1.mesh.setPeers(Array(others.dropFirst()) + [n2.member])
         try await eventually("there is room") { n1.isUp(n2) && n2.isUp(n1) }

@@ -141,7 +141,7 @@ import Testing
             Issue.record("it was applied")
             return
         }
-        #expect(text.contains("later version"))
+        #expect(text.contains("newer version"))
         #expect(machine.state.sequence == 0)
         #expect(machine.failure == text)
     }

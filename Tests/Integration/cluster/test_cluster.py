@@ -224,7 +224,7 @@ def test_a_node_leaves_and_a_dead_one_is_removed(cluster):
     wait_for(lambda: status(nodes[0])["running_nodes"] == ["n1@127.0.0.1", "n2@127.0.0.1"], 20, "its departure")
     join(nodes[2], nodes[1])
     refused = nodes[0].ctl("cluster", "force-leave", "n3@127.0.0.1", check=False)
-    assert refused.returncode == 1 and "is alive" in refused.stderr, refused.stderr
+    assert refused.returncode == 1 and "is running" in refused.stderr, refused.stderr
     nodes[2].kill()
     wait_for(lambda: status(nodes[0])["stopped_nodes"] == ["n3@127.0.0.1"], 20, "its death")
     nodes[0].ctl("cluster", "force-leave", "n3@127.0.0.1")

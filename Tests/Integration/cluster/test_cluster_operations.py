@@ -77,7 +77,7 @@ def test_a_core_does_not_start_as_a_replicant(cluster):
     changed.config.write_text(text.replace("role: core", "role: replicant").replace('role: "core"', 'role: "replicant"'))
     changed.launch()
     assert changed.exit_code() == 1
-    assert "node.role says replicant" in changed.output and "Next:" in changed.output, changed.output
+    assert "node.role is replicant" in changed.output and "Next:" in changed.output, changed.output
 
 
 def test_a_drained_node_sends_its_clients_to_the_others_at_the_rate_and_takes_none(cluster):
@@ -331,7 +331,7 @@ def test_a_core_that_the_leader_cannot_reach_is_refused_and_keeps_nobody_waiting
     nodes = cores(cluster, "n1", "n2")
     deaf = cluster("deaf", config={"cluster": {"advertise": f"127.0.0.1:{free_port()}"}})
     refused = deaf.ctl("cluster", "join", nodes[0].mesh, check=False)
-    assert "can't reach deaf@127.0.0.1 at" in refused.stderr and "cluster.advertise" in refused.stderr, refused
+    assert "cannot reach deaf@127.0.0.1 at" in refused.stderr and "cluster.advertise" in refused.stderr, refused
     third = cluster("n3")
     join(third, nodes[0])
     wait_for_nodes([*nodes, third], 3)
@@ -512,7 +512,7 @@ def test_a_node_gets_its_name_before_it_joins_and_keeps_it_as_a_member(cluster):
     rename(second, "n3@127.0.0.1")
     second.launch()
     assert second.exit_code() == 1
-    assert "in its cluster as n2@127.0.0.1" in second.output and "Next:" in second.output, second.output
+    assert "joined its cluster as n2@127.0.0.1" in second.output and "Next:" in second.output, second.output
 
 
 def test_a_node_of_its_own_takes_another_name_with_all_that_it_has(cluster):
@@ -725,7 +725,7 @@ def test_nodes_that_have_all_moved_are_told_of_each_other_by_command(cluster):
     assert "cluster join <Address>" in said, said
     for node in nodes[1:]:
         answer = node.ctl("cluster", "join", nodes[0].mesh)
-        assert "n1@127.0.0.1 is a member of the cluster that" in answer.stdout, answer.stdout
+        assert "n1@127.0.0.1 is already in the same cluster as" in answer.stdout, answer.stdout
     wait_for_nodes(nodes, 3)
 
 
@@ -761,7 +761,7 @@ def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
     health = free_port()
     second = cluster("n2", config={"cluster": seeds, "health": {"listen": f"127.0.0.1:{health}"}})
     wait_for_nodes([first, second], 2)
-    second.wait_for_output("The node has found its cluster", 20)  # Until then it is busy with joining.
+    second.wait_for_output("The node has discovered its cluster", 20)  # Until then it is busy with joining.
     answer = second.ctl("cluster", "leave")
     assert "discovery is off" in answer.stdout, answer.stdout
     second.terminate()
@@ -939,7 +939,7 @@ def test_a_core_whose_others_have_begun_anew_goes_on_with_them(cluster, topic):
         shutil.rmtree(node.data / "cluster")
         node.start(60)
     join(nodes[1], nodes[0])
-    wait_for(lambda: "that is another cluster" in nodes[2].ctl("cluster", "status").stdout, 20,
+    wait_for(lambda: "that node is in another cluster" in nodes[2].ctl("cluster", "status").stdout, 20,
              lambda: nodes[2].ctl("cluster", "status").stdout)
     assert "--discard" not in nodes[2].ctl("cluster", "status").stdout, "it may be the only node with data"
     refused = nodes[2].ctl("cluster", "join", nodes[0].mesh, check=False)
@@ -978,7 +978,7 @@ def test_a_node_that_is_killed_while_it_leaves_has_the_rules_all_the_same(cluste
 def test_who_joins_by_a_replicant_that_is_in_no_cluster_is_told_so(cluster):
     node, replicant = cluster("n1"), cluster("r2", role="replicant")
     refused = node.ctl("cluster", "join", replicant.mesh, check=False)
-    assert refused.returncode == 1 and "r2@127.0.0.1 is a replicant in no cluster" in refused.stderr, refused.stderr
+    assert refused.returncode == 1 and "r2@127.0.0.1 is a replicant without a cluster" in refused.stderr, refused.stderr
 
 
 def test_a_node_that_is_behind_says_so_of_itself(cluster):

@@ -127,7 +127,7 @@ def test_a_name_server_that_fails_founds_no_cluster(cluster):
         closed.bind(("127.0.0.1", 0))
         dns = {"name": "plant.test", "server": f"127.0.0.1:{closed.getsockname()[1]}"}
     node = cluster("n1", config={"cluster": {"discovery_strategy": "dns", "dns": dns}})
-    node.wait_for_output("Discovery finds nobody to ask")
+    node.wait_for_output("Discovery found no nodes")
     holds_for(lambda: state(node) == "discovering", 1, "that it waits")
 
 

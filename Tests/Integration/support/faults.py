@@ -14,7 +14,7 @@ from .mqtt import Client, unique
 from .waiting import HANG_TIMEOUT, POLL_SECONDS, wait_for
 
 # A change that was refused in these words may have been made all the same.
-UNKNOWN = ("look whether it was done", "this node has not got it yet")
+UNKNOWN = ("check whether it was applied", "this node has not received it yet")
 TAKEN_OVER = 0x8E
 
 

@@ -43,11 +43,11 @@ final class Autoclean: Sendable {
             do throws(MetaFailure) {
                 try remove(member.name)
                 context.logger.notice(
-                    "A replicant that did not come back was removed from the cluster.",
+                    "A replicant that stayed down was removed from the cluster.",
                     metadata: ["cluster.node": "\(member.name)"])
             } catch {
                 context.logger.warning(
-                    "A replicant that did not come back could not be removed.",
+                    "Cannot remove a replicant that stayed down.",
                     metadata: ["cluster.node": "\(member.name)", "error": "\(error)"])
             }
         }

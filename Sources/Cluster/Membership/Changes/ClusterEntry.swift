@@ -5,7 +5,7 @@ import Synchronization
 /// Moves this node from its own cluster into another: sets its directory aside, asks to be admitted, and waits for the
 /// state. A join whose outcome is unknown continues in the background, and after a restart. Thread-safe; blocks.
 final class ClusterEntry: Sendable {
-    private static let superseded = MetaFailure.refused(reason: "the node joins another cluster", next: "")
+    private static let superseded = MetaFailure.refused(reason: "the node is joining another cluster", next: "")
 
     private struct State {
         /// The node's own cluster, as it was set aside for the last join of this run.
@@ -117,7 +117,7 @@ final class ClusterEntry: Sendable {
                 guard error != Self.superseded else { return }
                 if error == .letInElsewhere(context.name), abandon() { return }
                 if error != last {
-                    logger.warning("The join is not complete yet; trying again.", metadata: ["error": "\(error)"])
+                    logger.warning("The join is not complete yet; retrying.", metadata: ["error": "\(error)"])
                 }
                 resume(after: error)
             }
@@ -132,7 +132,7 @@ final class ClusterEntry: Sendable {
         do throws(MetaFailure) {
             try returnToOwnCluster()
             logger.warning(
-                "The join has failed: the nodes that were asked are in another cluster. Next: sluice ctl cluster join")
+                "The join failed: the contacted nodes are in another cluster. Next: sluice ctl cluster join")
         } catch { logger.error("Cannot restore the node's own cluster.", metadata: ["error": "\(error)"]) }
         return true
     }
@@ -181,8 +181,8 @@ final class ClusterEntry: Sendable {
         guard context.calls.wait(for: done, until: deadline + .seconds(1)), machine.state.sequence >= cluster.sequence
         else {
             throw .outcomeUnknown(
-                reason: "\(context.name) is in, but has not got the cluster's state yet",
-                next: "sluice ctl cluster status shows how far it is")
+                reason: "\(context.name) has joined, but has not received the cluster state yet",
+                next: "sluice ctl cluster status shows its progress")
         }
         members.update(machine.state)
         for apply in state.withLock({ $0.appliers }) { apply() }
@@ -196,7 +196,7 @@ final class ClusterEntry: Sendable {
     private func store(_ identity: ClusterIdentity) throws(MetaFailure) {
         guard phase.update(identity) else { throw Self.superseded }
         do throws(ClusterStorageError) { try context.storage.keep(identity) } catch {
-            throw .outcomeUnknown(reason: "the identity could not be written: \(error)", next: "join again")
+            throw .outcomeUnknown(reason: "cannot write the node's identity: \(error)", next: "join again")
         }
     }
 }

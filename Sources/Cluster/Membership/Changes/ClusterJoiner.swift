@@ -15,12 +15,12 @@ struct ClusterJoiner: Sendable {
     func join(_ target: String, discards: Bool) throws(MetaFailure) -> [String] {
         let options = context.options
         guard let address = ClusterAddress(target) else {
-            throw .refused(reason: "\"\(target)\" is no node", next: "sluice ctl cluster join name@host[:port]")
+            throw .refused(reason: "\"\(target)\" is not a node", next: "sluice ctl cluster join name@host[:port]")
         }
         if address.name == options.name || address.text == options.address { throw MetaFailure.isSelf }
         if let member = relink(at: address) {
             return [
-                "\(member) is a member of the cluster that \(options.name) is in already, and is linked to it again"
+                "\(member) is already in the same cluster as \(options.name); the link between them is restored"
             ]
         }
         guard phase.beginJoining() else { throw .isBusy(options.name) }
@@ -31,8 +31,8 @@ struct ClusterJoiner: Sendable {
         let offer = try client.askForOffer(via: try reach(address)).cluster
         guard offer.name == options.clusterName else {
             throw .refused(
-                reason: "that is the cluster \"\(offer.name)\", this node's cluster.name is \"\(options.clusterName)\"",
-                next: "set cluster.name to \"\(offer.name)\" and start the node again")
+                reason: "that cluster is \"\(offer.name)\", but this node's cluster.name is \"\(options.clusterName)\"",
+                next: "set cluster.name to \"\(offer.name)\" and restart the node")
         }
         try joinGuard.check(joining: offer.id, discards: discards)
         let notes = try entry.move(to: offer, via: address.text)
@@ -63,15 +63,15 @@ struct ClusterJoiner: Sendable {
         case .success(let peer):
             guard let name = address.name, head(name) != head(peer.name.text) else { return peer.name }
             throw .refused(
-                reason: "\(peer.name) answers at \(address.text), not \(name)",
+                reason: "\(peer.name) responds at \(address.text), not \(name)",
                 next: "sluice ctl cluster join \(peer.name)")
         case .failure(.refused(let reason)):
             throw .refused(
-                reason: reason, next: MeshRefusal(explanation: reason)?.remedy ?? "look at the other node's log")
+                reason: reason, next: MeshRefusal(explanation: reason)?.remedy ?? "check the other node's log")
         case .failure:
             throw .refused(
-                reason: "nobody answers at \(address.text)",
-                next: "is the node running, is that its cluster.listen, and does a firewall let it through?")
+                reason: "no node responds at \(address.text)",
+                next: "check that the node is running, that this is its cluster.listen, and that no firewall blocks it")
         }
     }
 }

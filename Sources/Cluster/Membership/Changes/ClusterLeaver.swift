@@ -18,7 +18,7 @@ struct ClusterLeaver: Sendable {
         guard phase.identity.joining.isEmpty else { return try abandonJoin(isForced: abandons) }
         if phase.exclusion == nil {
             guard !members.others.isEmpty else {
-                throw .conflict(reason: "\(context.name) is in no cluster", next: "nothing needs to be done")
+                throw .conflict(reason: "\(context.name) is not in a cluster", next: "nothing needs to be done")
             }
             try client.askToLeave()
         }
@@ -42,7 +42,7 @@ struct ClusterLeaver: Sendable {
                 try adopt(state)
             } catch {
                 context.logger.warning(
-                    "Cannot copy the rules and settings of the cluster that was left; the next start tries again.",
+                    "Cannot copy the former cluster's rules and settings; retrying at the next start.",
                     metadata: ["error": "\(error)"])
             }
         }
@@ -67,8 +67,8 @@ struct ClusterLeaver: Sendable {
         guard isLinked || isExcluded || isForced else {
             let seeds = Set(phase.identity.joining).sorted().joined(separator: ", ")
             throw .refused(
-                reason: "no core at \(seeds) says whether it has let this node in",
-                next: "start it; if it is lost for good, sluice ctl cluster leave --now gives the join up all the same")
+                reason: "no core at \(seeds) confirms whether it has accepted this node",
+                next: "start it; if it is permanently lost, sluice ctl cluster leave --now abandons the join anyway")
         }
         if isLinked, !isExcluded {
             do throws(MetaFailure) { try client.askToLeave() } catch {
@@ -86,7 +86,7 @@ struct ClusterLeaver: Sendable {
                 milliseconds: context.options.joinTimeoutMilliseconds, until: { store.state.isMember(name) })
         else {
             throw .outcomeUnknown(
-                reason: "\(name) has left, and has not founded a cluster of its own yet", next: "read its log")
+                reason: "\(name) has left, but has not created its own cluster yet", next: "check its log")
         }
         let note = JoinGuard.copyNote + metaHex(state.clusterID)
         for (owner, bundle) in state.rules.bundles.sorted(by: { $0.key < $1.key }) {
@@ -108,7 +108,7 @@ struct ClusterLeaver: Sendable {
     private func deleteCopy() {
         do throws(ClusterStorageError) { try context.storage.writeCopy([]) } catch {
             context.logger.warning(
-                "Cannot delete the copy of the cluster that was left.", metadata: ["error": "\(error)"])
+                "Cannot delete the copy of the former cluster.", metadata: ["error": "\(error)"])
         }
     }
 }

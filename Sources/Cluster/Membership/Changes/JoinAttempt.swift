@@ -10,7 +10,7 @@ package struct JoinAttempt: Sendable {
 
     private let name: String
     private let cores: Int
-    private var failure = MetaFailure.refused(reason: "no core can be reached", next: "start one")
+    private var failure = MetaFailure.refused(reason: "no core is reachable", next: "start one")
     /// Once an answer was lost the node may be in, whatever the next core says that has not heard of it.
     private var mayBeIn = false
     /// Those that are in another cluster by now.
@@ -45,7 +45,7 @@ package struct JoinAttempt: Sendable {
     /// When the time is over.
     package var unknown: MetaFailure {
         .outcomeUnknown(
-            reason: failure.description, next: "the node goes on trying; sluice ctl cluster status shows when it is in")
+            reason: failure.description, next: "the node keeps trying; sluice ctl cluster status shows its progress")
     }
 }
 
@@ -54,12 +54,12 @@ extension MembershipReply {
     package init(_ error: MeshError, of node: NodeName) {
         switch error {
         case .notConnected:
-            self = .failed(.refused(reason: "\(node) can't be reached", next: "look at its log, and at the firewall"))
+            self = .failed(.refused(reason: "\(node) is unreachable", next: "check its log and the firewall"))
         case .refused(let reason): self = .failed(.refused(reason: "\(node): \(reason)", next: ""))
         case .timedOut, .linkLost:
             self = .failed(
                 .outcomeUnknown(
-                    reason: "\(node) has not answered", next: "try again: what has been done is not done twice"))
+                    reason: "\(node) did not respond", next: "try again: completed steps are not repeated"))
         }
     }
 }

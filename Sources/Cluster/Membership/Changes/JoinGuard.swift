@@ -46,9 +46,9 @@ final class JoinGuard: Sendable {
         held += holdings.withLock { $0 }.compactMap { $0(cluster) }
         guard !held.isEmpty else { return }
         throw .conflict(
-            reason: "\(context.name) holds \(held.joined(separator: "; ")), which the cluster would not get",
+            reason: "\(context.name) holds \(held.joined(separator: "; ")), which the cluster would not receive",
             next:
-                "sluice rules export, sluice ctl conf shared and sluice ctl users export save what they print, access rules and bans have to be added again where the cluster lacks them; then sluice ctl cluster join … --discard"
+                "save the output of sluice rules export, sluice ctl conf shared and sluice ctl users export; access rules and bans that the cluster lacks must be added again; then run sluice ctl cluster join … --discard"
         )
     }
 
@@ -59,16 +59,16 @@ final class JoinGuard: Sendable {
             context.options.role == .replicant && context.linkedCore == nil
             || exclusions.refusalByMember?.refusal.endsMembership ?? false
         guard !others.isEmpty, !(discards && isAbandoned) else { return }
-        let recover = "stop \(name) and: sluice ctl cluster recover --keep \(name)"
-        let discard = "sluice ctl cluster join … --discard, which gives that cluster up"
+        let recover = "stop \(name) and run sluice ctl cluster recover --keep \(name)"
+        let discard = "sluice ctl cluster join … --discard, which abandons that cluster"
         let next =
             if isAbandoned {
                 status == nil
                     ? discard
                     : "if the others have lost their data, \(recover); if they have the data to keep: \(discard)"
             } else if let status, status.leader == nil {
-                "start these; where one has another address now: sluice ctl cluster join <Address>, which links the two again; "
-                    + "if they are lost for good, \(recover)"
+                "start those nodes; if one has a new address, run sluice ctl cluster join <Address> to reconnect to it; "
+                    + "if they are permanently lost, \(recover)"
             } else if status?.members.map(\.id) == [phase.identity.id] {
                 // As after a recovery: it may not leave, since the rules would go with it.
                 "\(others.map { "sluice ctl cluster force-leave \($0)" }.joined(separator: ", ")), then join again"

@@ -86,7 +86,7 @@ struct MembershipClient: Sendable {
         return context.calls.call(node, request.method, request.encoded, timeoutMilliseconds: timeout).map { body in
             do throws(MetaFormatError) { return try MembershipReply(decoding: body) } catch {
                 return .failed(
-                    .refused(reason: "\(node) sent an answer that this version cannot read: \(error)", next: ""))
+                    .refused(reason: "\(node) sent a response that this version cannot read: \(error)", next: ""))
             }
         }
     }

@@ -62,7 +62,7 @@ package struct MembershipErrand: Sendable {
         // Who joins would take what that one says for certain, be it that it can't be reached, and go back to its own cluster: its vote may
         // be in this one.
         case .leader(let leader, _) where request.join != nil:
-            return .reply(.failed(.outcomeUnknown(reason: "\(leader) leads by now", next: "try again")))
+            return .reply(.failed(.outcomeUnknown(reason: "\(leader) is now the leader", next: "try again")))
         default: return .reply(elsewhere)
         }
     }
@@ -75,7 +75,7 @@ package struct MembershipErrand: Sendable {
     }
 
     private static let takesTooLong = MembershipReply.failed(
-        .outcomeUnknown(reason: "it takes too long", next: "try again: what has been done is not done twice"))
+        .outcomeUnknown(reason: "the change timed out", next: "try again: completed steps are not repeated"))
 }
 
 extension MembershipPlan {
@@ -99,7 +99,7 @@ extension MembershipPlan {
             .refused(
                 reason: "the cores have no leader",
                 next:
-                    "start the cores that are missing (sluice ctl cluster status), or, if they are lost for good, sluice ctl cluster recover on one that is left"
+                    "start the cores that are down (sluice ctl cluster status), or, if they are permanently lost, run sluice ctl cluster recover on a remaining core"
             ))
     }
 

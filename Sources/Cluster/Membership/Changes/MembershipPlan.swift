@@ -52,7 +52,7 @@ package enum MembershipPlan {
         if join.featureLevel < view.state.featureLevel {
             return .refused(
                 reason:
-                    "the cluster works at feature level \(view.state.featureLevel), \(join.name) (\(join.version)) can do \(join.featureLevel)",
+                    "the cluster is at feature level \(view.state.featureLevel), but \(join.name) (\(join.version)) supports only \(join.featureLevel)",
                 next: "upgrade \(join.name), then join again")
         }
         // The node that it asked first has joined another cluster since.
@@ -60,17 +60,17 @@ package enum MembershipPlan {
         if join.id != 0, view.state.removed.contains(where: { $0.id == join.id }) {
             return .refused(
                 reason: "\(join.name) with this data directory has been removed from the cluster",
-                next: "sluice ctl cluster join, on \(join.name): it gets a new one")
+                next: "run sluice ctl cluster join on \(join.name), which gives it a new identity")
         }
         if let member = view.state.members[join.name], member.id != join.id, view.alive[join.name] == member.id {
             return .conflict(
-                reason: "there is a node \(join.name) in the cluster, and it runs",
-                next: "give this one another node.name, or stop the other")
+                reason: "a node named \(join.name) is already running in the cluster",
+                next: "give this node a different node.name, or stop the other")
         }
         if isFull(for: join, view), view.missed == nil {
             return .refused(
-                reason: "a cluster has at most \(MetaLimits.places) nodes",
-                next: "sluice ctl cluster force-leave of one")
+                reason: "a cluster can have at most \(MetaLimits.places) nodes",
+                next: "remove a node with sluice ctl cluster force-leave")
         }
         return nil
     }
@@ -116,12 +116,12 @@ package enum MembershipPlan {
             return view.voters.count < voterLimit
                 ? .change(.assign(id: join.id, role: .voter))
                 : .done([
-                    "\(join.name) stands by: \(voterLimit) cores vote already, and it takes the place of one that goes"
+                    "\(join.name) is a standby: \(voterLimit) cores already vote, and it will replace one that leaves"
                 ])
         case .voter:
             return .done(
                 view.voters.count == 2
-                    ? ["two cores tolerate no failure: changes need both of them; let a third one join"] : [])
+                    ? ["two cores cannot tolerate a failure: changes need both of them; add a third core"] : [])
         }
     }
 
@@ -147,13 +147,13 @@ package enum MembershipPlan {
             return promoted(view) ?? .done([])
         }
         if leave.id != 0, let known, known.id != leave.id {
-            return .refuse(.notFound("that \(leave.name) is not in the cluster"))
+            return .refuse(.notFound("\(leave.name) with that id is not in the cluster"))
         }
         if leave.isForced, !leave.mayBeAlive, view.alive[leave.name] != nil {
             return .refuse(
                 .refused(
-                    reason: "\(leave.name) is alive",
-                    next: "sluice ctl cluster leave, on \(leave.name); or force-leave \(leave.name) --live"))
+                    reason: "\(leave.name) is running",
+                    next: "run sluice ctl cluster leave on \(leave.name), or force-leave \(leave.name) --live"))
         }
         if let part, let step = leaves(part, view) { return step }
         if let known {
@@ -172,16 +172,16 @@ package enum MembershipPlan {
             }
             return .refuse(
                 .refused(
-                    reason: "\(part.name) is the only core of the cluster: the rules would go with it",
-                    next: "let another core join first"))
+                    reason: "\(part.name) is the only core of the cluster: the rules would be lost with it",
+                    next: "add another core first"))
         }
         let living = others.filter { view.isAlive($0) }
         guard living.count > others.count / 2 else {
             let dead = others.filter { !view.isAlive($0) }.map(\.name).joined(separator: ", ")
             return .refuse(
                 .refused(
-                    reason: "without \(part.name) the cores would have no majority: \(dead) can't be reached",
-                    next: "start \(dead), or sluice ctl cluster force-leave, first"))
+                    reason: "without \(part.name) the cores would have no quorum: \(dead) cannot be reached",
+                    next: "first start \(dead), or run sluice ctl cluster force-leave"))
         }
         if part.id == view.leaderID {
             return .change(.transfer(to: living.map(\.id).min()))
@@ -200,11 +200,11 @@ package enum MembershipPlan {
 
 extension MetaFailure {
     static func loneReplicant(_ name: String) -> MetaFailure {
-        .refused(reason: "\(name) is a replicant in no cluster", next: "name a core, or let \(name) join one")
+        .refused(reason: "\(name) is a replicant without a cluster", next: "name a core, or join \(name) to one")
     }
 
     /// From one that is in another cluster than the one that the node was let into.
     static func letInElsewhere(_ name: String) -> MetaFailure {
-        .refused(reason: "\(name) was let into another cluster", next: "join again")
+        .refused(reason: "\(name) was accepted into another cluster", next: "join again")
     }
 }

@@ -34,9 +34,9 @@ final class MembershipRepair: Sendable {
         do throws(MetaFailure) {
             try context.store.change(.raiseFeatureLevel(level))
             context.logger.notice(
-                "The cluster works at another feature level.", metadata: ["cluster.level": "\(level)"])
+                "The cluster's feature level has changed.", metadata: ["cluster.level": "\(level)"])
         } catch {
-            context.logger.warning("Cannot raise the feature level; trying again.", metadata: ["error": "\(error)"])
+            context.logger.warning("Cannot raise the feature level; retrying.", metadata: ["error": "\(error)"])
         }
     }
 
@@ -55,11 +55,11 @@ final class MembershipRepair: Sendable {
         case .failed where engine.status?.state != .leader: return true
         case .accepted:
             context.logger.notice(
-                "A core whose join was interrupted has its vote.", metadata: ["cluster.node": "\(member.name)"])
+                "A core whose join was interrupted is now a voter.", metadata: ["cluster.node": "\(member.name)"])
             return true
         case .failed(let failure):
             context.logger.warning(
-                "Cannot give a core its vote; trying again in five minutes.",
+                "Cannot promote a core to voter; retrying in five minutes.",
                 metadata: ["cluster.node": "\(member.name)", "error": "\(failure)"])
             return false
         }

@@ -91,7 +91,7 @@ package enum MembershipRequest: Sendable, Equatable {
             let name = try reader.text(limit: 256)
             let id = try reader.number()
             guard let role = NodeRole(rawValue: try reader.byte()) else {
-                throw MetaFormatError("there is no such role")
+                throw MetaFormatError("unknown role")
             }
             self = .join(
                 Join(
@@ -103,7 +103,7 @@ package enum MembershipRequest: Sendable, Equatable {
                 Leave(
                     name: try reader.text(limit: 256), id: try reader.number(), isForced: try reader.flag(),
                     mayBeAlive: try reader.flag(), time: try reader.number()))
-        case let other: throw MetaFormatError("there is no request \(other)")
+        case let other: throw MetaFormatError("unknown request \(other)")
         }
         // What a later version adds is not for this one.
     }
@@ -169,7 +169,7 @@ package enum MembershipReply: Sendable, Equatable {
             switch self {
             case .accepted(let cluster): return cluster
             case .failed(let failure): throw failure
-            case .leader(let name, _): throw .refused(reason: "\(name) leads and can't be reached", next: "try again")
+            case .leader(let name, _): throw .refused(reason: "\(name), the leader, is unreachable", next: "try again")
             }
         }
     }
@@ -233,7 +233,7 @@ package enum MembershipReply: Sendable, Equatable {
             case 3: self = .failed(.conflict(reason: reason, next: next))
             case 4: self = .failed(.notFound(reason))
             case 5: self = .failed(.outcomeUnknown(reason: reason, next: next))
-            default: throw MetaFormatError("there is no reply \(kind)")
+            default: throw MetaFormatError("unknown reply \(kind)")
             }
         }
     }

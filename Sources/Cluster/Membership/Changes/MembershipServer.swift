@@ -58,7 +58,7 @@ final class MembershipServer: Sendable {
         let isOwn = request.join?.id == phase.identity.id
         guard isOwn || !phase.current.isSwitching else {
             return .failed(
-                .refused(reason: "\(context.name) is joining or leaving itself", next: "try again in a minute"))
+                .refused(reason: "\(context.name) is itself joining or leaving", next: "try again in a minute"))
         }
         guard let consensus = engine.consensus else { return redirect(to: nil) }
         if let join = request.join, !isOwn, consensus.status.state == .leader, let failure = checkReachable(join) {
@@ -95,7 +95,7 @@ final class MembershipServer: Sendable {
         guard join.role == .core else { return nil }
         if case .success(let peer) = context.calls.connect(join.address), peer.name.text == join.name { return nil }
         return .refused(
-            reason: "\(context.name) can't reach \(join.name) at \(join.address)",
+            reason: "\(context.name) cannot reach \(join.name) at \(join.address)",
             next: "check cluster.listen and cluster.advertise of \(join.name), and the firewall")
     }
 
@@ -118,7 +118,7 @@ final class MembershipServer: Sendable {
         case .success: nil
         case .failure(.refused(let reason)): .refused(reason: reason, next: "try again")
         case .failure(.notLeader): .refused(reason: "the leader has changed", next: "try again")
-        case .failure(.outcomeUnknown): .outcomeUnknown(reason: "leadership was lost meanwhile", next: "try again")
+        case .failure(.outcomeUnknown): .outcomeUnknown(reason: "leadership was lost midway", next: "try again")
         }
     }
 }

@@ -34,7 +34,7 @@ struct ReplicantShutdown {
                 try context.storage.keep(own)
                 logger.warning("The replicant stays in the member list.", metadata: ["error": "\(failure)"])
             }
-        } catch { logger.error("The node's identity could not be written.", metadata: ["error": "\(error)"]) }
+        } catch { logger.error("Cannot write the node's identity.", metadata: ["error": "\(error)"]) }
     }
 
     /// Unlike the ``MembershipClient``, it has one deadline and works while the node stops.

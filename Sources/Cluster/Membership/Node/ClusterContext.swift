@@ -39,13 +39,13 @@ struct ClusterContext: Sendable {
 
 extension MetaFailure {
     /// EMQX answers these with "Ignore."
-    package static let isSelf = MetaFailure.conflict(reason: "that is this node", next: "")
+    package static let isSelf = MetaFailure.conflict(reason: "the target is this node", next: "")
 
     static func storage(_ error: ClusterStorageError) -> MetaFailure {
-        .refused(reason: "the data directory: \(error)", next: "check its permissions and its disk")
+        .refused(reason: "cannot use the data directory: \(error)", next: "check its permissions and its disk")
     }
 
     static func isBusy(_ name: String) -> MetaFailure {
-        .refused(reason: "\(name) is joining or leaving already", next: "try again in a minute")
+        .refused(reason: "\(name) is already joining or leaving", next: "try again in a minute")
     }
 }

@@ -39,7 +39,7 @@ final class ExclusionHandler: Sendable {
     var explanation: String? {
         refusalByMember.map { node, refusal in
             refusal == .cookie || refusal == .version
-                ? "\(node) can't be linked: \(refusal.explanation)"
+                ? "cannot connect to \(node): \(refusal.explanation)"
                 : "\(node) refuses this node: \(refusal.explanation)"
         }
     }
@@ -76,7 +76,7 @@ final class ExclusionHandler: Sendable {
 
     private func exclude(_ refusal: MeshRefusal, by node: NodeName) {
         context.logger.warning(
-            "The cluster goes on without this node: it has to join again.",
+            "This node was excluded from the cluster; it must join again.",
             metadata: ["cluster.node": "\(node)", "reason": "\(refusal.explanation)"])
         context.store.refuse(.refused(reason: refusal.explanation, next: "sluice ctl cluster join <Node>"))
         state.withLock { $0.observer }(refusal)

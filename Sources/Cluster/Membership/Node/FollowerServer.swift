@@ -40,14 +40,14 @@ final class FollowerServer: Sendable {
         }
         let state = machine.state
         guard engine.consensus != nil, request.clusterID == state.clusterID, request.epoch <= state.epoch
-        else { return reply(.failure(.refused("it is of another cluster"))) }
+        else { return reply(.failure(.refused("it belongs to another cluster"))) }
         // Behind a recovery other commands may have the same numbers.
         guard phase.identity.epoch <= state.epoch else { return reply(.failure(.refused("it is being recovered"))) }
         // After an election, or when it is cut off, a core may know less than who asks. What only a recovery has kept is newer, by its epoch.
         let status = engine.status
         let isCertain = status?.state == .leader && status?.isCurrent == true
         guard isCertain || request.epoch < state.epoch || request.sequence <= state.sequence else {
-            return reply(.failure(.refused("it has not heard of the last changes yet")))
+            return reply(.failure(.refused("it has not received the latest changes yet")))
         }
         context.background.async { [self] in
             if request.snapshot != 0, let part = part(of: request.snapshot, from: Int(request.offset)) {

@@ -29,7 +29,7 @@ final class LeaderRegistration: Sendable {
             let (state, configured) = (store.state, context.options.clusterName)
             if state.clusterID != 0, !members.others.isEmpty, state.clusterName != configured {
                 context.logger.warning(
-                    "cluster.name has changed; the cluster keeps the name that it was founded with.",
+                    "cluster.name has changed; the cluster keeps its original name.",
                     metadata: ["cluster.name": "\(state.clusterName)", "config.name": "\(configured)"])
             }
             // The previous leader's entries are committed only with one of this term. If it fails, the next leader does

@@ -52,7 +52,7 @@ final class MemberDirectory: Sendable {
     func restore() {
         guard let bytes = context.storage.readMembers() else { return }
         do throws(MetaFormatError) { _ = link(to: try KnownMembers(decoding: bytes)) } catch {
-            context.logger.warning("The list of the cluster's members is damaged.", metadata: ["error": "\(error)"])
+            context.logger.warning("The member list is damaged.", metadata: ["error": "\(error)"])
         }
     }
 
@@ -63,7 +63,7 @@ final class MemberDirectory: Sendable {
             // A join is moving the directory, and writes the list again when it is done.
             guard !phase.current.isSwitching else { return }
             context.logger.warning(
-                "The list of the cluster's members could not be written.", metadata: ["error": "\(error)"])
+                "Cannot write the member list.", metadata: ["error": "\(error)"])
         }
     }
 
@@ -96,11 +96,11 @@ final class MemberDirectory: Sendable {
             do throws(MetaFailure) {
                 try context.store.change(.putMember(moved))
                 context.logger.notice(
-                    "A node has another address or version.",
+                    "A node's address or version has changed.",
                     metadata: ["cluster.node": "\(moved.name)", "cluster.address": "\(moved.address)"])
             } catch {
                 context.logger.warning(
-                    "Cannot record a node's new address or version; trying again at its next link.",
+                    "Cannot record a node's new address or version; retrying when it reconnects.",
                     metadata: [
                         "cluster.node": "\(moved.name)", "cluster.address": "\(moved.address)", "error": "\(error)",
                     ])

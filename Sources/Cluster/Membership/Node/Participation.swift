@@ -42,7 +42,7 @@ final class Participation: Sendable {
         if role == .replicant {
             do { try copy.map(context.machine.restore) } catch {
                 context.logger.warning(
-                    "The copy of the cluster's state is damaged; fetching it again.", metadata: ["error": "\(error)"])
+                    "The copy of the cluster state is damaged; fetching it again.", metadata: ["error": "\(error)"])
             }
             engine.startFollowing(phase)
         } else {
@@ -75,7 +75,7 @@ final class Participation: Sendable {
         guard phase.current.markers.contains(marker) else { return }
         do throws(ClusterStorageError) { try storage.remove(marker) } catch {
             context.logger.warning(
-                "Cannot record that the cluster is founded; the next start may wait for the other cores again.",
+                "Cannot record that the cluster was created; the next start may wait for the other cores again.",
                 metadata: ["error": "\(error)"])
         }
         phase.remove(marker)
@@ -91,19 +91,19 @@ final class Participation: Sendable {
             guard role == .core, identity.joining.isEmpty, own.name != context.name else { return }
             try storage.setName(identity, context.name)
             return context.logger.notice(
-                "The node has another name.",
+                "The node's name has changed.",
                 metadata: ["cluster.before": "\(own.name)", "cluster.node": "\(context.name)"])
         }
         guard own.name == context.name else {
             throw ClusterStorageError(
-                "this node is in its cluster as \(own.name), and node.name says \(context.name). Next: set node.name back; to"
-                    + " change the name, then: sluice ctl cluster leave, stop the node, change node.name, start it, and join again"
+                "this node joined its cluster as \(own.name), but node.name is \(context.name). Next: restore node.name; then, to"
+                    + " change the name: sluice ctl cluster leave, stop the node, change node.name, start it, and join again"
             )
         }
         guard own.role != role else { return }
         throw ClusterStorageError(
-            "this node is in its cluster as a \(own.role), and node.role says \(role). Next: set node.role back; to change"
-                + " the role, then: sluice ctl cluster leave, stop the node, change node.role, start it, and join again"
+            "this node joined its cluster as a \(own.role), but node.role is \(role). Next: restore node.role; then, to change"
+                + " the role: sluice ctl cluster leave, stop the node, change node.role, start it, and join again"
         )
     }
 
@@ -113,7 +113,7 @@ final class Participation: Sendable {
                 try storage.writeCopy(context.machine.encodeSnapshot().flatMap { $0 })
             } catch {
                 context.logger.warning(
-                    "The copy of the cluster's state could not be written.", metadata: ["error": "\(error)"])
+                    "Cannot write the copy of the cluster state.", metadata: ["error": "\(error)"])
             }
         }
         guard change.contains(.members) else { return }
@@ -130,6 +130,6 @@ final class Participation: Sendable {
             try storage.keep(identity)
             phase.update(identity)
             context.mesh.introduce(identity, role: role)
-        } catch { context.logger.error("The node's identity could not be written.", metadata: ["error": "\(error)"]) }
+        } catch { context.logger.error("Cannot write the node's identity.", metadata: ["error": "\(error)"]) }
     }
 }

@@ -142,7 +142,7 @@ final class StatusReporter: Sendable {
             if !answer.failure.isEmpty { problems[name] = answer.failure }
             let common = answer.hashes.last { context.machine.rollingHash(at: $0.sequence) != nil }
             guard let common, let own = context.machine.rollingHash(at: common.sequence) else {
-                problems[name] = problems[name] ?? "it is too far behind, or ahead, to be compared"
+                problems[name] = problems[name] ?? "it is too far behind or ahead to be compared"
                 continue
             }
             compared.append(name)
@@ -152,7 +152,7 @@ final class StatusReporter: Sendable {
         }
         for member in context.store.state.members.values
         where member.name != context.name && answers[member.name] == nil {
-            problems[member.name] = "it can't be reached"
+            problems[member.name] = "it is unreachable"
         }
         return (compared, problems)
     }
@@ -168,7 +168,7 @@ final class StatusReporter: Sendable {
 
     private func decodeStatus(_ body: [UInt8]) -> ClusterNodeStatus? {
         do throws(MetaFormatError) { return try ClusterNodeStatus(decoding: body) } catch {
-            context.logger.debug("A node's status can't be read.", metadata: ["error": "\(error)"])
+            context.logger.debug("Cannot read a node's status.", metadata: ["error": "\(error)"])
             return nil
         }
     }

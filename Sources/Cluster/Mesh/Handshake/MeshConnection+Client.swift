@@ -4,7 +4,7 @@ import TLS
 extension MeshConnection {
     func open(_ peerCertificate: Certificate?) {
         guard let der = try? peerCertificate?.der()
-        else { return fail(nil, "the other end shows no certificate", counts: \.garbage) }
+        else { return fail(nil, "the peer sent no certificate", counts: \.garbage) }
         certificate = MeshCertificate.fingerprint(der)
         let nonce = HandshakeMessages.nonce()
         stage = .opening(nonce: nonce)
@@ -13,7 +13,7 @@ extension MeshConnection {
     }
 
     func prove(_ nonce: [UInt8], _ message: [UInt8]) {
-        guard let status = message.first else { return fail(nil, "an empty answer", counts: \.garbage) }
+        guard let status = message.first else { return fail(nil, "empty response", counts: \.garbage) }
         guard status == 0 else { return refused(status) }
         guard message.count == 2 + HandshakeMessages.nonceLength, HandshakeMessages.versions.contains(message[1]),
             let request
@@ -28,7 +28,7 @@ extension MeshConnection {
     }
 
     func checkServer(_ message: [UInt8]) {
-        guard let status = message.first else { return fail(nil, "an empty answer", counts: \.garbage) }
+        guard let status = message.first else { return fail(nil, "empty response", counts: \.garbage) }
         guard status == 0 else { return refused(status) }
         let end = message.count - HandshakeMessages.proofLength
         guard end >= 2,
@@ -37,7 +37,7 @@ extension MeshConnection {
                 transcript + [Array(message[..<end])])
         else { return fail(.cookie, MeshRefusal.cookie.explanation, counts: \.cookie) }
         guard let hello = MeshHello(decoding: message[2..<end]) else {
-            return fail(.malformed, "the hello can't be read", counts: \.garbage)
+            return fail(.malformed, "the hello message is malformed", counts: \.garbage)
         }
         guard let verdict = MeshRefusal.from(message[1]) else { return accepted(hello) }
         // Not of an identity that this node has given up meanwhile.

@@ -47,7 +47,7 @@ extension MeshConnection {
     }
 
     func decided(_ message: [UInt8]) {
-        guard let hello, let verdict = message.first else { return fail(.malformed, "no verdict", counts: \.garbage) }
+        guard let hello, let verdict = message.first else { return fail(.malformed, "no result", counts: \.garbage) }
         if let refusal = MeshRefusal.from(verdict) {
             core.tell(.refusedBy(hello.name, refusal))
             return end(refusal.explanation)

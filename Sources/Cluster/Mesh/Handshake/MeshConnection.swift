@@ -87,7 +87,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
                     core.options.handshakeMilliseconds,
                     isDialer ? max(1000, core.options.failureMilliseconds / 2) : .max)))
         timeout = context.eventLoop.scheduleTask(in: limit) { [weak self] in
-            self?.fail(.malformed, "it did not answer in time", counts: \.timedOut)
+            self?.fail(.malformed, "the handshake timed out", counts: \.timedOut)
         }
         if !isDialer { core.opened(self) }
     }
@@ -120,7 +120,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail(nil, "the other end closed the connection", counts: \.closed)
+        fail(nil, "the peer closed the connection", counts: \.closed)
         context.fireChannelInactive()
     }
 
@@ -128,7 +128,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
         fail(.malformed, "\(error)", counts: \.garbage)
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { fail(nil, "the connection has ended", counts: \.closed) }
+    func handlerRemoved(context: ChannelHandlerContext) { fail(nil, "the connection was closed", counts: \.closed) }
 
     func connectFailed(_ error: any Error) {
         let errors = (error as? NIOConnectionError)?.connectionErrors.map(\.error) ?? [error]
@@ -232,7 +232,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
         case (false, .proving): check(message)
         case (true, .proving): checkServer(message)
         case (false, .deciding): decided(message)
-        default: fail(.malformed, "a message out of order", counts: \.garbage)
+        default: fail(.malformed, "a message is out of order", counts: \.garbage)
         }
     }
 

@@ -35,13 +35,13 @@ package struct MeshCertificate: Sendable {
     /// The node's own certificate in that file, readable by the owner alone; made when there is none. Blocks.
     package static func readOrMake(_ path: String, name: NodeName) throws(MeshFileError) -> Self {
         if try PrivateFile.read(path) == nil { _ = try PrivateFile.create(make(name), at: path) }
-        guard let bytes = try PrivateFile.read(path) else { throw MeshFileError("\(path) comes and goes") }
+        guard let bytes = try PrivateFile.read(path) else { throw MeshFileError("\(path) disappeared during startup") }
         return try parse(bytes, path)
     }
 
     /// One that is kept nowhere.
     package static func temporary(name: NodeName) throws(MeshFileError) -> Self {
-        try parse(make(name), "the certificate made now")
+        try parse(make(name), "the generated certificate")
     }
 
     private static func parse(_ bytes: [UInt8], _ origin: String) throws(MeshFileError) -> Self {

@@ -11,15 +11,15 @@ package struct MeshCookie: Sendable, CustomStringConvertible {
     /// - Throws: when it is a default, too short, or plainly no secret.
     package init(_ text: String) throws(MeshFileError) {
         let advice =
-            "; leave node.cookie out to have one made, or set one of at least \(Self.minimumLength) random characters"
+            "; omit node.cookie to have one generated, or set one of at least \(Self.minimumLength) random characters"
         if text == "emqxsecretcookie" {
-            throw MeshFileError("node.cookie is \"emqxsecretcookie\", which everybody knows as EMQX's default" + advice)
+            throw MeshFileError("node.cookie is \"emqxsecretcookie\", which is EMQX's well-known default" + advice)
         }
         guard text.utf8.count >= Self.minimumLength else {
             throw MeshFileError("node.cookie has \(text.utf8.count) characters" + advice)
         }
         guard Set(text.utf8).count >= 8 else {
-            throw MeshFileError("node.cookie has only \(Set(text.utf8).count) different characters" + advice)
+            throw MeshFileError("node.cookie has only \(Set(text.utf8).count) distinct characters" + advice)
         }
         key = SecretKey(Array(text.utf8))
     }
@@ -43,7 +43,7 @@ package enum CookieFile {
     private static let hex = "0123456789abcdef".map { String($0) }
 
     private static func again(_ path: String) throws(MeshFileError) -> MeshCookie {
-        guard let bytes = try PrivateFile.read(path) else { throw MeshFileError("\(path) comes and goes") }
+        guard let bytes = try PrivateFile.read(path) else { throw MeshFileError("\(path) disappeared during startup") }
         return try cookie(bytes, path)
     }
 

@@ -25,7 +25,7 @@ enum PrivateFile {
         guard fstat(descriptor, &info) == 0 else { throw failure("read", path) }
         guard info.st_mode & 0o007 == 0, info.st_mode & 0o070 == 0 || fchmod(descriptor, info.st_mode & 0o700) == 0
         else {
-            throw MeshFileError("\(path) can be read by others than its owner: chmod 600 \(path)")
+            throw MeshFileError("\(path) is readable by other users: chmod 600 \(path)")
         }
         guard info.st_size <= largest else { throw MeshFileError("\(path) is larger than 1 MB") }
         var bytes = [UInt8](repeating: 0, count: Int(info.st_size))

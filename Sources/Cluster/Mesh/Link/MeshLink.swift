@@ -117,7 +117,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         partial.append(Bytes(rebasing: bytes[..<count]))
         guard let header = FrameHeader(partial.bytes) else { return (count, nil) }
         guard header.length <= core.options.frameLimit else {
-            return (count, "a frame of \(header.length) bytes came")
+            return (count, "a frame of \(header.length) bytes exceeds the limit")
         }
         guard partial.count == header.frameSize else { return (count, nil) }
         let problem = take(header, Bytes(rebasing: partial.bytes[FrameHeader.size...]))
@@ -150,10 +150,10 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     }
 
     private func resume(_ payload: Bytes) -> String? {
-        guard let peer, !isResumed, let theirs = ResumePoint(decoding: payload) else { return "a resume out of place" }
-        guard peer.association == mine.association else { return "the node went down meanwhile" }
+        guard let peer, !isResumed, let theirs = ResumePoint(decoding: payload) else { return "unexpected resume" }
+        guard peer.association == mine.association else { return "the node was declared down" }
         if mine.resumes(theirs), peer.isUp, peer.peer?.incarnation == hello.incarnation {
-            guard core.resume(peer, theirs) else { return "it has had what was never sent" }
+            guard core.resume(peer, theirs) else { return "it reports data that was never sent" }
         } else {
             core.bringUp(peer, hello, mine.newAssociation(with: theirs))
         }
@@ -162,8 +162,8 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     }
 
     private func takeBatch(_ header: FrameHeader, _ payload: Bytes) -> String? {
-        guard let peer, isResumed, let identity = peer.peer else { return "a batch out of place" }
-        guard header.detail >= 1, Int(header.detail) <= peer.lanes.count else { return "a batch of an unknown lane" }
+        guard let peer, isResumed, let identity = peer.peer else { return "unexpected batch" }
+        guard header.detail >= 1, Int(header.detail) <= peer.lanes.count else { return "a batch for an unknown lane" }
         let lane = peer.lanes[Int(header.detail) - 1]
         if header.number <= lane.received {
             core.counters.duplicatesDropped += 1
@@ -184,10 +184,10 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
 
     private func takeAcknowledgement(_ header: FrameHeader) -> String? {
         guard let peer, isResumed, header.detail >= 1, Int(header.detail) <= peer.lanes.count else {
-            return "an acknowledgement out of place"
+            return "unexpected acknowledgement"
         }
         let lane = peer.lanes[Int(header.detail) - 1]
-        guard header.number <= lane.highest else { return "it acknowledges what was never sent" }
+        guard header.number <= lane.highest else { return "it acknowledged a batch that was never sent" }
         core.acknowledged(peer, lane, upTo: header.number)
         return nil
     }
@@ -200,7 +200,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     ) {
         guard peer == nil || isResumed else { return completion(.failure(.notConnected)) }
         guard calls.count < Self.mostCalls, control.readableBytes + body.count <= Self.mostCallBytes else {
-            return completion(.failure(.refused("too many calls wait for \(hello.name)")))
+            return completion(.failure(.refused("too many calls to \(hello.name) are pending")))
         }
         lastCall += 1
         let id = lastCall
@@ -222,11 +222,11 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             return refuse(id, "method \(header.detail) is unknown here")
         }
         guard peer.map({ _ in isResumed && !isEnding }) ?? core.mayGuest(hello, call: method) else {
-            return refuse(id, "a node that is no member may only join")
+            return refuse(id, "a node that is not a member may only join")
         }
         guard let handler = core.handler(of: method) else { return refuse(id, "\(method) is not served here") }
         guard serving.count < Self.mostCalls, serving.insert(id).inserted else {
-            return refuse(id, "too many calls are being served")
+            return refuse(id, "too many calls are in progress")
         }
         core.counters.callsServed += 1
         handler(peer?.peer ?? hello.peer(slot: -1), [UInt8](payload)) { [weak self, core] result in
@@ -240,7 +240,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         switch result {
         case .success(let body) where control.readableBytes + body.count <= core.options.backlogLimit - FrameHeader.size:
             control.writeFrame(.response, number: id, body: body)
-        case .success: refuse(id, "the answers are too large")
+        case .success: refuse(id, "the responses are too large")
         case .failure(.refused(let reason)): refuse(id, reason)
         case .failure(let error): refuse(id, "\(error)")
         }
@@ -346,7 +346,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         if now - lastHeard > failure {
             connection.close("silent")
         } else if calls.isEmpty, serving.isEmpty, now - lastUsed > .seconds(60) {
-            connection.close("not used")
+            connection.close("idle")
         }
     }
 

@@ -25,7 +25,7 @@ final class StreamBridge: ConnectionUser, @unchecked Sendable {
     func start(_ done: @escaping (Int32?) -> Void) {
         var ends: [Int32] = [0, 0]
         guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
-            connection.close("no socket pair: \(String(cString: strerror(errno)))")
+            connection.close("cannot create a socket pair: \(String(cString: strerror(errno)))")
             return done(nil)
         }
         let (here, there) = (ends[0], ends[1])
@@ -38,7 +38,7 @@ final class StreamBridge: ConnectionUser, @unchecked Sendable {
             guard case .success = result, connection.isOpen else {
                 if case .success(let channel) = result { channel.close(promise: nil) }
                 Glibc.close(there)
-                connection.close("no local end")
+                connection.close("cannot open the local end")
                 return done(nil)
             }
             isLocal = true
@@ -75,7 +75,7 @@ final class StreamBridge: ConnectionUser, @unchecked Sendable {
     fileprivate var mayReadLocal: Bool { connection.isWritable }
     fileprivate func localWritable() { connection.resumeReading() }
     /// What was written before the end still leaves.
-    fileprivate func localClosed() { connection.closeAfterFlush("the stream has ended here") }
+    fileprivate func localClosed() { connection.closeAfterFlush("the stream was closed locally") }
 }
 
 /// The end of the socket pair.
