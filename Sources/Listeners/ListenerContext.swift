@@ -166,15 +166,15 @@ package final class ListenerContext: Sendable {
         var text: Logger.Message {
             switch self {
             case .unasked:
-                "A PROXY header came unasked; set proxy_protocol to on or auto for this listener, or switch it off in the proxy."
+                "An unexpected PROXY header was received; set proxy_protocol to on or auto for this listener, or disable it in the proxy."
             case .untrusted:
-                "PROXY headers are not taken from this address; name it in proxy_trusted_addresses if it is your proxy."
+                "PROXY headers from this address are refused; add it to proxy_trusted_addresses if it is your proxy."
             case .absent:
-                "A connection did not begin with a PROXY header; switch it on in the proxy, or set proxy_protocol to auto."
-            case .malformed: "A PROXY header could not be read."
-            case .late: "A PROXY header did not come in time."
+                "A connection did not begin with a PROXY header; enable it in the proxy, or set proxy_protocol to auto."
+            case .malformed: "A PROXY header is malformed."
+            case .late: "Timed out waiting for a PROXY header."
             case .crowded:
-                "An address has all the connections that it may have; raise max_connections_per_address if they are many clients."
+                "An address has reached its connection limit; raise max_connections_per_address if many clients share it."
             }
         }
     }

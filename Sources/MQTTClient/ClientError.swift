@@ -43,17 +43,17 @@ package enum ClientError: Error, CustomStringConvertible {
         switch self {
         case .unresolved(let host): "cannot resolve \(host)"
         case .socket(let code): String(cString: strerror(code))
-        case .connectTimeout: "connecting timed out"
+        case .connectTimeout: "the connection attempt timed out"
         case .tls(let error): "TLS failed: \(error)"
         case .upgradeRefused(let status): "the WebSocket upgrade was answered with HTTP \(status)"
-        case .notMQTT: "the answer is not an MQTT CONNACK"
-        case .violation(let message): "the answer is not valid MQTT: \(message)"
+        case .notMQTT: "the response is not an MQTT CONNACK"
+        case .violation(let message): "the response is not valid MQTT: \(message)"
         case .refused(let reason): "the broker refused the connection: \(reason.eventName)"
         case .disconnected(let reason): "the broker disconnected the client: \(reason.eventName)"
         case .closed: "the broker closed the connection"
-        case .setupTimeout(let seconds): "the broker did not answer within \(seconds) s"
+        case .setupTimeout(let seconds): "the broker did not respond within \(seconds) s"
         case .pingTimeout: "the broker did not answer a ping"
-        case .notReading: "the broker does not read acknowledgements"
+        case .notReading: "the broker is not reading acknowledgements"
         case .other(let error): "\(error)"
         }
     }

@@ -26,15 +26,15 @@ package enum StorageError: Error, Sendable, Equatable {
 extension StorageError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .backlog: return "the disk is slower than what is to be written"
+        case .backlog: return "the disk cannot keep up with the writes"
         case .diskFull: return "the disk is full"
         case .failed(let operation, let path, let code):
-            let advice = code == EACCES ? ": give it, and all beside it, to the user whom the node runs as" : ""
+            let advice = code == EACCES ? ": make the node's user the owner of it and of the files beside it" : ""
             return "\(path): \(operation): \(String(cString: strerror(code)))\(advice)"
         case .damaged(let finding): return "\(finding.file) is damaged at byte \(finding.offset)"
         case .unsupportedFormat(let path, let version):
-            return "\(path) has format \(version), which this version does not read: start the one that wrote it"
-        case .inUse(let path): return "another process uses \(path)"
+            return "\(path) has format \(version), which this version cannot read: start the version that wrote it"
+        case .inUse(let path): return "\(path) is in use by another process"
         case .tooLarge: return "a record is too large"
         }
     }

@@ -22,9 +22,9 @@ package final class RevocationList: @unchecked Sendable {
                 "its signature algorithm is not supported: use RSA PKCS #1 or ECDSA with SHA-256 or stronger, or EdDSA")
         }
         let issuers = authorities.filter { isIssued(by: X509_get_subject_name($0.pointer)) }
-        guard !issuers.isEmpty else { throw TLSError("no certificate in cacertfile is its issuer's") }
+        guard !issuers.isEmpty else { throw TLSError("its issuer is not in cacertfile") }
         guard issuers.contains(where: { X509_CRL_verify(pointer, X509_get0_pubkey($0.pointer)) == 1 }) else {
-            throw TLSError("its signature is not its issuer's")
+            throw TLSError("its signature does not match its issuer")
         }
     }
 

@@ -38,7 +38,7 @@ package struct TLSFile {
     /// - Returns: at least one certificate.
     package func certificates() throws(TLSError) -> [Certificate] {
         let all = try readPEM { PEM_read_bio_X509($0, nil, { _, _, _, _ in -1 }, nil).map { Certificate(owning: $0) } }
-        guard !all.isEmpty else { throw problem("there is no certificate in it") }
+        guard !all.isEmpty else { throw problem("it contains no certificate") }
         return all
     }
 
@@ -59,7 +59,7 @@ package struct TLSFile {
         let key = (password ?? "").withCString { password in
             withBIO { PEM_read_bio_PrivateKey($0, nil, nil, UnsafeMutableRawPointer(mutating: password)) }
         }
-        guard let key else { throw libraryProblem("there is no private key in it, or its password is wrong") }
+        guard let key else { throw libraryProblem("it contains no private key, or the password is wrong") }
         return PrivateKey(owning: key)
     }
 

@@ -31,10 +31,12 @@ package final class TLSSession {
 
     /// - Parameter host: for a client, the name or IP address that the server's certificate must have; nil for any.
     package init(_ context: TLSContext, host: String? = nil) throws(TLSError) {
-        guard let ssl = SSL_new(context.pointer) else { throw .fromLibrary("no TLS session") }
+        guard let ssl = SSL_new(context.pointer) else { throw .fromLibrary("cannot create a TLS session") }
         self.ssl = ssl
         self.context = context
-        guard let method = Self.bioMethod, let bio = BIO_new(method) else { throw .fromLibrary("no TLS session") }
+        guard let method = Self.bioMethod, let bio = BIO_new(method) else {
+            throw .fromLibrary("cannot create a TLS session")
+        }
         // Unretained: this object owns `ssl`, which owns the BIO.
         BIO_set_data(bio, Unmanaged.passUnretained(self).toOpaque())
         BIO_set_init(bio, 1)

@@ -59,7 +59,7 @@ package struct MessageInjector: Sendable {
         guard AuthorizationChain.isOpenWithoutRules(draft.topic.utf8) else {
             return "only the broker publishes to $SYS"
         }
-        guard draft.qos <= settings.maxQoS else { return "the highest QoS is \(settings.maxQoS)" }
+        guard draft.qos <= settings.maxQoS else { return "the maximum QoS is \(settings.maxQoS)" }
         guard !draft.isRetained || settings.retainAvailable else { return "retained messages are disabled" }
         let properties = draft.properties
         let texts = properties.userProperties.flatMap { [$0.name, $0.value] } + [properties.contentType ?? ""]
@@ -67,7 +67,7 @@ package struct MessageInjector: Sendable {
             properties.correlationData?.count ?? 0 <= 65_535
         else { return "a property is too long or has a character that MQTT forbids" }
         guard properties.payloadFormatIndicator != 1 || String(validating: draft.payload, as: UTF8.self) != nil else {
-            return "the payload is declared as UTF-8 and is not"
+            return "the payload is declared as UTF-8 but is not valid UTF-8"
         }
         let size = draft.topic.utf8.count + draft.payload.count + Self.encoded(properties).count
         return size <= settings.maxPacketSize ? nil : "the message exceeds mqtt.max_packet_size"
@@ -162,7 +162,7 @@ package struct MessageInjector: Sendable {
         let outcome = shard.pipeline.publish(message)
         switch outcome.rejection {
         case .invalidTopic: return .invalid("the special topic is invalid")
-        case .delayedStoreFull: return .failed("the store of delayed messages is full")
+        case .delayedStoreFull: return .failed("the delayed message store is full")
         case nil: break
         }
         if retained.union(outcome.storage).contains(.refused), draft.qos > 0 { return notStored }

@@ -22,8 +22,8 @@ package struct ClusterAlarms: Sendable {
         table.activate(
             Self.splitAlarm, details: ["node": .text(node), "other_nodes": .list(others)],
             message:
-                "discovery finds a second cluster at \(first), whose clients and \(node)'s do not reach each other."
-                + " Next: choose the cluster whose sessions stay; on each node of the other: sluice ctl cluster leave,"
+                "discovery found a second cluster at \(first), whose clients cannot reach those of \(node)."
+                + " Next: choose the cluster whose sessions to keep; on the other's nodes: sluice ctl cluster leave,"
                 + " then sluice ctl cluster join <Node> and sluice ctl cluster discovery enable")
     }
 
@@ -38,7 +38,7 @@ package struct ClusterAlarms: Sendable {
             table.activate(
                 Self.downPrefix + member, details: ["node": .text(member)],
                 message: "\(member) is down, or \(node) cannot reach it. Next: start it or check the network;"
-                    + " if it is lost for good: sluice ctl cluster force-leave \(member)")
+                    + " if it is permanently lost: sluice ctl cluster force-leave \(member)")
         }
         guard !health.hasQuorum else {
             table.deactivate(Self.quorumAlarm)
@@ -46,7 +46,7 @@ package struct ClusterAlarms: Sendable {
         }
         table.activate(
             Self.quorumAlarm, details: ["node": .text(node), "stopped_nodes": .list(down)],
-            message: "\(node) sees no quorum of the cores: changes to rules, settings, users and members are refused."
-                + " Next: start the cores that are down; if they are lost for good, see sluice ctl cluster status")
+            message: "\(node) sees no quorum of cores: changes to rules, settings, users and members are refused."
+                + " Next: start the cores that are down; if they are permanently lost, see sluice ctl cluster status")
     }
 }

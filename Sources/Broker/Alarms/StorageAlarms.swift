@@ -56,7 +56,7 @@ final class StorageAlarms: Sendable {
     func tell(_ findings: [Finding]) {
         for finding in findings where !finding.isLoss {
             logger.warning(
-                "The store was not closed in order: what was being written at its end is dropped.",
+                "The store was not shut down cleanly; the incomplete write at the end of the WAL was dropped.",
                 metadata: Self.metadata(finding))
         }
         lost(findings.filter(\.isLoss))
@@ -68,17 +68,17 @@ final class StorageAlarms: Sendable {
             guard !isFull.exchange(true, ordering: .relaxed), shared.fullStores.add(1, ordering: .relaxed).oldValue == 0
             else { return }
             logger.error(
-                "The disk is full: messages that have to be stored are refused until there is room again.",
+                "The disk is full; messages that must be persisted are refused until space is available.",
                 metadata: ["storage.free": "\(free)", "storage.needed": "\(needed)"])
             alarms.activate(
                 Self.full, details: ["free": .integer(free), "needed": .integer(needed)],
                 message:
-                    "no room on the disk: new persistent sessions and messages that have to be stored are refused until \(needed) bytes are free"
+                    "the disk is full: new persistent sessions and messages that must be persisted are refused until \(needed) bytes are free"
             )
         case .diskRoom(let free):
             guard endFull() else { return }
             logger.notice(
-                "The disk has room again: messages are stored.", metadata: ["storage.free": "\(free)"])
+                "Disk space is available again; messages are persisted.", metadata: ["storage.free": "\(free)"])
         case .closedWhileBlocked(let hasUnwritten):
             if hasUnwritten {
                 logger.error("A store was closed while it could not write. Its last records are dropped.")
@@ -88,11 +88,11 @@ final class StorageAlarms: Sendable {
         case .shortage(let code):
             let reason = String(cString: strerror(code))
             logger.error(
-                "The store can't go on writing: nothing that has to be stored is acknowledged until it can. Raise the limit of open files, or give the machine more memory.",
+                "The store cannot write; nothing that must be persisted is acknowledged until it recovers. Raise the open file limit, or give the machine more memory.",
                 metadata: ["error": "\(reason)"])
             alarms.activate(
                 Self.shortage, details: ["reason": .text(reason)],
-                message: "nothing that has to be stored is acknowledged: \(reason)")
+                message: "nothing that must be persisted is acknowledged: \(reason)")
         case .shortageOver:
             logger.notice("The store can write again.")
             alarms.deactivate(Self.shortage)
@@ -100,11 +100,11 @@ final class StorageAlarms: Sendable {
         case .unreadable(let path, let code): readFailed(path, reason: String(cString: strerror(code)))
         case .failed(let error):
             logger.critical(
-                "The disk has failed: nothing is stored or acknowledged until the node starts again.",
+                "The disk has failed; nothing is persisted or acknowledged until the node restarts.",
                 metadata: ["error": "\(error)"])
             alarms.activate(
                 Self.failed, details: ["reason": .text("\(error)")],
-                message: "nothing is stored or acknowledged until the node starts again: \(error)")
+                message: "nothing is persisted or acknowledged until the node restarts: \(error)")
         }
     }
 
@@ -138,7 +138,7 @@ final class StorageAlarms: Sendable {
     private func lost(_ findings: [Finding]) {
         guard !findings.isEmpty else { return }
         for finding in findings {
-            logger.error("The store is damaged; what was there is lost.", metadata: Self.metadata(finding))
+            logger.error("The store is damaged; data was lost.", metadata: Self.metadata(finding))
         }
         let damage = self.damage.withLock { damage in
             for finding in findings {
@@ -149,9 +149,9 @@ final class StorageAlarms: Sendable {
             }
             return damage
         }
-        var message = "the store is damaged, what was there is lost: \(damage.places[0])"
+        var message = "the store is damaged and data was lost: \(damage.places[0])"
         if damage.places.count > 1 { message += " and elsewhere" }
-        if damage.messages > 0 { message += "; \(damage.messages) messages that waited there, or more" }
+        if damage.messages > 0 { message += "; at least \(damage.messages) queued messages are affected" }
         alarms.activate(
             Self.damaged,
             details: [

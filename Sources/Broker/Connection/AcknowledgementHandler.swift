@@ -138,6 +138,6 @@ final class AcknowledgementHandler {
 
     @inline(never)
     private static func wrongKind(_ type: PacketType) -> ProtocolViolation {
-        .error("MQTT3-4.8.0-1", "The message in flight needs another acknowledgement than \(type).")
+        .error("MQTT3-4.8.0-1", "\(type) is the wrong acknowledgement for the in-flight message.")
     }
 }

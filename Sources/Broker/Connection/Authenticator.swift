@@ -122,7 +122,7 @@ final class Authenticator {
         connection.authentication.credentialsExpireAt = .max
         guard client.isSuperuser || client.ownRules != nil else { return true }
         context.lines.info(
-            "A client's token has expired; the rights that it granted have ended.",
+            "A client's token has expired; its permissions are revoked.",
             metadata: ["client.id": "\(client.clientID.escaped)", "client.peer": "\(connection.endpoints.peerName)"])
         authorizer.setClient(client.expired, of: connection)
         // No HTTP authorizer was asked about the subscriptions that the token granted.
@@ -160,11 +160,11 @@ final class Authenticator {
     /// The client with its listener's mountpoint.
     /// - Returns: nil if it has to be refused, which is logged.
     private func mounted(_ client: ClientAccess, on connection: Connection) -> ClientAccess? {
-        var problem: Logger.Message = "A client has too many attributes, or too long ones."
+        var problem: Logger.Message = "A client's attributes are too many or too long."
         if client.attributes.isWithinBounds {
             guard let mountpoint = connection.listener.mountpoint else { return client }
             if let prefix = mountpoint.prefix(for: client) { return client.with(mountpoint: prefix) }
-            problem = "A client's name or attribute does not fit into the listener's mountpoint."
+            problem = "A client's name or attribute is not valid in the listener's mountpoint."
         }
         context.lines.warning(problem, metadata: ["client.id": "\(client.clientID.escaped)"])
         return nil

@@ -134,7 +134,7 @@ final class Authorizer {
         }
         context.counters.publishesDenied.add(1)
         if disconnectsOnDenial {
-            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "A message to a forbidden topic came.")
+            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "Not authorized to publish.")
         }
         // MQTT 3 can only acknowledge it. [MQTT3-3.3.5-2]
         connection.writer.answer(packet, connection.isV5 ? .notAuthorized : .success)
@@ -179,7 +179,7 @@ final class Authorizer {
             denied[index] = .notAuthorized
         }
         if denied.values.contains(.notAuthorized), disconnectsOnDenial {
-            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "A forbidden subscription was asked for.")
+            throw ProtocolViolation(.notAuthorized, clause: "MQTT-4.13.1-1", "Not authorized to subscribe.")
         }
         return denied
     }
@@ -266,7 +266,7 @@ final class Authorizer {
         }
         guard !decision.isAllowed else { return }
         context.lines.debug(
-            "A client did what it may not.",
+            "A client's action was denied.",
             metadata: [
                 "client.id": "\((connection.authorization.client?.clientID ?? "").escaped)",
                 "action": "\(request.action.rawValue)",

@@ -93,7 +93,7 @@ final class ConnectHandler {
                 if session.expiryInterval == 0, interval != 0 {
                     throw ProtocolViolation(
                         .protocolError, clause: "MQTT-3.14.2-2",
-                        "A session that ends with its connection can't be prolonged.")
+                        "A Session Expiry Interval of 0 cannot be changed in DISCONNECT.")
                 }
                 session.expiryInterval = interval
             }

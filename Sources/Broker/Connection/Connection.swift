@@ -222,7 +222,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
 
     func dropAsStale(_ packet: ConnectPacket) {
         log(
-            "A client has given up a connection for a newer one before it was let in; what it has sent is dropped.",
+            "A client reconnected before its earlier connection was accepted; that connection's packets are dropped.",
             clientID: packet.clientID)
         abortAbandoned()
     }
@@ -269,7 +269,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     /// Reports a protocol violation where the version allows it, and closes. [MQTT-4.13.1-1] [MQTT3-4.8.0-1]
     func fail(_ violation: ProtocolViolation) {
         context.lines.info(
-            "A client broke the protocol.",
+            "A client violated the protocol.",
             metadata: [
                 "client.id": "\((session?.clientID ?? "").escaped)", "client.peer": "\(endpoints.peerName)",
                 "mqtt.clause": "\(violation.clause)", "error": "\(violation.message.escaped)",

@@ -57,20 +57,20 @@ final class EnhancedAuthenticator {
     func handleAuth(_ packet: AuthPacket, from connection: Connection) throws(ProtocolViolation) {
         guard let state = connection.authentication.enhanced else {
             throw ProtocolViolation(
-                .protocolError, clause: "MQTT-4.12.0-7", "No Authentication Method stood in CONNECT.")
+                .protocolError, clause: "MQTT-4.12.0-7", "CONNECT had no Authentication Method.")
         }
         // An empty packet would end an exchange, which only the server does. [MQTT5 §3.15.2.1]
         guard packet.properties.authenticationMethod?.utf8.elementsEqual(state.method.utf8) ?? false else {
             // DISCONNECT has no reason code for a wrong method.
             throw ProtocolViolation(
                 connection.state == .connected ? .protocolError : .badAuthenticationMethod, clause: "MQTT-4.12.0-5",
-                "An AUTH names another Authentication Method.")
+                "AUTH has a different Authentication Method.")
         }
         if packet.reason == .reAuthenticate {
             try beginReauthentication(state, connection)
         } else if state.exchange == nil || state.isVerifying {
             throw ProtocolViolation(
-                .protocolError, clause: "MQTT-4.12.0-3", "An AUTH goes on with an exchange and none waits for it.")
+                .protocolError, clause: "MQTT-4.12.0-3", "AUTH was received when none was expected.")
         }
         verify(packet.properties.authenticationData ?? [], state, connection)
     }
@@ -80,13 +80,13 @@ final class EnhancedAuthenticator {
     ) throws(ProtocolViolation) {
         guard connection.state == .connected, state.exchange == nil else {
             throw ProtocolViolation(
-                .protocolError, clause: "MQTT-4.12.1-1", "A re-authentication came while one was under way.")
+                .protocolError, clause: "MQTT-4.12.1-1", "An authentication is already in progress.")
         }
         guard let packet = connection.terms.connect,
             let exchange = exchange(state.method, packet, connection)
         else {
             throw ProtocolViolation(
-                .notAuthorized, clause: "MQTT-4.12.0-1", "The Authentication Method is there no more.")
+                .notAuthorized, clause: "MQTT-4.12.0-1", "The Authentication Method is no longer available.")
         }
         state.exchange = exchange
         connection.authentication.deadline = context.now + AuthenticationState.timeout
@@ -153,7 +153,7 @@ final class EnhancedAuthenticator {
             context.counters.authenticationFailed.add(1)
             events.authenticationChecked(connection, packet: packet, result: .init(reason: .notAuthorized))
             context.lines.info(
-                "A client was closed: it did not prove anew who it is.",
+                "A client was disconnected: re-authentication failed.",
                 metadata: [
                     "client.id": "\((connection.session?.clientID ?? "").escaped)",
                     "client.peer": "\(connection.endpoints.peerName)",

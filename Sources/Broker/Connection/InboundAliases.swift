@@ -17,7 +17,7 @@ struct InboundAliases {
         bytes += packet.topic.count - (previous?.count ?? 0)
         guard bytes <= Self.maxBytes else {
             throw ProtocolViolation(
-                .quotaExceeded, clause: "MQTT-4.13.1-1", "The topics of the aliases take over \(Self.maxBytes) bytes.")
+                .quotaExceeded, clause: "MQTT-4.13.1-1", "The aliased topics exceed \(Self.maxBytes) bytes.")
         }
     }
 }

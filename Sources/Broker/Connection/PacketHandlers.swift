@@ -41,7 +41,7 @@ final class PacketHandlers {
     {
         // Tested before decoding, because errors in a CONNECT's content would be answered with CONNACK. [MQTT3-3.1.0-2]
         if header.type == .connect, connection.state != .awaitingConnect {
-            throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.0-2", "A second CONNECT came on one connection.")
+            throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.0-2", "A second CONNECT was received.")
         }
         switch try Packet.decode(header: header, body: body, version: connection.version, from: .client) {
         case .connect(let packet):
@@ -52,7 +52,7 @@ final class PacketHandlers {
         case .pingreq: connects.handlePing(from: connection)
         case .disconnect(let packet): try connects.handleDisconnect(packet, from: connection)
         case .auth(let packet): try enhancedAuthenticator.handleAuth(packet, from: connection)
-        default: throw ProtocolViolation(.protocolError, clause: "MQTT-4.8", "A client does not send \(header.type).")
+        default: throw ProtocolViolation(.protocolError, clause: "MQTT-4.8", "A client must not send \(header.type).")
         }
     }
 }

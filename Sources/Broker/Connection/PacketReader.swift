@@ -134,7 +134,7 @@ final class PacketReader {
     private func tooLarge(_ size: Int, _ body: Bytes, in state: ConnectionState) -> ProtocolViolation {
         var violation = ProtocolViolation(
             .packetTooLarge, clause: "MQTT-3.1.2-24",
-            "A packet of \(size) bytes was announced, \(maxPacketSize(in: state)) are accepted.")
+            "The packet size of \(size) bytes exceeds the maximum of \(maxPacketSize(in: state)).")
         // A client whose first bytes show MQTT 5 gets a CONNACK.
         if state == .awaitingConnect, body.starts(with: [0, 4] + "MQTT".utf8 + [5]) { violation.connackVersion = .v5 }
         return violation
@@ -144,10 +144,10 @@ final class PacketReader {
     private static func checkHandshakePacket(_ type: PacketType, in state: ConnectionState) throws(ProtocolViolation) {
         if state == .awaitingConnect {
             guard type != .connect else { return }
-            throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.0-1", "The first packet was no CONNECT.")
+            throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.0-1", "The first packet was not CONNECT.")
         }
         guard type != .auth, type != .disconnect else { return }
         throw ProtocolViolation(
-            .protocolError, clause: "MQTT-3.1.2-30", "Another packet than AUTH came before the CONNACK.")
+            .protocolError, clause: "MQTT-3.1.2-30", "Only AUTH may be sent before the CONNACK.")
     }
 }

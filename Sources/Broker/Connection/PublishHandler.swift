@@ -49,10 +49,10 @@ final class PublishHandler {
     private func handle(_ packet: PublishView, _ session: Session, _ connection: Connection) throws(ProtocolViolation) {
         if packet.qos.rawValue > context.settings.maxQoS {
             throw ProtocolViolation(
-                .qosNotSupported, clause: "MQTT-3.2.2-11", "QoS \(packet.qos.rawValue) is not offered.")
+                .qosNotSupported, clause: "MQTT-3.2.2-11", "QoS \(packet.qos.rawValue) is not supported.")
         }
         if packet.isRetained, !context.settings.retainAvailable {
-            throw ProtocolViolation(.retainNotSupported, clause: "MQTT-3.2.2-14", "Retained messages are not offered.")
+            throw ProtocolViolation(.retainNotSupported, clause: "MQTT-3.2.2-14", "Retained messages are disabled.")
         }
         if packet.isPayloadInvalid {
             try refusePayload(packet, connection)
@@ -70,7 +70,7 @@ final class PublishHandler {
         if packet.topicAlias != 0, packet.topic.count > 0 { try connection.inboundAliases.set(packet) }
         guard packet.qos != .atMostOnce else {
             throw ProtocolViolation(
-                .payloadFormatInvalid, clause: "MQTT-3.3.2.3.2", "The payload is announced as UTF-8 and is not.")
+                .payloadFormatInvalid, clause: "MQTT-3.3.2.3.2", "The payload is not UTF-8 as declared.")
         }
         connection.writer.answer(packet, .payloadFormatInvalid)
     }
@@ -83,7 +83,7 @@ final class PublishHandler {
     ) throws(ProtocolViolation) {
         guard Int(packet.topicAlias) <= context.settings.maxTopicAlias else {
             throw ProtocolViolation(
-                .topicAliasInvalid, clause: "MQTT-3.3.2-9", "Topic Alias \(packet.topicAlias) is beyond the maximum.")
+                .topicAliasInvalid, clause: "MQTT-3.3.2-9", "Topic Alias \(packet.topicAlias) exceeds the maximum.")
         }
         if packet.topic.count > 0 {
             try connection.inboundAliases.set(packet)
@@ -325,7 +325,7 @@ final class PublishHandler {
             if rules.wantsDropped { rules.messageDropped(message, reason: "receive_maximum_exceeded") }
             throw ProtocolViolation(
                 .receiveMaximumExceeded, clause: "MQTT-3.3.4-7",
-                "More than \(limit) QoS 2 messages wait for their PUBREL.")
+                "More than \(limit) QoS 2 messages are awaiting PUBREL.")
         }
         session.awaitingRelease.insert(packet.packetIdentifier, now: context.now)
         return true

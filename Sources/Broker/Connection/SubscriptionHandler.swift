@@ -240,21 +240,21 @@ final class SubscriptionHandler {
         _ entry: AutoSubscription, filter: String?, _ session: Session
     ) -> Logger.Message? {
         guard let filter else {
-            return "An automatic subscription was left out: its filter is none with this client's names."
+            return "An automatic subscription was skipped: its filter is invalid with this client's values."
         }
         let existing = session.subscriptions[ByteString(filter)]
         // The client's own subscription keeps its options. [MQTT-3.1.2-5]
         if let existing, existing.claim != nil { return nil }
         guard existing != nil || session.subscriptions.count < context.settings.maxSubscriptions else {
             context.counters.subscriptionsOverQuota.add(1)
-            return "An automatic subscription was left out: the client has as many as it may have."
+            return "An automatic subscription was skipped: the client has reached its subscription limit."
         }
         let options = DeliveryOptions(
             qos: min(entry.qos, context.settings.maxQoS), noLocal: entry.noLocal,
             retainAsPublished: entry.retainAsPublished, retainHandling: entry.retainHandling)
         let subscription = Subscription(session: session, filter: filter, options: options, isAutomatic: true)
         guard router.exclusive.allows(subscription), !add(subscription) else { return nil }
-        return "An automatic subscription was left out: it cannot be stored."
+        return "An automatic subscription was skipped: it cannot be stored."
     }
 
     /// - Returns: the filter with its placeholders filled in; nil if that is not a valid filter.

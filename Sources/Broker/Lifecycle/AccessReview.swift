@@ -43,7 +43,7 @@ final class AccessReview {
             guard ends else { continue }
             sessions.end(subscription, of: session)
             context.lines.log(
-                .notice, "A subscription has ended: the client may not have it any more.",
+                .notice, "A subscription was removed: the client is no longer authorized.",
                 metadata: [
                     "client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(subscription.filter.escaped)",
                 ])
@@ -60,7 +60,7 @@ final class AccessReview {
             kind: .clientID, who: clientID, by: "flapping detector", reason: "too many disconnections", at: seconds,
             until: seconds + max(1, access.settings.flapping.banTime.milliseconds / 1000))
         context.lines.warning(
-            "A client comes and goes too often and is banned.", metadata: ["client.id": "\(clientID.escaped)"])
+            "A flapping client was banned.", metadata: ["client.id": "\(clientID.escaped)"])
         do throws(AccessFailure) { try access.bans.addOwn(ban) } catch {
             context.lines.warning("The ban could not be added.", metadata: ["error": "\(error)"])
         }

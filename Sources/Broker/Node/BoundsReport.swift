@@ -16,7 +16,7 @@ final class BoundsReport {
 
     private var bounds = [
         Bound(
-            message: "Messages were not retained: there are as many as may be, in number or bytes.",
+            message: "Messages were not retained: the count or byte limit is reached.",
             key: "retainer.max_retained_messages, retainer.max_retained_bytes",
             count: { $0.retainedFull.current }),
         Bound(
@@ -26,13 +26,13 @@ final class BoundsReport {
             message: "Messages were not retained: their topics have too many levels.", key: "mqtt.max_topic_levels",
             count: { $0.retainedTooDeep.current }),
         Bound(
-            message: "Delayed messages were refused: there are as many as may be.",
+            message: "Delayed messages were refused: the limit is reached.",
             key: "delayed.max_delayed_messages", count: { $0.delayedFull.current }),
         Bound(
-            message: "Subscriptions were refused: their clients have as many as they may.",
+            message: "Subscriptions were refused: their clients have reached the limit.",
             key: "mqtt.max_subscriptions", count: { $0.subscriptionsOverQuota.current }),
         Bound(
-            message: "Messages were dropped: those that wait in memory for clients take all that they may.",
+            message: "Messages were dropped: the clients' in-memory queues have reached their total limit.",
             key: "mqtt.max_total_mqueue_bytes", count: { $0.allQueuesFull.current }),
     ]
 

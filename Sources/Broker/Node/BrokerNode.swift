@@ -280,10 +280,10 @@ package struct ListenerError: Error, CustomStringConvertible {
         let key = "listeners.\(id.replacing(":", with: ".")).bind"
         let next =
             switch error.code {
-            case EACCES: "ports below 1024 are for root, or for CAP_NET_BIND_SERVICE. Change \(key), or grant that."
-            case EADDRNOTAVAIL: "this machine has no such address now. Change \(key)."
+            case EACCES: "ports below 1024 need root or CAP_NET_BIND_SERVICE. Change \(key), or grant the capability."
+            case EADDRNOTAVAIL: "this machine has no such address. Change \(key)."
             default: "is another broker running there? Change \(key) or stop it."
             }
-        description = "listener \(id) can't listen on \(address): \(error); \(next)"
+        description = "listener \(id) cannot listen on \(address): \(error); \(next)"
     }
 }

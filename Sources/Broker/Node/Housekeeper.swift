@@ -76,7 +76,7 @@ final class Housekeeper: @unchecked Sendable {
         let step = time.wall - time.now - clockOffset
         clockOffset += step
         guard abs(step) > SessionTable.clockStep else { return }
-        node.logger.notice("The system's clock was set.", metadata: ["clock.seconds": "\(step / 1000)"])
+        node.logger.notice("The system clock was changed.", metadata: ["clock.seconds": "\(step / 1000)"])
     }
 
     /// Logs how many lines were suppressed.

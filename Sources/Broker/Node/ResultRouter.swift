@@ -53,7 +53,7 @@ final class ResultRouter: StateHost {
         alarms.activate(
             name, details: ["rule_id": .text(id)],
             message:
-                "the removed rule \(id) has results that no action has taken. Next: add a rule with that id until this alarm ends"
+                "the removed rule \(id) has results that no action has received. Next: add a rule with that id and keep it until this alarm clears"
         )
     }
 

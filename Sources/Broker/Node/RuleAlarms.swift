@@ -26,7 +26,7 @@ struct RuleAlarms {
                 raised.insert(name)
                 table.activate(
                     name, details: ["rule_id": .text(rule.id)],
-                    message: "the rule \(rule.id) takes no inputs: \(obstacle.rawValue)")
+                    message: "the rule \(rule.id) is not accepting input: \(obstacle.rawValue)")
             }
             let failures = rule.failures
             guard failures.all > 0 else { continue }
@@ -59,7 +59,7 @@ struct RuleAlarms {
                 "clientid": .text(String(last.clientID.prefix(256))), "topic": .text(String(last.topic.prefix(256))),
             ],
             message:
-                "the rule \(rule.id) has failed \(count == 1 ? "once" : "\(count) times"), last with \(last.error.name)\(place). "
+                "the rule \(rule.id) has failed \(count == 1 ? "once" : "\(count) times"), most recently with \(last.error.name)\(place). "
                 + "Next: sluice ctl rules show \(rule.id)")
     }
 }

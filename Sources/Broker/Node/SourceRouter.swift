@@ -37,7 +37,7 @@ struct SourceRouter: SourceHost {
         guard let reason else { return _ = alarms.deactivate(name) }
         alarms.activate(
             name, details: ["source_id": .text(id)],
-            message: "the source \(id) is disconnected: \(reason). Next: check the other broker and the connector")
+            message: "the source \(id) is disconnected: \(reason). Next: check the remote broker and the connector")
     }
 
     private static func run(

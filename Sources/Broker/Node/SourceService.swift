@@ -55,7 +55,7 @@ final class SourceService: Sendable {
             var history = state.history ?? SourceHistory(directory: dataDirectory)
             do { try history.record(Dictionary(running.map { ($0.source.session, $0.source.filter) }) { $1 }) } catch {
                 logger.error(
-                    "Cannot store the sources' filters; a restart may begin new sessions at other brokers.",
+                    "Cannot store the sources' filters; a restart may start new sessions on the remote brokers.",
                     metadata: ["error": "\(error)"])
             }
             state.history = history
@@ -96,7 +96,7 @@ final class SourceService: Sendable {
                 status: stop == nil ? (status?.state ?? .standby).rawValue : "stopped",
                 reason: stop
                     ?? (status?.isHeld == true
-                        ? "its messages wait for a full buffer, or for storage" : status?.reason),
+                        ? "its messages are waiting for buffer space or for storage" : status?.reason),
                 received: status?.received ?? 0, rules: read[definition.id]?.map(\.id) ?? [])
         }
     }

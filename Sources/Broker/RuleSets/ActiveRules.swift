@@ -156,7 +156,7 @@ package final class ActiveRules: Sendable {
                 sources.install(loaded.definition.sources, dataDirectory: environment.dataDirectory)
                 for change in changes.backlog {
                     logger.notice(
-                        "A change of the rules affects queued rows.", metadata: ["sink.change": "\(change.description)"]
+                        "A rule change affects queued rows.", metadata: ["sink.change": "\(change.description)"]
                     )
                 }
                 return changes

@@ -21,7 +21,7 @@ enum DeadLetterOutlets {
                     "unstored": .integer(losses.unstored),
                 ],
                 message: "dead letters were dropped: \(losses.expired) older than rules.dead_letters.max_age, "
-                    + "\(losses.overLimit) beyond max_bytes, \(losses.unstored) that the disk did not take; "
+                    + "\(losses.overLimit) over max_bytes, \(losses.unstored) not written to disk; "
                     + "replay or purge the rest (sluice ctl dlq list), or raise the limits")
         }
     }

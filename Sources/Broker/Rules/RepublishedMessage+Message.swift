@@ -31,7 +31,7 @@ extension RepublishedMessage {
     func problem(maxTopicLevels: Int) -> String? {
         guard UTF8Text.isValid(topic) else { return "the rendered topic is not UTF-8" }
         guard TopicSyntax.levels(topic) <= maxTopicLevels else { return "the rendered topic has too many levels" }
-        return invalidProperty.map { "the rendered \($0) is none" }
+        return invalidProperty.map { "the rendered \($0) is invalid" }
     }
 
     /// The name of a property that no client could have sent; nil when all are right. [MQTT-3.3.2-14] [MQTT-1.5.4-1]

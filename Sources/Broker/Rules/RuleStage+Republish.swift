@@ -28,7 +28,7 @@ extension RuleStage {
         let hops = (message?.traits.hops ?? 0) &+ 1
         guard hops <= runner.rule.maxHops else {
             fail(
-                .badArgument(function: "republish", reason: "the message has passed \(hops - 1) rules"),
+                .badArgument(function: "republish", reason: "the message has passed through \(hops - 1) rules"),
                 toRepublish: runner)
             return false
         }
@@ -36,7 +36,7 @@ extension RuleStage {
             fail(
                 .badArgument(
                     function: "republish",
-                    reason: "messages of rules have set off \(deferred.chainedCount) others already"),
+                    reason: "republished messages have already triggered \(deferred.chainedCount) others"),
                 toRepublish: runner)
             return false
         }
@@ -88,7 +88,7 @@ extension RuleStage {
                 continue
             }
             logger.warning(
-                "Republishes did not take place.",
+                "Messages were not republished.",
                 metadata: ["rule.id": "\(id)", "rule.republishes": "\(failed.count)", "error": "\(failed.reason)"])
             failures[id] = RepublishFailures(nextReport: now + RepublishFailures.interval)
         }

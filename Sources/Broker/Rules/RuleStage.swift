@@ -353,7 +353,7 @@ final class RuleStage {
             context.actionFailure = nil
         } catch {
             shard.lines.warning(
-                "A dead letter could not be made.", metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])
+                "Cannot create a dead letter.", metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])
         }
     }
 
@@ -437,7 +437,7 @@ final class RuleStage {
             let holds = try guarded.condition.holds(for: row, event: event, in: context)
             guard !holds else { return true }
             guarded.counters.skipped.add(1)
-            tracer.note(runner.rule, action: index, .skipped, "its condition did not hold")
+            tracer.note(runner.rule, action: index, .skipped, "its condition was not met")
             return false
         } catch {
             tracer.note(runner.rule, action: index, .failed, error.name)

@@ -2,7 +2,7 @@
 package struct ShardTimeout: Error, CustomStringConvertible {
     package let shard: Int
 
-    package var description: String { "shard \(shard) did not answer in time" }
+    package var description: String { "shard \(shard) did not respond in time" }
 }
 
 /// Work that one shard does for another thread, which waits for the result. Not for a shard's thread.

@@ -37,7 +37,7 @@ final class TopicRewriter {
     init(_ options: [RewriteOptions]) throws(RewriteError) {
         for (index, option) in options.enumerated() {
             guard withBytes(option.sourceTopic, { TopicSyntax.isFilter($0) }) else {
-                throw RewriteError(number: index + 1, key: "source_topic", reason: "is no topic filter")
+                throw RewriteError(number: index + 1, key: "source_topic", reason: "is not a topic filter")
             }
             let pattern: TextPattern
             do { pattern = try TextPattern(option.expression) } catch {

@@ -150,7 +150,7 @@ package final class Acceptor: @unchecked Sendable {  // `listeners` and `lastNum
                 do throws(TransportError) { listeners[position].socket = try listeners[position].open() } catch {
                     isComplete = false
                     lines.log(
-                        .error, "A listener can't be opened again; it is tried every second.",
+                        .error, "Cannot reopen a listener; retrying every second.",
                         metadata: ["listener.id": "\(listeners[position].context.id)", "error": "\(error)"])
                 }
             }
@@ -204,7 +204,7 @@ package final class Acceptor: @unchecked Sendable {  // `listeners` and `lastNum
                 let code = isReserved ? EMFILE : errno
                 guard [EMFILE, ENFILE, ENOMEM, ENOBUFS].contains(code) else { return true }
                 lines.log(
-                    .error, "No connection can be accepted; raise the limit of open files.",
+                    .error, "Cannot accept connections; raise the open file limit.",
                     metadata: [
                         "listener.id": "\(listening.context.id)", "error": "\(TransportError("accept", code))",
                     ])

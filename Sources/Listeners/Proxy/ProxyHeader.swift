@@ -36,12 +36,12 @@ package struct ProxyHeader: Sendable, Equatable {
 /// Why a header is none.
 package enum ProxyHeaderError: String, Error, Sendable {
     case absent = "the connection does not begin with a PROXY header"
-    case tooLong = "the header is longer than a header may be"
-    case badLine = "the line of version 1 is not as it should be"
-    case badAddress = "an address or port is none"
+    case tooLong = "the header is too long"
+    case badLine = "the version 1 line is malformed"
+    case badAddress = "an address or port is invalid"
     case badVersion = "the version or command is unknown"
     case badFamily = "the address family or transport is unknown"
-    case tooShort = "the announced length does not hold the addresses"
-    case badExtension = "an extension goes beyond the header, or is not as it should be"
+    case tooShort = "the declared length is too short for the addresses"
+    case badExtension = "an extension is malformed or extends beyond the header"
     case badChecksum = "the checksum is wrong"
 }

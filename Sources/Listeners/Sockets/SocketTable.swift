@@ -159,7 +159,7 @@ package final class SocketTable {
         let transport = SocketTransport(socket, table: self, listener: accepted.listener.context)
         slots[slot] = transport
         do throws(TransportError) { try socket.register() } catch {
-            lines.log(.error, "A connection could not be watched.", metadata: ["error": "\(error)"])
+            lines.log(.error, "Cannot register a connection with epoll.", metadata: ["error": "\(error)"])
             return transport.abort()
         }
         transport.start(

@@ -43,9 +43,9 @@ final class CertificateSet: Sendable {
         guard !revocationLists.isEmpty else { return }
         let lists = revocationLists.reversed().filter { $0.covers(certificate) }
         guard let list = lists.max(by: { $0.isOlder(than: $1) }) else {
-            throw TLSError("crlfile has no list of the authority that issued the client's certificate")
+            throw TLSError("crlfile has no revocation list from the authority that issued the client's certificate")
         }
-        guard list.isCurrent else { throw TLSError("the list in crlfile is out of date") }
+        guard list.isCurrent else { throw TLSError("the revocation list in crlfile is out of date") }
         guard !list.revokes(certificate) else { throw TLSError("the client's certificate has been revoked") }
     }
 
@@ -87,7 +87,7 @@ final class CertificateSet: Sendable {
         guard let path else { return [] }
         let file = try TLSFile(path)
         let lists = try file.revocationLists()
-        guard !lists.isEmpty else { throw file.problem("there is no revocation list in it") }
+        guard !lists.isEmpty else { throw file.problem("it contains no revocation list") }
         for list in lists {
             do throws(TLSError) { try list.validate(authorities: authorities) } catch {
                 throw file.problem(error.description)

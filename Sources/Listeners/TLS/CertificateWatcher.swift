@@ -100,13 +100,13 @@ package final class CertificateWatcher: @unchecked Sendable {
         do {
             try watched.tls.reload()
             logger.notice(
-                "Certificates were read again; they count from the next connection on.",
+                "Certificates were reloaded; they apply to new connections.",
                 metadata: ["listener.id": "\(id)"])
             warnOfExpired(watched)
             return nil
         } catch {
             logger.error(
-                "Certificates could not be read again; the previous ones stay active.",
+                "Cannot reload certificates; the previous ones stay active.",
                 metadata: ["listener.id": "\(id)", "error": "\(error)"])
             return "listener \(id): \(error)"
         }
@@ -115,7 +115,7 @@ package final class CertificateWatcher: @unchecked Sendable {
     private func warnOfExpired(_ watched: Watched) {
         for file in watched.tls.current.expiredFiles {
             logger.warning(
-                "A certificate has expired: clients that look at it do not connect.",
+                "A certificate has expired; clients that verify it cannot connect.",
                 metadata: ["listener.id": "\(watched.listener.context.id)", "file": "\(file)"])
         }
     }

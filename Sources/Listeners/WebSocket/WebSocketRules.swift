@@ -38,7 +38,7 @@ struct WebSocketRules: Sendable {
             return Self.response("404 Not Found", body: "MQTT over WebSocket is at \(options.webSocketPath).\n")
         }
         return Self.response(
-            "400 Bad Request", body: "MQTT over WebSocket: ask for an upgrade with the subprotocol \"mqtt\".\n")
+            "400 Bad Request", body: "MQTT over WebSocket: request an upgrade with the subprotocol \"mqtt\".\n")
     }
 
     /// Replaces the peer's address with the client's, if a trusted proxy has named it.

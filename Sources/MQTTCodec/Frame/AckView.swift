@@ -32,11 +32,11 @@ public struct AckView {
         var reader = FieldReader(body)
         let identifier = try reader.packetIdentifier()
         guard version == .v5 else {
-            throw .malformed("MQTT3-3.4.2", "An acknowledgement has more than its packet identifier.")
+            throw .malformed("MQTT3-3.4.2", "An acknowledgement has bytes after its packet identifier.")
         }
         let reason = ReasonCode(rawValue: try reader.byte())
         guard reason.isValid(for: type) else {
-            throw .error("MQTT5 §2.4", "Reason code \(reason.rawValue) is not one of \(type).")
+            throw .error("MQTT5 §2.4", "Reason code \(reason.rawValue) is not valid for \(type).")
         }
         var properties = Bytes(start: nil, count: 0)
         if reader.remaining > 0 {

@@ -47,7 +47,7 @@ public struct FieldReader {
             }
             shift += 7
         }
-        throw .malformed("MQTT-1.5.5-1", "A variable byte integer has over four bytes.")
+        throw .malformed("MQTT-1.5.5-1", "A variable byte integer exceeds four bytes.")
     }
 
     @inlinable @inline(__always)
@@ -77,7 +77,7 @@ public struct FieldReader {
     }
 
     func end() throws(ProtocolViolation) {
-        guard remaining == 0 else { throw .malformed("MQTT-4.13.1-1", "A packet has bytes behind its last field.") }
+        guard remaining == 0 else { throw .malformed("MQTT-4.13.1-1", "A packet has bytes after its last field.") }
     }
 
     @inline(never)

@@ -53,7 +53,7 @@ public struct FrameHeader: Equatable, Sendable {
             if version == .v5 { try header.requireShortest() }
             return header
         }
-        throw .malformed("MQTT-1.5.5-1", "The remaining length has over four bytes.")
+        throw .malformed("MQTT-1.5.5-1", "The remaining length exceeds four bytes.")
     }
 
     /// Refuses a length in more bytes than it needs. [MQTT-1.5.5-1]
@@ -75,10 +75,10 @@ public struct FrameHeader: Equatable, Sendable {
         case .publish: return type
         case .pubrel, .subscribe, .unsubscribe:
             if flags != 2, flags != 10 || version != .v31 {
-                throw .malformed("MQTT-2.1.3-1", "Reserved flags of the fixed header are wrong.")
+                throw .malformed("MQTT-2.1.3-1", "Reserved flags of the fixed header are invalid.")
             }
         default:
-            if flags != 0 { throw .malformed("MQTT-2.1.3-1", "Reserved flags of the fixed header are wrong.") }
+            if flags != 0 { throw .malformed("MQTT-2.1.3-1", "Reserved flags of the fixed header are invalid.") }
         }
         return type
     }

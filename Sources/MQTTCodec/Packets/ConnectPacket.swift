@@ -74,7 +74,7 @@ extension ConnectPacket {
         // [MQTT3-3.1.2-1]
         guard name == "MQTT" || name == "MQIsdp" else {
             throw ProtocolViolation(
-                .unsupportedProtocolVersion, clause: "MQTT-3.1.2-1", "The protocol's name is \"\(name)\".")
+                .unsupportedProtocolVersion, clause: "MQTT-3.1.2-1", "Unknown protocol name \"\(name)\".")
         }
         let level = try reader.byte()
         // [MQTT3-3.1.2-2]
@@ -82,7 +82,7 @@ extension ConnectPacket {
         guard let version = ProtocolVersion(rawValue: isBridge ? level & 0x7F : level), version.protocolName == name
         else {
             throw ProtocolViolation(
-                .unsupportedProtocolVersion, clause: "MQTT-3.1.2-2", "Protocol level \(level) of \(name) is not known.",
+                .unsupportedProtocolVersion, clause: "MQTT-3.1.2-2", "Protocol level \(level) of \(name) is unknown.",
                 connackVersion: level > 5 && !isBridge ? .v5 : .v311)
         }
         return (version, isBridge)
@@ -105,10 +105,10 @@ extension ConnectPacket {
         }
         // [MQTT-3.1.2-13] [MQTT3-3.1.2-11] [MQTT3-3.1.2-13] [MQTT3-3.1.2-15]
         if !hasWill, flags & 0x38 != 0 {
-            throw .malformed("MQTT-3.1.2-11", "There are flags of a will and there is no will.")
+            throw .malformed("MQTT-3.1.2-11", "Will flags are set without a will.")
         }
         if version != .v5, flags & 0x40 != 0, flags & 0x80 == 0 {
-            throw .malformed("MQTT3-3.1.2-22", "A password came without a user name.")
+            throw .malformed("MQTT3-3.1.2-22", "A password was sent without a user name.")
         }
         var packet = ConnectPacket(
             version: version, clientID: "", cleanStart: flags & 2 != 0, keepAlive: try reader.uint16())
@@ -138,7 +138,7 @@ extension ConnectPacket {
         do {
             try PublishView.validate(topic: topic)
         } catch {
-            throw ProtocolViolation(error.reason, clause: "MQTT-3.1.3-11", "The will's topic: \(error.message)")
+            throw ProtocolViolation(error.reason, clause: "MQTT-3.1.3-11", "Invalid will topic: \(error.message)")
         }
         let payload = try reader.binary()
         if properties.payloadFormatIndicator == 1, !PublishView.isText(payload) {
@@ -190,7 +190,7 @@ package struct ConnackPacket: Equatable, Sendable {
         if flags > 1 { throw .malformed("MQTT-3.2.2-1", "Reserved flags of CONNACK are set.") }
         let code = try reader.byte()
         guard let reason = ReasonCode(connackCode: code, version: version) else {
-            throw .error(version == .v5 ? "MQTT-3.2.2-8" : "MQTT3-3.2.2-6", "\(code) is no code of CONNACK.")
+            throw .error(version == .v5 ? "MQTT-3.2.2-8" : "MQTT3-3.2.2-6", "\(code) is not a CONNACK code.")
         }
         // 3.1 reserves the byte and has no such flag.
         self.init(sessionPresent: flags == 1 && version != .v31, reason: reason)

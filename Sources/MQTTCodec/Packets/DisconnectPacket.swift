@@ -21,7 +21,7 @@ package struct DisconnectPacket: Equatable, Sendable {
         reason = ReasonCode(rawValue: try reader.byte())
         let isFromSide = peer == .client ? reason.isValidFromClient : reason != .disconnectWithWill
         guard reason.isValid(for: .disconnect), isFromSide else {
-            throw .error("MQTT-3.14.2-1", "\(reason.rawValue) is no code of a DISCONNECT from this side.")
+            throw .error("MQTT-3.14.2-1", "\(reason.rawValue) is not a valid DISCONNECT code for this sender.")
         }
         if reader.remaining > 0 { properties = try Properties.decode(&reader, set: .disconnect, from: peer) }
         if peer == .client, properties.serverReference != nil {
@@ -61,7 +61,7 @@ package struct AuthPacket: Equatable, Sendable {
         if reader.remaining > 0 { reason = ReasonCode(rawValue: try reader.byte()) }
         // A server ends the exchange, a client begins it anew. [MQTT5 §3.15.2.1]
         guard reason.isValid(for: .auth), reason != (peer == .client ? .success : .reAuthenticate) else {
-            throw .error("MQTT-3.15.2-1", "\(reason.rawValue) is no code of an AUTH from this side.")
+            throw .error("MQTT-3.15.2-1", "\(reason.rawValue) is not a valid AUTH code for this sender.")
         }
         if body.count == 0 { return }
         properties = try Properties.decode(&reader, set: .auth, from: peer)

@@ -108,7 +108,7 @@ extension Packet {
         header: FrameHeader, body: Bytes, version: ProtocolVersion, from peer: Peer
     ) throws(ProtocolViolation) -> Packet {
         guard header.type.isSent(by: peer) else {
-            throw .error("MQTT-4.13.1-1", "A \(peer) does not send \(header.type).")
+            throw .error("MQTT-4.13.1-1", "A \(peer) must not send \(header.type).")
         }
         switch header.type {
         case .connect: return .connect(try ConnectPacket(body))

@@ -20,8 +20,8 @@ package struct SubscriptionOptions: Equatable, Sendable {
     init(_ byte: UInt8, version: ProtocolVersion) throws(ProtocolViolation) {
         guard let qos = QoS(rawValue: byte & 3) else {
             throw version == .v5
-                ? .error("MQTT5 §3.8.3.1", "A subscription asks for QoS 3.")
-                : .malformed("MQTT3-3.8.3-4", "A subscription asks for QoS 3.")
+                ? .error("MQTT5 §3.8.3.1", "A subscription requests QoS 3.")
+                : .malformed("MQTT3-3.8.3-4", "A subscription requests QoS 3.")
         }
         guard version == .v5 else {
             if byte & 0xFC != 0 { throw .malformed("MQTT3-3.8.3-4", "Reserved bits of a requested QoS are set.") }
@@ -95,10 +95,10 @@ package struct SubscribePacket: Equatable, Sendable {
         if bytes.starts(with: "$share/".utf8) || bytes.elementsEqual("$share".utf8) {
             let parts = bytes.split(separator: UInt8(ascii: "/"), maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3, !parts[1].isEmpty, !parts[2].isEmpty else {
-                return ("MQTT-4.8.2-1", "A shared subscription is $share/group/filter")
+                return ("MQTT-4.8.2-1", "A shared subscription must have the form $share/group/filter")
             }
             if parts[1].contains(UInt8(ascii: "+")) || parts[1].contains(UInt8(ascii: "#")) {
-                return ("MQTT-4.8.2-2", "A share name has no wildcard")
+                return ("MQTT-4.8.2-2", "A share name must not contain a wildcard")
             }
             filter = String(Substring(parts[2]))
         } else if bytes.starts(with: "$queue/".utf8) {
@@ -169,7 +169,7 @@ package struct SubackPacket: Equatable, Sendable {
         while reader.remaining > 0 {
             let reason = ReasonCode(rawValue: try reader.byte())
             let isValid = version == .v5 ? reason.isValid(for: .suback) : [0, 1, 2, 0x80].contains(reason.rawValue)
-            guard isValid else { throw .malformed("MQTT-3.9.3-2", "\(reason.rawValue) is no code of SUBACK.") }
+            guard isValid else { throw .malformed("MQTT-3.9.3-2", "\(reason.rawValue) is not a SUBACK code.") }
             reasons.append(reason)
         }
         if reasons.isEmpty { throw .malformed("MQTT-3.9.3-1", "A SUBACK has no code.") }
@@ -207,7 +207,7 @@ package struct UnsubackPacket: Equatable, Sendable {
         while reader.remaining > 0 {
             let reason = ReasonCode(rawValue: try reader.byte())
             guard reason.isValid(for: .unsuback) else {
-                throw .malformed("MQTT-3.11.3-2", "\(reason.rawValue) is no code of UNSUBACK.")
+                throw .malformed("MQTT-3.11.3-2", "\(reason.rawValue) is not an UNSUBACK code.")
             }
             reasons.append(reason)
         }

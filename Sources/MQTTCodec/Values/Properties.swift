@@ -71,7 +71,7 @@ extension Properties {
             if identifier == .userProperty { try checkCount(properties.userProperties.count, from: peer) }
         }
         if properties.authenticationData != nil, properties.authenticationMethod == nil {
-            throw .error("MQTT5 §3.1.2.11.10", "Authentication Data came without an Authentication Method.")
+            throw .error("MQTT5 §3.1.2.11.10", "Authentication Data was sent without an Authentication Method.")
         }
         return properties
     }
@@ -100,7 +100,7 @@ extension Properties {
     ) throws(ProtocolViolation) -> PropertyIdentifier {
         let number = try reader.variable()
         guard number < 64, let identifier = PropertyIdentifier(rawValue: UInt8(number)) else {
-            throw .malformed("MQTT5 §2.2.2.2", "\(number) is no property.")
+            throw .malformed("MQTT5 §2.2.2.2", "\(number) is not a property identifier.")
         }
         let bit: UInt64 = 1 << UInt64(number)
         guard set.mask & bit != 0 else {
@@ -111,7 +111,7 @@ extension Properties {
         }
         let mayRepeat = identifier == .userProperty || identifier == .subscriptionIdentifier && set == .publish
         guard mayRepeat || seen & bit == 0 else {
-            throw .error("MQTT5 §2.2.2.2", "The property \(identifier) came twice.")
+            throw .error("MQTT5 §2.2.2.2", "The property \(identifier) appears twice.")
         }
         seen |= bit
         return identifier
@@ -155,7 +155,7 @@ extension Properties {
         switch try reader.byte() {
         case 0: false
         case 1: true
-        default: throw .error("MQTT5 §2.2.2.2", "A property that is 0 or 1 has another value.")
+        default: throw .error("MQTT5 §2.2.2.2", "A property that must be 0 or 1 has another value.")
         }
     }
 

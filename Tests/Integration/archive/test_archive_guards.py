@@ -25,7 +25,7 @@ def test_a_replay_ends_at_a_message_that_fails(sluice, client):
     publisher.publish("$delayed/999/full", "x", qos=1)
     publisher.publish_all("t", ["$delayed/999/a", "later"], qos=1)
     result = command(broker, "archive", "replay", "--to-topic", "${payload}", check=False)
-    assert result.returncode == 1 and "the store of delayed messages is full" in result.stdout
+    assert result.returncode == 1 and "the delayed message store is full" in result.stdout
     subscriber.nothing_came("marker")
 
 

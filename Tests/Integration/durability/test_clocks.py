@@ -44,7 +44,7 @@ def test_who_was_away_while_the_clock_was_set_finds_the_session_after_a_restart(
     client(broker).publish(topic, b"waits", qos=1)
     with open(clock, "r+b") as file:
         file.write(struct.pack("l", 0))
-    broker.wait_for_output("The system's clock was set")
+    broker.wait_for_output("The system clock was changed")
     broker.terminate()
     broker.start()
     again = client(broker, name, **kept)
@@ -62,7 +62,7 @@ def test_retained_messages_are_the_same_once_a_clock_is_set_right(cluster, topic
     retain(wrong, (f"{topic}/wrong", b"1"))
     join(wrong, right)
     wait_for_nodes([right, wrong], 2)
-    wrong.wait_for_output("clocks of this node and another one are more than a day apart")
+    wrong.wait_for_output("clocks of this node and another differ by more than a day")
     with open(clock, "r+b") as file:
         file.write(struct.pack("l", 0))
     expected = {"right": b"1", "wrong": b"1"}

@@ -45,8 +45,8 @@ def test_a_full_disk_refuses_and_goes_on_when_there_is_room(client, topic, small
     wait_for(lambda: publisher.publish(topic, b"%06d" % 999_999, qos=1) == 0, 5, "messages to be taken again")
     taken.append(999_999)
     # Messages are taken a moment before the line is written.
-    broker.wait_for_output("The disk has room again")
-    for line in ("The disk is full", "The disk has room again"):
+    broker.wait_for_output("Disk space is available again")
+    for line in ("The disk is full", "Disk space is available again"):
         assert broker.output.count(line) == 1
     again = client(broker, name, version=5, clean=False, properties=KEPT)
     assert [int(m.payload[:6]) for m in again.receive(len(taken), deadline=20)] == taken
@@ -88,11 +88,11 @@ def test_a_disk_that_takes_nothing_is_full_whatever_space_is_free(sluice, client
     broker.wait_for_output("The disk is full")
     publisher.ping()
     holds_for(lambda: publisher.publish(topic, "refused", qos=1) == 0x97, 1, "the refusal")
-    assert "The disk has room again" not in broker.output
+    assert "Disk space is available again" not in broker.output
     shutil.rmtree(others)
     wait_for(lambda: publisher.publish(topic, "last", qos=1) == 0, 5, "messages to be taken again")
-    broker.wait_for_output("The disk has room again")
-    for line in ("The disk is full", "The disk has room again"):
+    broker.wait_for_output("Disk space is available again")
+    for line in ("The disk is full", "Disk space is available again"):
         assert broker.output.count(line) == 1
 
 
@@ -144,7 +144,7 @@ def test_a_start_on_a_full_disk_does_not_double_messages_later(sluice, client, t
             fill(filler)
             broker.start()
             filler.unlink()
-            broker.wait_for_output("The disk has room again")
+            broker.wait_for_output("Disk space is available again")
             publisher = client(broker, publishing, version=5, clean=False, properties=KEPT)
             wait_for(lambda: publisher.publish(f"{topic}/other", "x", qos=1, retain=True) != 0x97, 5, "messages to be taken again")
             watchers = [client(broker) for _ in range(4)]
@@ -238,7 +238,7 @@ def test_nothing_of_a_full_disk_is_left_when_there_is_room(client, topic, small_
         with pytest.raises(AssertionError, match="CONNACK 0x97"):
             client(broker, version=5, properties=KEPT)
     small_disk.make_room()
-    broker.wait_for_output("The disk has room again")
+    broker.wait_for_output("Disk space is available again")
     for number, publisher in enumerate(publishers):
         wait_for(lambda: publisher.publish(topic, f"{number}", qos=2) == 0, 5, "messages to be taken again")
     for subscriber in subscribers:

@@ -84,7 +84,7 @@ def test_the_header_of_nginx_to_a_listener_that_does_not_expect_it_is_said(sluic
     stranger = Client(proxy.port, unique("nx"), connect=False)
     stranger.send(stranger.connect_packet())
     stranger.wait_closed()
-    assert "proxy_protocol" in broker.wait_for_output("A PROXY header came unasked.*").group()
+    assert "proxy_protocol" in broker.wait_for_output("An unexpected PROXY header.*").group()
 
 
 @pytest.mark.parametrize("forwarded", [None, "203.0.113.9", "1.1.1.1, 203.0.113.9"])

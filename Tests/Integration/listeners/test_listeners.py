@@ -437,7 +437,7 @@ def test_nor_does_one_that_is_accepted_in_the_same_moment_as_the_next_one(sluice
         second.finish_connect()
         answer_late(slow_authenticator, broker)
         holds_for(lambda: second.ping() or True, 0.5, "the second connection")
-    broker.wait_for_output(f"what it has sent is dropped.*{first.client_id}|{first.client_id}.*what it has sent is dropped")
+    broker.wait_for_output(f"packets are dropped.*{first.client_id}|{first.client_id}.*packets are dropped")
 
 
 def give_up(broker, asked, **arguments) -> str:

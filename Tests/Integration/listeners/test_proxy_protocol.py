@@ -73,7 +73,7 @@ def test_on_takes_nobody_without_a_header(sluice):
 def test_a_header_from_somewhere_else_is_refused(sluice, client, mode, version):
     broker = sluice(listener(mode, proxy_trusted_addresses=STRANGERS))
     assert is_refused(broker.port, HEADERS[version])
-    line = broker.wait_for_output("PROXY headers are not taken from this address.*").group()
+    line = broker.wait_for_output("PROXY headers from this address are refused.*").group()
     assert "proxy_trusted_addresses" in line
     if mode == "auto":
         direct = client(broker)
@@ -88,8 +88,8 @@ def test_a_header_that_comes_unasked_is_refused_and_said_once(sluice, client, mo
     broker = sluice(listener(mode))
     for _ in range(20):
         assert is_refused(broker.port, HEADERS[version])
-    broker.wait_for_output("A PROXY header came unasked.*proxy_protocol")
-    assert broker.output.count("came unasked") == 1
+    broker.wait_for_output("An unexpected PROXY header.*proxy_protocol")
+    assert broker.output.count("unexpected PROXY header") == 1
     client(broker).ping()
 
 
@@ -101,7 +101,7 @@ def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client):
     for sock in half:
         assert sock.recv(1) == b""
         sock.close()
-    broker.wait_for_output("did not come in time")
+    broker.wait_for_output("Timed out waiting for a PROXY header")
     wait_for(lambda: broker.ctl_json("listeners")[0]["current_conn"] == 0, what="their places to be free")
     late = Behind(broker.port, v1(), pieces=[3, 3])
     late.ping()
@@ -115,7 +115,7 @@ def test_half_a_header_is_waited_for_as_long_as_configured(sluice, client):
 def test_a_broken_header_is_refused(sluice, client, header):
     broker = sluice(listener("auto"))
     assert is_refused(broker.port, header)
-    broker.wait_for_output("A PROXY header could not be read")
+    broker.wait_for_output("A PROXY header is malformed")
     client(broker).ping()
 
 

@@ -202,7 +202,7 @@ def test_a_revoked_certificate_is_refused_and_others_are_not(sluice, tmp_path, k
     with TLSClient(port, trusting(tmp_path, "good")) as good, TLSClient(port, trusting(tmp_path, "later")) as later:
         before = len(broker.output)
         authority.revocation_list("later", to="crl.pem")
-        broker.wait_for_output("Certificates were read again", since=before)
+        broker.wait_for_output("Certificates were reloaded", since=before)
         assert is_refused(port, trusting(tmp_path, "later"))
         later.ping()
         good.ping()
@@ -260,9 +260,9 @@ def test_a_list_that_somebody_else_signed_stops_the_start(sluice, tmp_path):
     authority.issue("server")
     (tmp_path / "forged").mkdir()
     forger = Authority(tmp_path / "forged")  # The same name, another key.
-    for file, expected in [(other.revocation_list(to="o.pem"), "no certificate in cacertfile is its issuer's"),
-                           (forger.revocation_list(to="f.pem"), "its signature is not its issuer's"),
-                           (tmp_path / "ca.pem", "there is no revocation list in it")]:
+    for file, expected in [(other.revocation_list(to="o.pem"), "its issuer is not in cacertfile"),
+                           (forger.revocation_list(to="f.pem"), "its signature does not match its issuer"),
+                           (tmp_path / "ca.pem", "it contains no revocation list")]:
         options = {"certfile": str(tmp_path / "server.pem"), "keyfile": str(tmp_path / "server.key"), "cacertfile": str(tmp_path / "ca.pem"),
                    "verify": "verify_peer", "crlfile": str(file)}
         broker = sluice({"listeners": {"ssl": {"default": {"bind": f"127.0.0.1:{free_port()}", "ssl_options": options}}}}, run=False)
@@ -292,7 +292,7 @@ def test_new_certificates_count_for_new_connections_and_old_ones_stay(sluice, ce
         wait_for(renewed, 10, "the renewed certificate")
         before.ping()
         assert common_name(before) == "server"
-        broker.wait_for_output("Certificates were read again", since=since)
+        broker.wait_for_output("Certificates were reloaded", since=since)
 
 
 def test_certificates_that_can_not_be_used_leave_the_old_ones_in_force(sluice, certificates, tmp_path):
@@ -302,7 +302,7 @@ def test_certificates_that_can_not_be_used_leave_the_old_ones_in_force(sluice, c
     for content in (b"", b"-----BEGIN CERTIFICATE-----\nnonsense\n-----END CERTIFICATE-----\n", (certificates / "client.pem").read_bytes()):
         since = len(broker.output)
         (tmp_path / "server.pem").write_bytes(content)
-        broker.wait_for_output("could not be read again", since=since)
+        broker.wait_for_output("Cannot reload certificates", since=since)
         with TLSClient(port, trusting(certificates)) as secure:
             assert common_name(secure) == "server"
 
@@ -320,7 +320,7 @@ def test_a_key_is_read_with_its_password_only(sluice, certificates, tmp_path):
         broker, _ = start(functools.partial(sluice, run=False), certificates, keyfile=str(key), **password)
         broker.launch()
         assert broker.exit_code() != 0
-        assert "its password is wrong" in broker.output
+        assert "the password is wrong" in broker.output
 
 
 def test_the_broker_answers_close_notify(sluice, certificates):

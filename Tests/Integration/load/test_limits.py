@@ -186,7 +186,7 @@ def test_connections_leave_open_files_for_the_store(sluice, client, topic):
     finally:
         storm.close()
     assert len(list((broker.data / "sessions/store").glob("*.log"))) > 1
-    assert "The disk has failed" not in broker.output and "The store can't go on" not in broker.output, broker.output
+    assert "The disk has failed" not in broker.output and "The store cannot write" not in broker.output, broker.output
 
 
 def test_a_message_for_hundreds_of_groups_of_one_session_costs_bounded_memory(sluice, client, topic):

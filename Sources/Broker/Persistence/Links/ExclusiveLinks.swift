@@ -68,7 +68,7 @@ final class ExclusiveLinks: MeshLaneOwner, ExclusivePeers, @unchecked Sendable {
             guard let subscription = session.subscriptions[ByteString(filter)], !table.has(subscription) else { return }
             shard.sessions.end(subscription, of: session)
             shard.context.lines.warning(
-                "An exclusive subscription has ended: a client of another node had it first.",
+                "An exclusive subscription was removed: a client on another node subscribed first.",
                 metadata: [
                     "client.id": "\(session.clientID.escaped)", "mqtt.filter": "\(filter.escaped)",
                     "holder.id": "\(holder.text.escaped)",

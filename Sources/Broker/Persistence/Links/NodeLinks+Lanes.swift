@@ -146,7 +146,7 @@ extension NodeLinks {
         }
         if !services.retained.isClockConfirmed {
             logger.warning(
-                "The clocks of this node and another one are more than a day apart: until they are set right, retained messages do not reach both.",
+                "The clocks of this node and another differ by more than a day; retained messages do not reach both until the clocks are corrected.",
                 metadata: ["peer.name": "\(peer.name)"])
         }
         retainedSync.received(.retainedDigest, from: peer)
@@ -172,7 +172,7 @@ extension NodeLinks {
     private func reject(_ peer: MeshPeer) {
         rejected.wrappingAdd(1, ordering: .relaxed)
         logger.error(
-            "A batch from another node can't be read; it is dropped.",
+            "Cannot read a batch from another node; it is dropped.",
             metadata: ["peer.name": "\(peer.name)", "peer.version": "\(peer.version)"])
     }
 
@@ -196,7 +196,7 @@ extension NodeLinks {
             let comparison = summary.withUnsafeBytes { peers[peer.slot]?.routes.compare(with: $0) }
             guard comparison == .different || known.isDamaged else { return }
             logger.warning(
-                "The routes of another node are not what it says; they are asked for again.",
+                "The routes of another node are out of sync; requesting them again.",
                 metadata: ["peer.name": "\(peer.name)"])
             requestDump(from: peer.slot)
         }

@@ -72,7 +72,7 @@ final class LocalWrites {
         } catch {
             journal.discardPendingEntries()
             context.lines.warning(
-                "Rows of a rule wait in memory alone: the store does not take them.", metadata: ["error": "\(error)"])
+                "Cannot persist a rule's rows; they are queued in memory only.", metadata: ["error": "\(error)"])
             return error == .tooLarge
         }
     }

@@ -19,12 +19,12 @@ final class SessionLogAlarms: Sendable {
         Condition(
             name: "sessions_unavailable", flag: .unavailable, delay: 0,
             message: "the session log is unavailable: persistent sessions and the messages for them are refused."
-                + " Next: start the cores that are down and check their disks; if they are lost for good: sluice ctl cluster recover"
+                + " Next: start the cores that are down and check their disks; if they are permanently lost: sluice ctl cluster recover"
         ),
         // Every cluster begins this way, until its second core has copied the store.
         Condition(
             name: "sessions_not_replicated", flag: .singleCopy, delay: 10_000,
-            message: "only one core votes in the session log, so acknowledged messages are on its disk alone."
+            message: "only one core votes in the session log, so acknowledged messages are only on its disk."
                 + " Next: keep that core running; sluice ctl cluster status shows whether the others are copying or have failed"
         ),
         Condition(

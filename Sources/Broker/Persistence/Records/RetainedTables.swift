@@ -96,7 +96,7 @@ struct RetainedTables {
             }
         }
         if unreadable > 0 {
-            logger.error("Retained messages can't be read; they are lost.", metadata: ["count": "\(unreadable)"])
+            logger.error("Cannot read some retained messages; they are lost.", metadata: ["count": "\(unreadable)"])
         }
         try store.forEach(inTable: tombstones) { topic, value in
             let stamp = value.withUnsafeBytes { bytes in

@@ -13,7 +13,7 @@ struct EventDispatcher {
         var (dispatcher, input) = (EventDispatcher(side: side), StoredReader(events))
         while !input.isAtEnd {
             guard let event = ShardEvent(&input) else {
-                return side.context.lines.log(.error, "An event of the session log can't be read.")
+                return side.context.lines.log(.error, "Cannot read an event of the session log.")
             }
             dispatcher.handle(event)
         }

@@ -118,7 +118,7 @@ final class SessionHolder {
         let record = image.record.withUnsafeBytes { SessionRecord($0, clientID: clientID) }
         if record == nil, !image.record.isEmpty {
             context.lines.log(
-                .error, "A session's record can't be read; it is dropped.",
+                .error, "Cannot read a session record; it is dropped.",
                 metadata: ["client.id": "\(clientID.escaped)"])
         }
         requests.noteGrant(of: clientID)

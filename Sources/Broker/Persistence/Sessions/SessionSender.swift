@@ -63,7 +63,7 @@ final class SessionSender {
         guard let entry = held.buffer.first, session.inflight.isForgotten(HeldSession.packetIdentifier(entry.position))
         else { return }
         context.lines.warning(
-            "A client has left a message unanswered while 65,000 others were sent; it is to connect anew.",
+            "A client left a message unacknowledged while 65,000 others were sent; it is disconnected.",
             metadata: ["client.id": "\(session.clientID.escaped)"])
         session.connection?.close(reason: "unanswered", code: .implementationSpecificError)
     }

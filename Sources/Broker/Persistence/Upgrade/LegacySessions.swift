@@ -155,7 +155,7 @@ struct LegacySessions: ImportSource {
             }
             guard let decoded = StoredMessageCodec.decode(stored.body) else {
                 return logger.error(
-                    "A stored message can't be read; it is lost.", metadata: ["queue.position": "\(stored.position)"])
+                    "Cannot read a stored message; it is lost.", metadata: ["queue.position": "\(stored.position)"])
             }
             let target = decoded.target ?? QueueTarget(identifiers: [stored.note >> 4])
             body.removeAll()
@@ -199,7 +199,7 @@ private struct LegacyBacklog: ImportSource, @unchecked Sendable {
             try SessionExport.forEachMessage(in: queue, of: sessions.store) { stored throws(StorageError) in
                 guard let decoded = StoredMessageCodec.decode(stored.body) else {
                     return sessions.logger.error(
-                        "A stored message can't be read; it is lost.",
+                        "Cannot read a stored message; it is lost.",
                         metadata: ["queue.position": "\(stored.position)"])
                 }
                 body.removeAll()
