@@ -44,7 +44,7 @@ extension BrokerConfiguration {
         loaded.problems += left.map { problem in
             var problem = problem
             problem.severity = .warning
-            problem.message += "; it is set for all nodes and left out here"
+            problem.message += "; it is set for all nodes and ignored on this node"
             return problem
         }
         return loaded
@@ -75,7 +75,7 @@ extension BrokerConfiguration {
         let parsed = YAMLParser.parse(source)
         var problems = parsed.problems
         for extra in parsed.documents.dropFirst() {
-            problems.append(extra.problem(.wrongType, "the configuration is one document, this is another"))
+            problems.append(extra.problem(.wrongType, "the configuration must be a single YAML document"))
         }
         let start = SourcePosition(line: 1, column: 1)
         var root =
@@ -84,7 +84,7 @@ extension BrokerConfiguration {
         guard root.kind == .mapping, !problems.hasErrors else {
             if root.kind != .mapping {
                 problems.append(
-                    root.problem(.wrongType, "the configuration is a mapping of keys", hint: source.formatHint))
+                    root.problem(.wrongType, "the configuration must be a mapping of keys", hint: source.formatHint))
             }
             return Loaded(configuration: nil, problems: problems)
         }
@@ -171,7 +171,7 @@ extension BrokerConfiguration {
             guard let other = listeners[..<index].first(where: { $0.bind.overlaps(bind) }),
                 let node = listener.bindNode
             else { continue }
-            let place = other.bind == bind ? "\(bind)" : "\(bind), the other one as \(other.bind)"
+            let place = other.bind == bind ? "\(bind)" : "\(bind), the second as \(other.bind)"
             context.report(node.problem(.conflict, "\(listener.id) and \(other.id) both bind \(place)"))
         }
     }
@@ -186,7 +186,7 @@ extension BrokerConfiguration {
             context.report(
                 node.problem(
                     .openListener,
-                    "\(listener.id) listens on \(listener.bind) and nobody asks its clients who they are",
+                    "\(listener.id) listens on \(listener.bind) and does not authenticate its clients",
                     hint: "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\""))
         }
     }

@@ -47,48 +47,48 @@ package struct BrokerConfiguration: Sendable {
         cluster = ClusterSettings(
             keys.group(
                 "cluster",
-                doc: "The nodes that work together. A node whose configuration has one of these keys lets others in."),
+                doc: "Cluster membership. A node that sets any of these keys accepts other nodes."),
             isConfigured: keys.isSet("cluster"))
         listeners = ListenerOptions.all(keys.group("listeners", doc: "Where clients connect."))
         mqtt = MQTTZone(root: keys)
-        let system = keys.group("sys_topics", doc: "What `$SYS` tells.")
+        let system = keys.group("sys_topics", doc: "The `$SYS` topics.")
         sysTopics = SysTopicSettings(system)
         mqtt.topics.events = SystemEventOptions(
-            system.group("sys_event_messages", doc: "Which events are told on `$SYS/brokers/<node>/clients/…`."))
-        alarm = AlarmOptions(keys.group("alarm", doc: "What happens with alarms."))
+            system.group("sys_event_messages", doc: "Which events are published on `$SYS/brokers/<node>/clients/…`."))
+        alarm = AlarmOptions(keys.group("alarm", doc: "Alarm actions and history."))
         durability = keys.declare(
             "durability", FieldType<DurabilityMode>.choice, default: .process, emqx: .other("durable_sessions.enable"),
             doc:
-                "What must have happened before a message is acknowledged: `process` (written to the kernel: survives the death "
+                "When a message is acknowledged: `process` (written to the kernel: survives a crash "
                 + "of the process), `fsync` (synced to the disk: survives power loss), `none` (memory only: a restart loses all "
                 + "sessions, their queues, retained and delayed messages). Several cores always sync the session log.")
         rules = RuleFileSettings(root: keys)
-        log = LogSettings(keys.group("log", doc: "What the node writes down."))
+        log = LogSettings(keys.group("log", doc: "Log output."))
 
-        let shutdown = keys.group("shutdown", doc: "How the node ends.")
+        let shutdown = keys.group("shutdown", doc: "Graceful shutdown.")
         drainTimeout = shutdown.declare(
             "drain_timeout", .duration, default: .seconds(10), emqx: .absent,
             doc:
-                "How long clients and sessions may take to other nodes after SIGTERM, and sinks then to empty their queues."
+                "How long clients and sessions may take to migrate after SIGTERM, and then sinks to drain their queues."
         )
 
-        let health = keys.group("health", doc: "Answers for load balancers and supervisors.")
+        let health = keys.group("health", doc: "Health checks for load balancers and supervisors.")
         healthListen = health.declare(
             "listen", .bindAddress,
             doc:
-                "Where HTTP requests for `/healthz` (the process answers) and `/readyz` (503 when clients should go elsewhere) are "
-                + "taken, without authentication; nowhere by default.")
+                "The HTTP address for `/healthz` (the process responds) and `/readyz` (503 when clients should use another node), "
+                + "without authentication; disabled by default.")
 
-        let prometheus = keys.group("prometheus", doc: "Counters for Prometheus.")
+        let prometheus = keys.group("prometheus", doc: "Prometheus metrics.")
         prometheusListen = prometheus.declare(
             "listen", .bindAddress,
             doc:
-                "Where `/metrics` is served over HTTP, without authentication; nowhere by default. It may be where `health.listen` is."
+                "The HTTP address for `/metrics`, without authentication; disabled by default. It may be the same as `health.listen`."
         )
         prometheusNeedsKey = prometheus.declare(
             "enable_basic_auth", .bool, default: false,
             doc: "Whether `/api/v5/prometheus/…` needs an API key on the API's port. `prometheus.listen` never does.")
-        prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus read from `prometheus.listen`"))
+        prometheus.accept(UnsupportedField("push_gateway", instead: "have Prometheus scrape `prometheus.listen`"))
 
         api = APISettings(root: keys)
         access = AccessSettings(root: keys)

@@ -18,7 +18,7 @@ struct AccessSettingsTests {
         #expect(refused.configuration == nil)
         #expect(
             refused.problems.map(\.headline) == [
-                "sluice.yaml:1:29: error SEC003: tcp:a listens on \(everywhere(1883)) and nobody asks its clients who they are; "
+                "sluice.yaml:1:29: error SEC003: tcp:a listens on \(everywhere(1883)) and does not authenticate its clients; "
                     + "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\""
             ])
         #expect(load(open + "allow_anonymous: true\n").configuration != nil)

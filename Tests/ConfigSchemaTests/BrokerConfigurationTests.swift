@@ -119,7 +119,7 @@ struct BrokerConfigurationTests {
                     "sluice.yaml:6:22: error KEY004: mqtt.max_inflight takes an integer from 1 to 65535, not 0",
                     "sluice.yaml:6:50: error KEY006: mqtt.mqueue_default_priority is not supported yet; leave it out, or write lowest",
                     "sluice.yaml:6:56: error KEY002: unknown key \"max_qos_alowed\" in mqtt; did you mean \"max_qos_allowed\"?",
-                    "sluice.yaml:7:28: error KEY006: prometheus.push_gateway is not supported yet; have Prometheus read from `prometheus.listen`",
+                    "sluice.yaml:7:28: error KEY006: prometheus.push_gateway is not supported yet; have Prometheus scrape `prometheus.listen`",
                     "sluice.yaml:8:14: error KEY003: log.level takes one of debug, info, notice, warning, error, not \"loud\"",
                 ])
     }
@@ -254,7 +254,7 @@ struct BrokerConfigurationTests {
         let missing = BrokerConfiguration.load(file: "no.yaml", environment: Environment())
         #expect(
             missing.problems.map(\.headline) == ["no.yaml:1:1: error ENV002: the configuration file cannot be read"])
-        #expect(problems("- a\n") == ["sluice.yaml:1:1: error YAML005: the configuration is a mapping of keys"])
+        #expect(problems("- a\n") == ["sluice.yaml:1:1: error YAML005: the configuration must be a mapping of keys"])
         #expect(problems("a: [\n").count == 1)
     }
 

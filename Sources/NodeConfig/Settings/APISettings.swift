@@ -22,7 +22,7 @@ package struct APISettings: Sendable {
     package static let publicPassword = "public"
 
     private static let bind = Field(
-        "bind", .bindAddress, doc: "Where the API is served. Without it, or with port 0, it is off.")
+        "bind", .bindAddress, doc: "The API's address. If it is unset or its port is 0, the listener is disabled.")
 
     init(root: KeySection) {
         let dashboard = root.group("dashboard", doc: "The REST API.")
@@ -40,13 +40,13 @@ package struct APISettings: Sendable {
         )
         trustedProxies = dashboard.declare(
             "proxy_trusted_addresses", .list(.addressRange), default: [], emqx: .absent,
-            doc: "Proxies whose X-Forwarded-For names the caller, for login limits and the audit log.")
+            doc: "Proxies whose X-Forwarded-For identifies the caller, for login limits and the audit log.")
         firstAdministrator = Self.declareAdministrator(dashboard)
 
-        let apiKey = root.group("api_key", doc: "API keys that come from a file.")
+        let apiKey = root.group("api_key", doc: "API keys loaded from a file.")
         keyFile = apiKey.declare(
             "bootstrap_file", .string,
-            doc: "Lines of `key:secret[:role]`. Read again on SIGHUP and by `sluice ctl access reload`."
+            doc: "Lines of `key:secret[:role]`. Reloaded on SIGHUP and by `sluice ctl access reload`."
         ).flatMap { $0.isEmpty ? nil : $0 }
     }
 
@@ -54,12 +54,12 @@ package struct APISettings: Sendable {
         let name = keys.declare(
             "default_username", .nonEmptyString, default: "admin", doc: "The first administrator's name.")
         let password = Field(
-            "default_password", .secret, doc: "Creates that administrator while there is none. `public` never does.")
+            "default_password", .secret, doc: "Creates that administrator if none exists, unless it is `public`.")
         keys.check { values, context in
             guard let text = values[password]?.revealed, text.count < 8 else { return }
             let message =
                 text.isEmpty || text == publicPassword
-                ? "is empty or public, so it creates no administrator" : "is short"
+                ? "is empty or public, so no administrator is created" : "is short"
             context.report(
                 values.problem(
                     .badValue, "dashboard.default_password \(message)", severity: .warning,
@@ -70,7 +70,7 @@ package struct APISettings: Sendable {
 
     private static func declareHTTPS(_ keys: KeySection) -> HTTPS? {
         let address = enabled(keys.declare(bind))
-        let files = keys.optionalGroup("ssl_options", doc: "Read again on SIGHUP and by `sluice ctl access reload`.") {
+        let files = keys.optionalGroup("ssl_options", doc: "Reloaded on SIGHUP and by `sluice ctl access reload`.") {
             tls in
             (
                 certificate: tls.declare(

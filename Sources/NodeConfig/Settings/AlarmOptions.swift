@@ -18,15 +18,15 @@ package struct AlarmOptions: Sendable {
     init(_ keys: KeySection) {
         let actions: [Action] = keys.declare(
             "actions", .list(FieldType<Action>.choice), default: [.log, .publish],
-            doc: "What happens when an alarm begins or ends: `log`, and `publish` on `$SYS/brokers/<node>/alarms/…`.")
+            doc: "Actions when an alarm is raised or cleared: `log`, and `publish` on `$SYS/brokers/<node>/alarms/…`.")
         logs = actions.contains(.log)
         publishes = actions.contains(.publish)
         historyLimit = keys.declare(
-            "size_limit", .int(0...100_000), default: 1000, doc: "How many alarms that are over are kept.")
+            "size_limit", .int(0...100_000), default: 1000, doc: "How many cleared alarms are kept.")
         historyPeriod =
             keys.declare(
                 "validity_period", .duration, default: .seconds(24 * 3600),
-                doc: "How long alarms that are over are kept."
+                doc: "How long cleared alarms are kept."
             ).inMilliseconds * 1000
     }
 }

@@ -50,23 +50,23 @@ package struct ClusterSettings: Sendable {
         discovery = keys.declare(
             "discovery_strategy", FieldType<Discovery>.choice, default: .manual,
             doc:
-                "How a node that is on its own finds others: `manual` and `singleton` (by `sluice ctl cluster join` alone), "
+                "How a standalone node finds others: `manual` and `singleton` (only by `sluice ctl cluster join`), "
                 + "`static` (a list), `dns` (the addresses of a name).")
         listen = keys.declare(
             "listen", .bindAddress,
             doc:
-                "Where other nodes reach this one. By default the host of `node.name` (all addresses when that is a name), port 5370 "
-                + "and the number at the end of the name's first part: 5371 for `n1@…`.")
+                "The address for links from other nodes. By default the host of `node.name` (all addresses if that is a DNS name), and port 5370 "
+                + "plus the number at the end of the name's first part: 5371 for `n1@…`.")
         advertise = keys.declare(
             "advertise", .nonEmptyString,
             doc:
-                "`host:port` by which others reach this node where that is not the host of `node.name` with the port of `listen`."
+                "The `host:port` at which other nodes reach this node, if it is not the host of `node.name` with the port of `listen`."
         )
         expectedCores = keys.declare(
             "expected_cores", .int(1...64), emqx: .absent,
             doc:
-                "With discovery, how many cores with empty data directories must see each other before they found a cluster. "
-                + "Until then they accept no clients. By default all of `static.seeds` must answer, and one core is enough for `dns`."
+                "With discovery, how many cores with empty data directories must see each other before they create a cluster. "
+                + "Until then they accept no clients. By default all of `static.seeds` must respond, and one core is enough for `dns`."
         )
         closesListeners = keys.declare(
             "close_listeners", .bool, default: false, emqx: .absent,
@@ -76,13 +76,13 @@ package struct ClusterSettings: Sendable {
         autoclean = keys.declare(
             "autoclean", .durationOr("disabled"), default: .at(.seconds(24 * 3600)),
             doc:
-                "A replicant that has been down for so long is removed from the cluster; one that is stopped in order leaves at once. A core never is: its vote counts."
+                "A replicant that is down for this long is removed from the cluster; one that shuts down cleanly leaves at once. A core is never removed, because its vote counts."
         )
         snapshotAfter = keys.declare(
             "snapshot_after", .byteSize(.kilobytes(4)...(.megabytes(256))), default: .megabytes(8), emqx: .absent,
             doc:
-                "After so many bytes of changes the cluster's state takes their place in the log, unless it is larger itself. Four times as much, "
-                + "32MB at most, is kept for nodes that come back; one that was away for longer gets the state.")
+                "After this many bytes of changes, a snapshot replaces them in the Raft log, unless the snapshot is larger. Four times as much, "
+                + "up to 32MB, is kept for nodes that restart; a node that is further behind receives the snapshot.")
         commitWindow = keys.declare(
             "commit_window", .duration(.zero ... .milliseconds(100)), default: .milliseconds(8), emqx: .absent,
             doc:
@@ -92,19 +92,19 @@ package struct ClusterSettings: Sendable {
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
             doc:
-                "Keeps this node, and with it the cluster, at what an older version can, to rehearse an upgrade or to put off its last step. "
-                + "By default what this version can; `sluice ctl cluster status --json` shows the cluster's. A cluster never goes back. "
+                "Holds this node, and so the cluster, at an older feature level, to rehearse an upgrade or to postpone its last step. "
+                + "The default is this version's level; `sluice ctl cluster status --json` shows the cluster's, which never decreases. "
                 + "It does not let a version without the session log join: that upgrade needs all nodes stopped."
         )
 
         let list = keys.group("static", doc: "For `discovery_strategy: static`.")
         let texts: [String] = list.declare(
             "seeds", .list(.nonEmptyString), default: [],
-            doc: "Nodes, as `name@host` or `name@host:port`; a list, or one text with commas between them.")
+            doc: "Nodes, as `name@host` or `name@host:port`; a list or a comma-separated string.")
         seeds = texts.flatMap { text in text.split { $0 == "," || $0 == " " }.map(String.init) }
 
         let dns = keys.group("dns", doc: "For `discovery_strategy: dns`.")
-        dnsName = dns.declare("name", .nonEmptyString, default: "localhost", doc: "The name whose addresses are nodes.")
+        dnsName = dns.declare("name", .nonEmptyString, default: "localhost", doc: "The DNS name of the nodes.")
         recordType = dns.declare(
             "record_type", FieldType<RecordType>.choice, default: .a,
             doc: "`a` and `aaaa`: addresses, with the port of this node's `listen`; `srv`: hosts and ports.")
@@ -118,13 +118,13 @@ package struct ClusterSettings: Sendable {
                     !address.isIPv6
                 else { return nil }
                 return address
-            }, doc: "Asked instead of the system's name servers.")
+            }, doc: "Used instead of the system's name servers.")
 
         tls = Self.declareTLS(
             keys.group(
                 "tls",
                 doc:
-                    "An authority of your own for the links between nodes, besides the cookie. Without it each node makes a certificate for itself."
+                    "Your own certificate authority for the links between nodes, in addition to the cookie. Without it, each node generates a self-signed certificate."
             ))
         keys.accept(UnsupportedField("autoheal", accepts: "true"), UnsupportedField("proto_dist", accepts: "inet_tcp"))
         for name in ["etcd", "k8s", "core_nodes", "links"] { keys.accept(UnsupportedField(name)) }
@@ -132,7 +132,7 @@ package struct ClusterSettings: Sendable {
 
     /// All three files or none.
     private static func declareTLS(_ keys: KeySection) -> TLS? {
-        let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: who signs the nodes' certificates.")
+        let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: the CA that signs the nodes' certificates.")
         let certificate = Field(
             "certfile", .nonEmptyString, doc: "PEM: this node's certificate and its chain, for client and server.")
         let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
@@ -143,7 +143,7 @@ package struct ClusterSettings: Sendable {
                 context.report(
                     values.problem(
                         .missingKey,
-                        "cluster.tls needs \"\(field.name)\", too: cacertfile, certfile and keyfile together",
+                        "cluster.tls also needs \"\(field.name)\": set cacertfile, certfile and keyfile together",
                         at: given))
             }
         }

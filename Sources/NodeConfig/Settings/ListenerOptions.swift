@@ -118,105 +118,105 @@ package struct ListenerOptions: Sendable {
         self.name = name
         let address = Field(
             "bind", .bindAddress, .required,
-            doc: "A port (all addresses) or address:port, 0 lets the system choose; or `unix:` and a path: mode 0660.")
+            doc: "A port (all addresses), address:port (port 0 picks a free one), or `unix:` and a path (mode 0660).")
         bind = keys.declare(address, placeholder: BindAddress(host: "", port: 0))
         bindNode = keys.values?.node(address)
         keys.accept(Self.enable)
         maxConnections = keys.declare(
-            "max_connections", .intOrInfinity(1...Int.max), default: .infinity, doc: "More are refused."
+            "max_connections", .intOrInfinity(1...Int.max), default: .infinity, doc: "Further connections are refused."
         ).count(or: .max)
         maxConnectionsPerAddress = keys.declare(
             "max_connections_per_address", .intOrInfinity(1...Int.max), default: .infinity, emqx: .absent,
             doc:
-                "From one IPv4 address or one IPv6 network of 64 bits; more are closed at once. Behind a trusted proxy the address "
-                + "that it names counts."
+                "The limit per IPv4 address or IPv6 /64 network; further connections are closed at once. Behind a trusted proxy, "
+                + "the client address that the proxy reports is used."
         ).count(or: .max)
         keys.accept(
             Field(
-                "acceptors", .int(1...65535), default: 16, noEffect: "the number of shards decides",
-                doc: "Read for EMQX's files."))
+                "acceptors", .int(1...65535), default: 16, noEffect: "it follows from the number of shards",
+                doc: "Accepted for EMQX compatibility."))
 
-        let tcp = keys.group("tcp_options", doc: "The sockets.")
-        backlog = tcp.declare("backlog", .int(1...65535), default: 1024, doc: "Connections waiting to be accepted.")
+        let tcp = keys.group("tcp_options", doc: "Socket options.")
+        backlog = tcp.declare("backlog", .int(1...65535), default: 1024, doc: "Length of the accept queue.")
         noDelay = tcp.declare("nodelay", .bool, default: true, doc: "TCP_NODELAY.")
         highWaterMark =
             tcp.declare(
                 "high_watermark", .byteSize(.kilobytes(4)...(.gigabytes(1))), default: .megabytes(1),
-                doc: "Unsent bytes of a connection above which it counts as slow."
+                doc: "A connection with more unsent bytes than this is considered slow."
             ).bytes
         receiveBuffer = tcp.declare("recbuf", .byteSize, doc: "SO_RCVBUF.")?.bytes
         sendBuffer = tcp.declare("sndbuf", .byteSize, doc: "SO_SNDBUF.")?.bytes
         keepAlive = tcp.declare(
             "keepalive", Self.keepAliveType, default: (300, 30, 4),
-            doc: "The system's own probes: they find clients without an MQTT keep alive that are gone without a word.")
+            doc: "TCP keepalive probes, which detect dead clients that have no MQTT keep alive.")
         sendTimeout = tcp.declare(
             "send_timeout", .durationOrInfinity, default: .at(.seconds(15)),
-            doc: "A client that takes nothing for so long, while bytes wait for it, is closed."
+            doc: "A client that reads none of its pending data for this long is disconnected."
         ).milliseconds(or: .max)
         tcp.accept(
             UnsupportedField("send_timeout_close", accepts: "true"), UnsupportedField("nolinger", accepts: "false"),
             UnsupportedField("reuseaddr", accepts: "true"),
             Field(
-                "active_n", .int, default: 100, noEffect: "reading is bounded by bytes",
-                doc: "Read for EMQX's files."),
+                "active_n", .int, default: 100, noEffect: "reading is limited by bytes",
+                doc: "Accepted for EMQX compatibility."),
             Field(
                 "buffer", .byteSize, default: .kilobytes(4), noEffect: "buffers belong to the shard",
-                doc: "Read for EMQX's files."))
+                doc: "Accepted for EMQX compatibility."))
 
         mountpoint = keys.declare(
             "mountpoint", Mountpoint.fieldType,
             doc:
-                "Put before its clients' topics and filters; takes `${clientid}`, `${username}` and `${client_attrs.NAME}`."
+                "A prefix for its clients' topics and filters; may use `${clientid}`, `${username}` and `${client_attrs.NAME}`."
         ).flatMap { $0.isEmpty ? nil : $0 }
         keys.accept(UnsupportedField("zone", accepts: "default"))
         proxyMode = keys.declare(
             "proxy_protocol", Self.proxyModeType, default: .off,
             doc:
-                "Whether connections begin with a PROXY header, version 1 or 2: `on` (or `true`) all of them, `auto` as "
-                + "they like, `off` (or `false`) none.")
+                "Whether connections begin with a PROXY header, version 1 or 2: required with `on` (or `true`), "
+                + "optional with `auto`, refused with `off` (or `false`).")
         proxyTimeout =
             keys.declare(
                 "proxy_protocol_timeout", .duration(.milliseconds(100) ... .seconds(600)), default: .seconds(3),
-                doc: "For the header to arrive."
+                doc: "Timeout for receiving the PROXY header."
             ).inMilliseconds
         let loopback = ["127.0.0.0/8", "::1/128"].compactMap { AddressRange($0) }
         trustedAddresses = keys.declare(
             "proxy_trusted_addresses", .list(.addressRange), default: loopback, emqx: .absent,
-            doc: "Whose PROXY headers and X-Forwarded-For count; unix sockets always do.")
+            doc: "Addresses whose PROXY headers and X-Forwarded-For are trusted; unix sockets always are.")
         keys.accept(UnsupportedField("access_rules", accepts: #"["allow all"]"#))
         authentication = keys.declare(
             "enable_authn", FieldType<Authentication>.choice, default: .on,
             doc:
-                "Whether the authenticators are asked; quick_deny_anonymous refuses clients without credentials at once."
+                "Whether clients are authenticated; quick_deny_anonymous refuses clients without credentials at once."
         )
-        authenticators = AuthenticatorSettings.list(keys, doc: "As the root's key; asked instead of those.")
+        authenticators = AuthenticatorSettings.list(keys, doc: "Replaces the root key for this listener.")
         allowsAnonymous = keys.declare(
-            "allow_anonymous", .bool, emqx: .absent, doc: "As the root's key, for this listener.")
+            "allow_anonymous", .bool, emqx: .absent, doc: "Overrides the root key for this listener.")
         connectionRate = TokenRate(
             keys.declare(
                 "max_conn_rate", FieldType.rate.perSecondByDefault, default: .infinity,
-                doc: "Connections accepted; more wait in the backlog."))
+                doc: "The rate at which connections are accepted; the rest wait in the backlog."))
         clientRates = ReceiveRates(
             messages: keys.declare(
                 "messages_rate", FieldType.rate.perSecondByDefault, default: .infinity,
-                doc: "Messages taken from each client; it isn't read from while it is ahead."),
+                doc: "Inbound message rate per client; reading pauses while it is exceeded."),
             bytes: keys.declare(
                 "bytes_rate", FieldType.byteRate.perSecondByDefault, default: .infinity,
-                doc: "Bytes taken from each client; it isn't read from while it is ahead."))
+                doc: "Inbound byte rate per client; reading pauses while it is exceeded."))
         totalRates = ReceiveRates(
             messages: keys.declare(
                 "total_messages_rate", .rate, default: .infinity, emqx: .absent,
-                doc: "Messages taken from all clients of the listener together; none is read from while they are ahead."
+                doc: "Inbound message rate of the whole listener; reading from all clients pauses while it is exceeded."
             ),
             bytes: keys.declare(
                 "total_bytes_rate", .byteRate, default: .infinity, emqx: .absent,
-                doc: "Bytes taken from all clients of the listener together; none is read from while they are ahead."))
+                doc: "Inbound byte rate of the whole listener; reading from all clients pauses while it is exceeded."))
         let serverReference: String? = keys.declare(
             "server_reference", .nonEmptyString,
             doc:
-                "`host:port` at which clients find this listener, told to those whom another node sends here (MQTT 5's Server "
-                + "Reference); `none` tells nothing, for nodes behind a load balancer. By default where it listens, with the host of "
-                + "`node.name` where that is every address; nothing with `proxy_protocol: on`.")
+                "This listener's `host:port`, sent to clients that another node redirects here (MQTT 5's Server "
+                + "Reference); `none` sends nothing, for nodes behind a load balancer. The default is the bind address, with the host of "
+                + "`node.name` if it binds all addresses, or none with `proxy_protocol: on`.")
         reference =
             switch serverReference {
             case "none": .hidden
@@ -231,36 +231,36 @@ package struct ListenerOptions: Sendable {
         tls = kind.usesTLS ? TLSOptions(keys.group("ssl_options", doc: "Certificates.")) : nil
 
         // A detached section gives the other kinds the defaults, and none of these keys.
-        let webSocket = kind.usesWebSocket ? keys.group("websocket", doc: "The upgrade.") : KeySection()
+        let webSocket = kind.usesWebSocket ? keys.group("websocket", doc: "WebSocket options.") : KeySection()
         webSocketPath = webSocket.declare(
             "mqtt_path", FieldType.string.limited("a path that begins with /") { $0.hasPrefix("/") }, default: "/mqtt",
-            doc: "Of the upgrade request.")
+            doc: "The path of the upgrade request.")
         failsWithoutSubprotocol = webSocket.declare(
             "fail_if_no_subprotocol", .bool, default: true,
-            doc: "Whether `Sec-WebSocket-Protocol` is a must. [MQTT-6.0.0-3]")
+            doc: "Whether `Sec-WebSocket-Protocol` is required. [MQTT-6.0.0-3]")
         subprotocols = webSocket.declare(
             "supported_subprotocols",
-            FieldType<[String]>.scalar("names parted by commas", show: { "\"\($0.joined(separator: ", "))\"" }) {
+            FieldType<[String]>.scalar("comma-separated names", show: { "\"\($0.joined(separator: ", "))\"" }) {
                 text, _ in
                 text.split(separator: ",").map { String($0.drop { $0 == " " }.prefix { $0 != " " }) }
             }, default: ["mqtt", "mqtt-v3", "mqtt-v3.1.1", "mqtt-v5", "mqttv3.1"],
-            doc: "The first that the client names is taken.")
+            doc: "The first of these that the client offers is used.")
         maxFrameSize = webSocket.declare(
-            "max_frame_size", .byteSizeOrInfinity(), default: .infinity, doc: "Besides mqtt.max_packet_size."
+            "max_frame_size", .byteSizeOrInfinity(), default: .infinity, doc: "mqtt.max_packet_size also applies."
         ).bytes(or: .max)
         (origins, allowsMissingOrigin) = Self.declareOrigins(webSocket)
         webSocketIdleTimeout = webSocket.declare(
             "idle_timeout", .durationOrInfinity, default: .at(.seconds(7200)),
-            doc: "A client that sends no frame for so long is closed."
+            doc: "A client that sends no frame for this long is disconnected."
         ).milliseconds(or: .max)
         webSocket.accept(
             UnsupportedField("mqtt_piggyback", accepts: "multiple"), UnsupportedField("compress", accepts: "false"))
         addressHeader = webSocket.declare(
             "proxy_address_header", .nonEmptyString, default: "x-forwarded-for",
-            doc: "The header in which a proxy of `proxy_trusted_addresses` names the client."
+            doc: "The header in which a proxy in `proxy_trusted_addresses` reports the client's address."
         ).lowercased()
         portHeader = webSocket.declare(
-            "proxy_port_header", .nonEmptyString, default: "x-forwarded-port", doc: "And the client's port."
+            "proxy_port_header", .nonEmptyString, default: "x-forwarded-port", doc: "The header with the client's port."
         ).lowercased()
         webSocket.accept(UnsupportedField("validate_utf8", accepts: "true"), UnsupportedField("deflate_opts"))
     }

@@ -23,13 +23,13 @@ package struct LogSettings: Sendable {
     init(_ keys: KeySection) {
         level = keys.declare(
             "level", FieldType<Level>.choice, default: .warning, emqx: .other("log.console.level"),
-            doc: "The least that is written.")
+            doc: "The lowest level that is logged.")
         format = keys.declare(
             "format", FieldType<Format>.choice, default: .text, emqx: .other("log.console.formatter"),
             doc: "One line per message, or JSON.")
         keys.accept(
-            UnsupportedField("console", instead: "write log.level and log.format: the log goes to standard error"),
+            UnsupportedField("console", instead: "set log.level and log.format: log output goes to standard error"),
             UnsupportedField(
-                "file", instead: "leave it out: the log goes to standard error, for systemd or a redirection"))
+                "file", instead: "remove it: log output goes to standard error, for systemd or a redirection"))
     }
 }

@@ -30,15 +30,15 @@ package struct NodeSettings: Sendable {
                     }
             }, default: "sluice@127.0.0.1", doc: "Name and host, unique in the cluster.")
         cookie = keys.declare(
-            "cookie", .secret, doc: "The cluster's shared secret; without one the node makes one at its first start.")
+            "cookie", .secret, doc: "The cluster's shared secret; if unset, generated at the node's first start.")
         role = keys.declare(
             "role", FieldType<Role>.choice, default: .core,
             doc:
-                "`core` keeps the cluster's state and votes on it; a `replicant` follows the cores and comes and goes at will."
+                "A `core` stores the cluster state and votes on it; a `replicant` follows the cores and can join or leave at any time."
         )
         dataDirectory = keys.declare(
             "data_dir", .nonEmptyString, default: "data",
-            doc: "Where the node keeps its files. Relative paths begin at the configuration file's folder.")
+            doc: "The data directory. A relative path is resolved against the configuration file's directory.")
         shards =
             keys.declare(
                 "shards",
@@ -50,12 +50,12 @@ package struct NodeSettings: Sendable {
                     guard case .int(let count) = scalar, (1...32).contains(count) else { return nil }
                     return .at(Int(count))
                 }, default: .infinity, emqx: .absent,
-                doc: "Event loops, each with its own connections; `auto` is one per core."
+                doc: "Event loops, each with its own connections; `auto` is one per CPU core."
             ).finite
         wakeupWindow = keys.declare(
             "wakeup_window", .duration(.zero ... .milliseconds(2)), default: .microseconds(200), emqx: .absent,
             doc:
-                "While many clients each send rarely, a shard wakes at most once in this time. That saves CPU and adds up to this much latency; 0 turns it off."
+                "While many clients each send rarely, a shard wakes at most once per interval. That saves CPU and adds up to this much latency; 0 turns it off."
         )
     }
 }

@@ -24,21 +24,21 @@ package struct RuleFileSettings: Sendable {
         source = keys.declare(
             "source", FieldType<Source>.choice, default: .files,
             doc:
-                "`files`: this node's files go to the whole cluster when they change. `cluster`: this node reads none; rules change by "
-                + "`sluice rules apply`, and by other nodes' files.")
+                "`files`: this node's files are applied to the whole cluster when they change. `cluster`: this node reads no files; rules change through "
+                + "`sluice rules apply` and other nodes' files.")
         testsOnLoad = keys.declare(
             "tests_on_load", FieldType<TestsOnLoad>.choice, default: .require, emqx: .absent,
-            doc: "Whether inline tests must pass before rules go live.")
+            doc: "Whether inline tests must pass before rules are activated.")
         requiresValid = keys.declare(
             "require_valid", .bool, default: false,
-            doc: "Whether a node that starts with wrong rule files, and runs the cluster's rules, is not ready "
-                + "(`/readyz`) until they are right. One that has no rules of a cluster does not start, either way.")
+            doc: "Whether a node that starts with invalid rule files, and runs the cluster's rules, is not ready "
+                + "(`/readyz`) until they are fixed. A node without cluster rules does not start in either case.")
         deadLetters = DeadLetterSettings(
             keys.group("dead_letters", doc: "Limits for the rows that webhooks could not deliver."))
 
         let engine = root.group("rule_engine", doc: "How rules run.")
         ignoresSysMessages = engine.declare(
-            "ignore_sys_message", .bool, default: true, doc: "Whether `$SYS` messages pass by the rules.")
+            "ignore_sys_message", .bool, default: true, doc: "Whether rules ignore `$SYS` messages.")
         engine.accept(
             UnsupportedField("jq_function_default_timeout", accepts: "10s"), UnsupportedField("rules"))
     }
@@ -62,7 +62,7 @@ package struct DeadLetterSettings: Sendable {
         maxBytes =
             keys.declare(
                 "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1),
-                doc: "On this node's disk. Beyond it the oldest are deleted and counted."
+                doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted."
             ).bytes
     }
 }

@@ -8,11 +8,11 @@ package struct SysTopicSettings: Sendable {
     init(_ keys: KeySection) {
         messageInterval = keys.declare(
             "sys_msg_interval", .durationOr("disabled"), default: .at(.seconds(60)),
-            doc: "Between two rounds of `$SYS` topics."
+            doc: "Interval for publishing the `$SYS` topics."
         ).milliseconds(or: 0)
         heartbeatInterval = keys.declare(
             "sys_heartbeat_interval", .durationOr("disabled"), default: .at(.seconds(30)),
-            doc: "Between two uptime and datetime messages."
+            doc: "Interval for publishing uptime and datetime."
         ).milliseconds(or: 0)
     }
 }

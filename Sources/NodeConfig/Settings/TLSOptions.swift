@@ -19,7 +19,7 @@ package struct TLSOptions: Sendable {
             keyFile = keys.file(
                 Field("keyfile", .nonEmptyString, .required, doc: "PEM: its private key."), placeholder: "",
                 emqx: .absent)
-            keyPassword = keys.declare("password", .secret, emqx: .absent, doc: "Of the private key.")
+            keyPassword = keys.declare("password", .secret, emqx: .absent, doc: "The private key's password.")
         }
     }
 
@@ -61,17 +61,17 @@ package struct TLSOptions: Sendable {
             Field("certfile", .nonEmptyString, .required, doc: "PEM: the server's certificate and chain."),
             placeholder: "")
         keyFile = keys.file(Field("keyfile", .nonEmptyString, .required, doc: "PEM: the private key."), placeholder: "")
-        keyPassword = keys.declare("password", .secret, doc: "Of the private key.")
+        keyPassword = keys.declare("password", .secret, doc: "The private key's password.")
         let ca = Field(
             "cacertfile", .nonEmptyString,
-            doc: "PEM: who may sign client certificates, and intermediates that complete the server's chain.")
+            doc: "PEM: the CAs for client certificates, and intermediates that complete the server's chain.")
         authorityFile = keys.file(ca)
         let verify = Field(
             "verify", FieldType<PeerVerification>.choice, default: .none,
-            doc: "Whether client certificates are checked.")
+            doc: "Whether client certificates are verified.")
         verifiesPeer = keys.declare(verify) == .peer
         let failWithoutCertificate = Field(
-            "fail_if_no_peer_cert", .bool, default: false, doc: "Whether clients must show one; with verify_peer.")
+            "fail_if_no_peer_cert", .bool, default: false, doc: "With verify_peer, requires a client certificate.")
         failsWithoutPeerCertificate = keys.declare(failWithoutCertificate)
         partialChain = keys.declare(
             "partial_chain", FieldType<PartialChain>.choice, default: .auto,
@@ -80,37 +80,37 @@ package struct TLSOptions: Sendable {
         )
         prefersOwnCipherOrder = keys.declare(
             "honor_cipher_order", .bool, default: true,
-            doc: "Whether the server's order of ciphers wins over the client's.")
+            doc: "Whether the server's cipher order takes precedence over the client's.")
         let versions = Field(
-            "versions", .list(FieldType<Version>.choice), default: [.v13, .v12], doc: "TLS 1.2 is the oldest there is.")
+            "versions", .list(FieldType<Version>.choice), default: [.v13, .v12], doc: "TLS 1.2 is the minimum.")
         let allowed = keys.declare(versions)
         allowsTLS12 = allowed.contains(.v12)
         allowsTLS13 = allowed.contains(.v13)
         handshakeTimeout = keys.declare(
             "handshake_timeout", .durationOrInfinity, default: .at(.seconds(10)),
-            doc: "From the connection, or its PROXY header, to the end of the TLS handshake."
+            doc: "Timeout for the TLS handshake, counted from the connection or its PROXY header."
         ).milliseconds(or: .max)
         let revocationList = Field(
             "crlfile", .nonEmptyString,
-            doc: "PEM or DER: certificates that their authority has revoked. One list for each authority whose clients "
-                + "may come; a client whose authority has none, or an outdated one, is refused.")
+            doc: "PEM or DER: certificate revocation lists, one for each CA that issues client "
+                + "certificates. A client whose CA has no list, or an outdated one, is refused.")
         revocationListFile = keys.file(revocationList, emqx: .absent)
         serverNames = keys.map(
             "sni_hosts", emqx: .absent,
-            doc: "Other certificates, by the name that the client asks for; `*.example.org` for all one level below.",
+            doc: "Further certificates, selected by server name (SNI); `*.example.org` matches one level.",
             of: { ServerName($0, $1) })
         keys.accept(
             UnsupportedField("ciphers"), UnsupportedField("depth", accepts: "10"),
             UnsupportedField("ocsp"), UnsupportedField("enable_crl_check", accepts: "false"),
             UnsupportedField("reuse_sessions", accepts: "true"))
         for name in ["gc_after_handshake", "hibernate_after", "log_level", "secure_renegotiate"] {
-            keys.accept(IgnoredField(name, because: "it is about Erlang's TLS"))
+            keys.accept(IgnoredField(name, because: "it applies only to Erlang's TLS"))
         }
         keys.check { values, context in
             if values[verify] == .peer, values[ca] == nil {
                 context.report(
                     values.problem(
-                        .missingKey, "verify_peer needs \"cacertfile\": who signs the clients' certificates", at: verify
+                        .missingKey, "verify_peer needs \"cacertfile\": the CA of the client certificates", at: verify
                     ))
             }
             if values[failWithoutCertificate], values[verify] == .none {

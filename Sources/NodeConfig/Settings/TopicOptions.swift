@@ -15,29 +15,29 @@ package struct TopicOptions: Sendable {
 
     init(root: KeySection, mqtt: KeySection) {
         exclusiveSubscription = mqtt.declare(
-            "exclusive_subscription", .bool, default: false, doc: "Whether `$exclusive` is there.")
+            "exclusive_subscription", .bool, default: false, doc: "Whether `$exclusive` is available.")
 
         let delayed = root.group("delayed", doc: "Messages on `$delayed/<seconds>/<topic>`.")
         delayedEnabled = delayed.declare(
-            "enable", .bool, default: true, doc: "Whether `$delayed/…` is more than a topic.")
+            "enable", .bool, default: true, doc: "Whether messages on `$delayed/…` are delayed.")
         delayedLimit = delayed.declare(
             "max_delayed_messages", .intOrInfinity(zeroMeansInfinity: true), default: .at(100_000),
-            doc: "Further ones are refused with 0x97; 0 is no bound."
+            doc: "Further delayed messages are refused with 0x97; 0 is unlimited."
         ).count(or: 0)
         let delayedByteLimit = delayed.declare(
             "max_delayed_bytes", .byteSizeOrInfinity(zeroMeansInfinity: true), default: .at(.megabytes(256)),
             emqx: .absent,
             doc:
-                "Of all delayed messages together; 0 is no bound. The default is at most an eighth of the cgroup's memory limit."
+                "Maximum size of all delayed messages; 0 is unlimited. The default is at most an eighth of the cgroup's memory limit."
         ).bytes(or: 0)
         self.delayedByteLimit = delayed.memoryBound("max_delayed_bytes", delayedByteLimit, oneIn: 8)
 
-        rewrites = root.list("rewrite", doc: "Other names for topics; the last rule that fits wins.") {
+        rewrites = root.list("rewrite", doc: "Topic rewrite rules; the last matching rule applies.") {
             RewriteOptions($0)
         }
 
-        let automatic = root.group("auto_subscribe", doc: "Subscriptions that clients get with their connection.")
-        autoSubscriptions = automatic.list("topics", doc: "One entry a subscription.") { AutoSubscription($0) }
+        let automatic = root.group("auto_subscribe", doc: "Subscriptions that are added when a client connects.")
+        autoSubscriptions = automatic.list("topics", doc: "One entry per subscription.") { AutoSubscription($0) }
     }
 }
 
@@ -58,12 +58,12 @@ package struct RewriteOptions: Sendable {
     }
 
     init(_ keys: KeySection) {
-        action = keys.declare("action", FieldType<Action>.choice, default: .all, doc: "Which packets' topics.")
-        sourceTopic = keys.declare("source_topic", .nonEmptyString, .required, doc: "The filter of the topics.")
-        expression = keys.declare("re", .nonEmptyString, .required, doc: "The regular expression, PCRE2's.")
+        action = keys.declare("action", FieldType<Action>.choice, default: .all, doc: "The packets to rewrite.")
+        sourceTopic = keys.declare("source_topic", .nonEmptyString, .required, doc: "The topic filter to match.")
+        expression = keys.declare("re", .nonEmptyString, .required, doc: "A PCRE2 regular expression.")
         destination = keys.declare(
             "dest_topic", .nonEmptyString, .required,
-            doc: "The new topic: with `$1` the expression's groups, `${clientid}` and `${username}`.")
+            doc: "The new topic; may use the expression's groups (`$1`), `${clientid}` and `${username}`.")
     }
 }
 
@@ -85,7 +85,7 @@ package struct AutoSubscription: Sendable {
     init(_ keys: KeySection) {
         topic = keys.declare(
             "topic", .nonEmptyString, .required,
-            doc: "The filter, with `${clientid}`, `${username}`, `${host}`, `${port}`.")
+            doc: "The topic filter; may use `${clientid}`, `${username}`, `${host}`, `${port}`.")
         qos = UInt8(keys.declare("qos", .int(0...2), default: 0, doc: "Maximum QoS."))
         retainHandling = UInt8(keys.declare("rh", .int(0...2), default: 0, doc: "Retain Handling."))
         retainAsPublished = keys.declare("rap", .int(0...1), default: 0, doc: "Retain As Published.") == 1

@@ -104,7 +104,7 @@ struct EMQXVariables {
             switch cause.code {
             case .notSupported: (cause.message, cause.hint)
             case .wrongType: ("its value has the wrong type for \(override.path[0])", nil)
-            default: ("it names no configuration key", override.path.count == 1 ? hints[source.name] : cause.hint)
+            default: ("it is not a configuration key", override.path.count == 1 ? hints[source.name] : cause.hint)
             }
         let isPart = override.path != EnvironmentOverrides.path(source.name.dropFirst(prefix.count))
         let part = isPart ? " for \(override.path.joined(separator: "."))" : ""
@@ -124,7 +124,7 @@ struct EMQXVariables {
             || ["listeners", "zones", "mqtt"].contains(variable.path[0]) && AccessKeys.areMentioned(in: text)
         return variable.problem(
             .syntax,
-            "\(concernsAccess ? "cannot be obeyed" : "is ignored"): its value is not HOCON: \(problem?.message ?? "\(error)")",
+            "\(concernsAccess ? "cannot be applied" : "is ignored"): its value is not HOCON: \(problem?.message ?? "\(error)")",
             severity: concernsAccess ? .error : .warning, hint: problem?.hint)
     }
 }

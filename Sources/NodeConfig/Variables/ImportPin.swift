@@ -18,7 +18,7 @@ package enum ImportPin {
             guard pin == wholeMapping || changesKey else { continue }
             let name = (changesKey ? override.path : owner).joined(separator: ".")
             return override.problem(
-                .conflict, "cannot be obeyed: \(name) differs from EMQX's, because the import left something out",
+                .conflict, "cannot be applied: \(name) differs from EMQX's, because the import omitted part of it",
                 severity: .error, hint: "unset it, or review that setting in the file and remove its \(key)")
         }
         return nil

@@ -218,7 +218,7 @@ def test_the_default_password_creates_one_administrator_and_blocks_no_join(clust
 def test_the_public_password_creates_nobody(sluice):
     node = serve(sluice, env={"EMQX_DASHBOARD__DEFAULT_PASSWORD": "public"})
     assert node.api.error("POST", "login", {"username": "admin", "password": "public"})[0] == 401
-    node.wait_for_output("creates no administrator")
+    node.wait_for_output("no administrator is created")
 
 
 def test_seed_files_fill_a_new_data_directory_once_and_block_no_join(cluster, tmp_path):

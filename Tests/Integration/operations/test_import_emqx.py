@@ -335,7 +335,7 @@ def test_a_variable_cannot_enable_a_database_whose_rules_are_missing(imported):
     result = imported({"emqx.conf": "authorization.sources = [{type = built_in_database, enable = false}]"})
     env = clean_environment(EMQX_AUTHORIZATION__SOURCES__1__ENABLE="true")
     run = run_sluice("config", "show", "--config", str(result.out / "sluice.yaml"), check=False, env=env)
-    assert run.returncode != 0 and "cannot be obeyed" in run.stdout + run.stderr
+    assert run.returncode != 0 and "cannot be applied" in run.stdout + run.stderr
 
 
 @pytest.mark.parametrize(
@@ -375,7 +375,7 @@ def test_variables_reach_their_own_entry_or_are_refused(imported):
     }
     for variable, value in refused.items():
         run = show(variable, value)
-        assert run.returncode != 0 and f"{variable} cannot be obeyed" in run.stdout + run.stderr
+        assert run.returncode != 0 and f"{variable} cannot be applied" in run.stdout + run.stderr
     assert show("EMQX_AUTHENTICATION__2__FROM", "username").returncode == 0
     assert show("EMQX_AUTHORIZATION__NO_MATCH", "deny").returncode == 0
 
