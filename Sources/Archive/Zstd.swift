@@ -7,7 +7,7 @@ final class FrameCompressor {
 
     /// - Parameter isFast: for bytes that are stored only briefly.
     init(isFast: Bool = false) throws(ArchiveError) {
-        guard let context = ZSTD_createCCtx() else { throw ArchiveError("there is no memory for compressing") }
+        guard let context = ZSTD_createCCtx() else { throw ArchiveError("out of memory for compression") }
         self.context = context
         ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, isFast ? -3 : 1)
         ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)
@@ -36,7 +36,7 @@ package final class ZstdDecompressor {
     package private(set) var isAtFrameEnd = true
 
     package init() throws(ArchiveError) {
-        guard let context = ZSTD_createDCtx() else { throw ArchiveError("there is no memory for decompressing") }
+        guard let context = ZSTD_createDCtx() else { throw ArchiveError("out of memory for decompression") }
         self.context = context
     }
 
@@ -51,7 +51,7 @@ package final class ZstdDecompressor {
     /// 0 for a frame that zstd skips.
     static func contentSize(_ frame: Bytes) throws(ArchiveError) -> Int {
         let size = ZSTD_getFrameContentSize(frame.baseAddress, frame.count)
-        guard size <= maxFrameBytes else { throw ArchiveError("a frame does not state a plausible size") }
+        guard size <= maxFrameBytes else { throw ArchiveError("a frame declares an invalid size") }
         return Int(size)
     }
 

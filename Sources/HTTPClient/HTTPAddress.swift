@@ -11,16 +11,16 @@ package struct HTTPAddress: Sendable, Equatable {
 
     /// The scheme, host and port of a URL or URL template. Its credentials and path are not read.
     package init(originOf text: String) throws(HTTPSetupError) {
-        guard let slashes = text.firstRange(of: "://") else { throw HTTPSetupError("the URL cannot be read") }
+        guard let slashes = text.firstRange(of: "://") else { throw HTTPSetupError("the URL is invalid") }
         let authority = text[slashes.upperBound...].prefix { !"/?#".contains($0) }
         try self.init(String(text[..<slashes.upperBound] + (authority.split(separator: "@").last ?? "")))
     }
 
     package init(_ text: String) throws(HTTPSetupError) {
-        guard let handle = curl_url() else { throw HTTPSetupError("no memory for a URL") }
+        guard let handle = curl_url() else { throw HTTPSetupError("out of memory for a URL") }
         defer { curl_url_cleanup(handle) }
         guard curl_url_set(handle, CURLUPART_URL, text, 0) == CURLUE_OK else {
-            throw HTTPSetupError("the URL cannot be read")
+            throw HTTPSetupError("the URL is invalid")
         }
         func part(_ part: CURLUPart, flags: Int32 = 0) -> String? {
             var text: UnsafeMutablePointer<CChar>?
@@ -32,7 +32,7 @@ package struct HTTPAddress: Sendable, Equatable {
             throw HTTPSetupError("the URL's scheme must be http or https")
         }
         guard part(CURLUPART_USER) == nil, part(CURLUPART_PASSWORD) == nil else {
-            throw HTTPSetupError("the URL must not hold a user name or password; use `auth`")
+            throw HTTPSetupError("the URL must not contain a user name or password; use `auth`")
         }
         guard part(CURLUPART_FRAGMENT) == nil else { throw HTTPSetupError("the URL must not have a fragment") }
         guard let host = part(CURLUPART_HOST)?.lowercased(), !host.isEmpty, let url = part(CURLUPART_URL),

@@ -150,7 +150,7 @@ package final class HTTPTransfer {
         switch code {
         case CURLE_OK: return nil
         case CURLE_COULDNT_CONNECT where wasAddressRefused:
-            reason = "the host's name leads to a private address; name the host in allow_hosts if that is meant"
+            reason = "the host name resolves to a private address; add the host to allow_hosts if that is intended"
         case CURLE_WRITE_ERROR: reason = "the response is longer than \(options.maxResponseBytes) bytes"
         case CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CONNECT_ERROR, CURLE_SSL_CACERT_BADFILE, CURLE_SSL_CERTPROBLEM,
             CURLE_SSL_ISSUER_ERROR, CURLE_SSL_CIPHER:

@@ -26,7 +26,7 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
     /// Whether the connection and the statement work for other parameters.
     package var concernsValue: Bool { kind == .parameter || kind == .data }
 
-    static let timeout = PostgreSQLError(.timeout, "the database did not answer in time")
+    static let timeout = PostgreSQLError(.timeout, "the database did not respond in time")
 
     package init(_ kind: Kind, _ description: String) {
         self.kind = kind
@@ -36,7 +36,7 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
     /// The last error of a connection, in one line.
     init(connection: OpaquePointer) {
         let lines = String(cString: PQerrorMessage(connection)).split(whereSeparator: \.isNewline)
-        self.init(.connection, lines.first.map(String.init) ?? "the connection has ended")
+        self.init(.connection, lines.first.map(String.init) ?? "the connection was closed")
     }
 
     /// Why a connection with verbose errors was not established. libpq has the SQLSTATE only in the text.

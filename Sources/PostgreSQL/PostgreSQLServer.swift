@@ -30,7 +30,7 @@ package struct PostgreSQLServer: Sendable {
         database = keys.declare("database", .nonEmptyString, .required, doc: "The database's name.")
         username = keys.declare("username", .nonEmptyString, .required, doc: "The role to log in as.")
         password = keys.declare("password", .secret, doc: "The role's password.")
-        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS to the server."), isOptional: true)
+        tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true)
         preparesStatements = !keys.declare(
             "disable_prepared_statements", .bool, default: false,
             doc: "For PgBouncer in transaction mode: the statement is sent with each query.")
@@ -45,7 +45,7 @@ package struct PostgreSQLServer: Sendable {
         let started = withCStrings(options.map { Array($0.name.utf8) }) { names in
             withCStrings(options.map { Array($0.value.utf8) }) { PQconnectStartParams(names, $0, 0) }
         }
-        guard let started else { throw PostgreSQLError(.connection, "there is no memory for a connection") }
+        guard let started else { throw PostgreSQLError(.connection, "out of memory for a connection") }
         // libpq would write the server's notices to standard error.
         PQsetNoticeProcessor(started, { _, _ in }, nil)
         return started

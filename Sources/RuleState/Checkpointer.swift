@@ -37,7 +37,7 @@ final class Checkpointer {
             offset = Int(input.integer(UInt32.self))
             if !state.restore(input.rest) { isReadable = false }
         }
-        guard isReadable else { throw .unreadable(reason: "a later version has written it") }
+        guard isReadable else { throw .unreadable(reason: "it was written by a newer version") }
         return isComplete ? offset : nil
     }
 

@@ -22,7 +22,7 @@ package struct RuleSetVersion: Sendable {
 package final class StateChannel: Sendable {
     /// Why inputs cannot be stored.
     package enum Obstacle: String, Sendable {
-        case noQuorum = "the session log has no leader, no quorum or no room"
+        case noQuorum = "the session log has no leader, no quorum or no disk space"
         case oldMember = "a member of the cluster runs a version without stateful rules; finish the upgrade"
         case full = "its queue has reached state.max_queue_bytes; check whether its actions are blocked"
     }

@@ -123,7 +123,7 @@ final class StateSupervisor {
             }
             return .some(lastRule ?? StatefulRule(&input, id: name.ruleID, tables: rules.tables))
         }
-        if case .some(nil) = found { throw .unreadable(reason: "a later version has written its definition") }
+        if case .some(nil) = found { throw .unreadable(reason: "its definition was written by a newer version") }
         return found ?? nil
     }
 

@@ -133,7 +133,7 @@ struct RuleFileProblemTests {
             """)
         #expect(
             problems(loaded) == [
-                "r1.yaml:2:96: error KEY005: \"max_buffer_bytes\" is another name of \"buffer.max_bytes\", which is there too",
+                "r1.yaml:2:96: error KEY005: \"max_buffer_bytes\" is an alias of \"buffer.max_bytes\", which is also set",
                 "r1.yaml:2:109: error KEY001: \"order: key\" needs \"order_key\"",
             ])
     }

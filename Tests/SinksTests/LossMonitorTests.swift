@@ -29,16 +29,16 @@ import Testing
         #expect(rig.update(at: 2, .init(queueFull: 3)))
         #expect(!rig.update(at: 3, .init(queueFull: 1)))
         #expect(!rig.update(at: 4, .init(queueFull: 1, expired: 1)))
-        #expect(rig.messages == ["rows are lost: 3 since the buffer is full"])
+        #expect(rig.messages == ["rows are lost: 3 because the buffer is full"])
         #expect(rig.due == 12)
         #expect(rig.update(at: 12))
-        #expect(rig.messages == ["rows are lost: 5 since the buffer is full, 1 older than max_age"])
+        #expect(rig.messages == ["rows are lost: 5 because the buffer is full, 1 older than max_age"])
         #expect(rig.due == 64)
         #expect(!rig.update(at: 63))
         #expect(rig.update(at: 64))
         #expect(rig.messages == [] && rig.due == nil)
         #expect(rig.update(at: 70, .init(queueFull: 1)))
-        #expect(rig.messages == ["rows are lost: 1 since the buffer is full"])
+        #expect(rig.messages == ["rows are lost: 1 because the buffer is full"])
     }
 
     @Test func `a refusal is a loss, with its reason`() {

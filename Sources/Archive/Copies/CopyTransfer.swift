@@ -31,7 +31,7 @@ package final class CopyTransfer {
         case .complete: return .done
         case .corrupt: return .corrupt
         case .continueAt(let next):
-            guard next != offset else { throw ArchiveError("\(listed.file.path) is shorter than it was") }
+            guard next != offset else { throw ArchiveError("\(listed.file.path) has been truncated") }
             offset = next
             return !isFinished && offset >= listed.entry.length ? .done : .more
         }

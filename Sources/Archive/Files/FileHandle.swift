@@ -50,7 +50,7 @@ final class FileHandle: Sendable {
 
     func status() throws(ArchiveError) -> stat {
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw ArchiveError(failedTo: "examine \(path)") }
+        guard fstat(descriptor, &status) == 0 else { throw ArchiveError(failedTo: "stat \(path)") }
         return status
     }
 
@@ -113,7 +113,7 @@ package enum Folder {
     static func make(_ path: String) throws(ArchiveError) {
         guard access(path, F_OK) != 0 else { return }
         try make(parent(of: path))
-        guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw ArchiveError(failedTo: "make \(path)") }
+        guard mkdir(path, 0o750) == 0 || errno == EEXIST else { throw ArchiveError(failedTo: "create \(path)") }
         try FileHandle(parent(of: path)).sync()
     }
 

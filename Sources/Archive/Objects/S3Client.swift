@@ -57,7 +57,7 @@ package final class S3Client: ObjectStorage {
         let response = try send("GET", path(key), [header], bytes: range.count)
         guard try check(response, response.status) == 206 || range.lowerBound == 0, response.body.count == range.count
         else {
-            throw ArchiveError("the server does not answer with the range that was asked for")
+            throw ArchiveError("the server did not return the requested range")
         }
         return response.body
     }
@@ -71,7 +71,7 @@ package final class S3Client: ObjectStorage {
         let xml = try check(response, response.body[...])
         let next = Self.text(of: "NextContinuationToken", in: xml)
         guard let isTruncated = Self.text(of: "IsTruncated", in: xml), isTruncated != "true" || next != nil else {
-            throw ArchiveError("the server's answer is not a list of objects")
+            throw ArchiveError("the server's response is not a list of objects")
         }
         let objects = Self.elements("Contents", in: xml).compactMap { object in
             Self.text(of: "Key", in: object).map { ($0, Self.text(of: "Size", in: object).flatMap { Int($0) } ?? 0) }
@@ -136,7 +136,7 @@ package final class S3Client: ObjectStorage {
             case (_, "NoSuchBucket"): "; create the bucket, or correct upload.bucket"
             case (_, "RequestTimeTooSkewed"): "; correct this machine's clock"
             case (301, _), (_, "AuthorizationHeaderMalformed"): "; check the connector's host and region"
-            case (401, _), (403, _): "; check the connector's access_key_id and secret_access_key, and the key's rights"
+            case (401, _), (403, _): "; check the connector's access_key_id and secret_access_key, and its permissions"
             default: ""
             }
         throw ArchiveError(

@@ -104,7 +104,7 @@ struct RowMatcher {
             throw ArchiveError("\"\(filter.topic ?? "")\" is not a topic filter")
         }
         guard filter.id.map({ $0.utf8.count == 32 && $0.allSatisfy(\.isHexDigit) }) ?? true else {
-            throw ArchiveError("a message id has 32 hexadecimal digits, unlike \"\(filter.id ?? "")\"")
+            throw ArchiveError("the message id \"\(filter.id ?? "")\" is not 32 hexadecimal digits")
         }
         let levels = (topic?.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) ?? []).enumerated()
             .filter { !$0.element.elementsEqual("+".utf8) && !$0.element.elementsEqual("#".utf8) }

@@ -12,7 +12,7 @@ final class FileOpener {
         let local: ListedFile?
     }
 
-    static let foreignLines = "it has lines that are not rows of an archive"
+    static let foreignLines = "it has lines that are not archive rows"
 
     /// Without matches.
     var page = ArchivePage()
@@ -83,7 +83,7 @@ final class FileOpener {
 
     private func object(_ entry: FileEntry) throws(ArchiveError) -> RemoteObject {
         let archive = entry.name.archive
-        guard let target = sources.targets[archive] else { throw ArchiveError("the archive does not run on this node") }
+        guard let target = sources.targets[archive] else { throw ArchiveError("the archive is not open on this node") }
         let storage = storages[archive] ?? Result { () throws(ArchiveError) in try sources.connect(target) }
         storages[archive] = storage
         let object = RemoteObject(entry, in: target, storage: try storage.get())

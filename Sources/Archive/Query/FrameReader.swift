@@ -104,7 +104,7 @@ final class FrameReader {
             // A condition on the payload does not apply to an event without one.
             if case .decodeJSON = error, row.payload.isEmpty { return false }
             if files.page.statistics.failedRows == 0 {
-                files.page.warnings.append("the SQL failed for some rows, such as with \(error.name)")
+                files.page.warnings.append("the SQL failed for some rows, for example with \(error.name)")
             }
             files.page.statistics.failedRows += 1
             return false

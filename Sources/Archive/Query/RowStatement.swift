@@ -62,14 +62,14 @@ final class RowStatement {
     init?(_ filter: ArchiveFilter) throws(ArchiveError) {
         guard filter.condition != nil || filter.selection != nil else { return nil }
         let sql = "SELECT \(filter.selection ?? "qos")\nFROM \"#\"\n" + (filter.condition.map { "WHERE \($0)" } ?? "")
-        guard sql.utf8.count <= 64 * 1024 else { throw ArchiveError("the SQL has more than 64 KiB") }
+        guard sql.utf8.count <= 64 * 1024 else { throw ArchiveError("the SQL exceeds 64 KiB") }
         let (compiled, diagnostics) = CompiledRule.compile(sql: sql, id: "query")
         guard let compiled else {
             throw ArchiveError(
                 diagnostics.filter { $0.severity == .error }.map { $0.rendered(in: sql) }.joined(separator: "\n"))
         }
         guard !compiled.hasWindow, !compiled.hasLag else {
-            throw ArchiveError("a query has no windows or lag; use sluice rules try --from")
+            throw ArchiveError("a query cannot use windows or lag; use sluice rules try --from")
         }
         // The engine knows the columns of a message, not those of the archive.
         warnings = diagnostics.filter { finding in

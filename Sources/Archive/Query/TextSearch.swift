@@ -19,7 +19,7 @@ struct TextSearch {
     /// - Parameter text: not empty.
     init(_ text: String, includesPayloads: Bool) throws(ArchiveError) {
         guard text.utf8.count <= Self.maxBytes else {
-            throw ArchiveError("the text to search for has at most \(Self.maxBytes) bytes")
+            throw ArchiveError("the search text exceeds \(Self.maxBytes) bytes")
         }
         (plain, escaped, self.includesPayloads) = (Array(text.utf8), ArchiveRow.escaped(text), includesPayloads)
     }

@@ -129,7 +129,7 @@ extension ArchiveRetention {
     /// - Parameter bytes: about to be written.
     package func isShortOfSpace(_ directory: String, after bytes: Int = 0) throws(ArchiveError) -> Bool {
         var status = statvfs()
-        guard statvfs(directory, &status) == 0 else { throw ArchiveError(failedTo: "examine \(directory)") }
+        guard statvfs(directory, &status) == 0 else { throw ArchiveError(failedTo: "stat \(directory)") }
         let free = Double(status.f_bavail) * Double(status.f_frsize) - Double(bytes)
         let size = Double(status.f_blocks) * Double(status.f_frsize)
         return free < minFreeBytes.map(Double.init) ?? min(max(size / 20, Double(32 << 20)), Double(1 << 30))

@@ -40,7 +40,7 @@ package struct DeadLetterReplay {
                 } else {
                     skip(
                         letters.count,
-                        "\(first.sink) is not running, since it was removed; define it again, or replay with --to <action>"
+                        "\(first.sink) is not running because it was removed; define it again, or replay with --to <action>"
                     )
                 }
             }
@@ -108,7 +108,7 @@ package struct DeadLetterReplay {
             return letter.withFrame { frame in
                 guard format.constantTarget != nil || !frame.origin.isEmpty || !frame.target.isEmpty || !target.isEmpty
                 else {
-                    return "the row has no path, and was stored without what it was made from"
+                    return "the row has no path, and was stored without its source data"
                 }
                 return appender.withOutput {
                     appender.encoder.convert(

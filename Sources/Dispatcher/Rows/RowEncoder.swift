@@ -69,7 +69,7 @@ final class RowEncoder {
         var origin = RowOrigin(frame)
         if origin.storage == .none {
             guard copy(rowless: frame, from: source, to: output) else {
-                return "the row was queued for another server, by a version that did not store what it was made from"
+                return "the row was queued for another server by a version that did not store its source data"
             }
         } else if source.definition == format.content, requeuedAt == nil {
             output.append(frame.bytes)

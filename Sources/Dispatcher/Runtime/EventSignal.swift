@@ -9,7 +9,7 @@ package final class EventSignal: Sendable {
 
     package init() throws(SinkFailure) {
         descriptor = eventfd(0, O_NONBLOCK | O_CLOEXEC)
-        guard descriptor >= 0 else { throw SinkFailure("no eventfd: \(errorText(errno))") }
+        guard descriptor >= 0 else { throw SinkFailure("cannot create an eventfd: \(errorText(errno))") }
     }
 
     deinit { close(descriptor) }

@@ -97,7 +97,7 @@ package final class SinkHandle: Sendable {
         let test = try TestCall(row: row, version.format, runtime: control.runtime)
         control.order { $0.tests.append(test) }
         guard let answer = test.answer.wait(seconds: 120, on: control.runtime) else {
-            throw SinkFailure("the request had no outcome in 120 s")
+            throw SinkFailure("the request did not complete in 120 s")
         }
         return (test.request, try answer.get())
     }
@@ -109,7 +109,7 @@ package final class SinkHandle: Sendable {
         let skip = SkipCall(id: id?.lowercased())
         control.order { $0.skips.append(skip) }
         guard let ids = skip.answer.wait(seconds: 10, on: control.runtime) else {
-            throw SinkFailure("\(self.id) did not answer in 10 s")
+            throw SinkFailure("\(self.id) did not respond in 10 s")
         }
         return ids
     }

@@ -206,7 +206,7 @@ final class DeliveryScheduler {
             || batch.count == 1 && delivery.history.strikes >= settings.retry.skipAfter ?? .max
         guard !isSkipped, batch.attempt < settings.retry.maxAttempts ?? .max else {
             report.failed = (
-                (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", at the last attempt")
+                (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", on the last attempt")
             )
             return fail(delivery, cause: isSkipped ? Self.skippedCause : "max_attempts")
         }

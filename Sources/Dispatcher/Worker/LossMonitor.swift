@@ -104,7 +104,7 @@ package struct LossMonitor {
     private mutating func report(_ reason: String?, _ now: Int64, _ logger: Logger) {
         nextReport = now + Self.reportInterval
         let parts = [
-            (total.queueFull, "since the buffer is full"), (total.expired, "older than max_age"),
+            (total.queueFull, "because the buffer is full"), (total.expired, "older than max_age"),
             (total.failed, "failed permanently"),
         ]
         let sum = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
@@ -120,14 +120,14 @@ package struct LossMonitor {
     private mutating func updateHold(_ reason: String?, _ now: Int64, _ logger: Logger) {
         if holdProblem != nil, heldSince == 0, now >= lastHeldAt + Self.holdDelay {
             holdProblem = nil
-            logger.notice("The sink's buffer has room again; its publishers are resumed.")
+            logger.notice("The sink's buffer has space again; its publishers are resumed.")
         } else if holdProblem == nil, heldSince != 0, now >= heldSince + Self.holdDelay {
             holdProblem = QueueHealth.Problem(
                 kind: "publishers_held", flag: "holding publishers",
-                message: "the buffer is full: its publishers are paused until there is room"
+                message: "the buffer is full: its publishers are paused until space is available"
                     + (reason.map { " (\($0))" } ?? ""))
             logger.warning(
-                "The sink's buffer is full; its publishers are paused until there is room, and their pings are not answered.",
+                "The sink's buffer is full; its publishers are paused until space is available, and their pings are not answered.",
                 metadata: reason.map { ["sink.reason": "\($0)"] } ?? [:])
         }
     }

@@ -99,7 +99,7 @@ struct WorkerReporter {
         }
         if let error = run.readError.take() {
             logger.warning(
-                "Queued rows cannot be read from the disk; the read is repeated.", metadata: ["sink.reason": "\(error)"]
+                "Cannot read queued rows from disk; retrying.", metadata: ["sink.reason": "\(error)"]
             )
             report.lastError = ("queued rows cannot be read: \(error)", now)
         }
@@ -137,7 +137,7 @@ struct WorkerReporter {
             logger.notice(
                 control.queue.isRemoved
                     ? "The action was removed; its queued rows are dead letters."
-                    : "Undelivered rows stay on disk for the node's next start.",
+                    : "Undelivered rows stay on disk until the node's next start.",
                 metadata: ["sink.records": "\(rows)"])
         }
         guard lost > 0 else { return }

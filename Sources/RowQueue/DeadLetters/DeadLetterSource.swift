@@ -115,5 +115,5 @@ struct DeadLetterSource {
         }
     }
 
-    static let closed = SinkFailure("the node is stopping or leads no longer; run the command again")
+    static let closed = SinkFailure("the node is stopping or is no longer the leader; run the command again")
 }

@@ -6,7 +6,9 @@ package struct SinkFailure: Error, Sendable, Equatable {
 
     package init(_ reason: String) { self.reason = reason }
 
-    package static func noThread(_ code: Int32) -> SinkFailure { SinkFailure("no thread: \(errorText(code))") }
+    package static func noThread(_ code: Int32) -> SinkFailure {
+        SinkFailure("cannot create a thread: \(errorText(code))")
+    }
 }
 
 /// The system's text for an error number.

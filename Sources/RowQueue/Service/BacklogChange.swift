@@ -19,10 +19,10 @@ package struct BacklogChange: Sendable, Equatable, CustomStringConvertible {
     package var description: String {
         let fate =
             switch effect {
-            case .changed: "are sent as the action is configured" + (target.map { ", which is \($0)" } ?? "")
-            case .disabled: "are kept while the action is disabled"
+            case .changed: "are sent with the action's new configuration" + (target.map { ", as \($0)" } ?? "")
+            case .disabled: "stay queued while the action is disabled"
             case .removed:
-                "become dead letters with the cause \(DeadLetter.removedCause), since no action takes its place"
+                "become dead letters with the cause \(DeadLetter.removedCause), because no action replaces it"
             case .resumed: "are sent again" + (target.map { ", by \($0)" } ?? "")
             }
         return "\(action): \(rows) queued rows \(fate)"

@@ -34,7 +34,7 @@ package struct QueueAlarm: Sendable, Hashable {
 
     static let notReplicated = QueueAlarm(
         kind: "rows_not_replicated", sink: nil,
-        message: "webhook rows are stored on this node alone until the cores have a quorum and disk space; "
+        message: "webhook rows are stored only on this node until the cores have a quorum and disk space; "
             + "start the missing cores or free disk space (sluice ctl cluster status), and keep this node's data directory"
     )
 }

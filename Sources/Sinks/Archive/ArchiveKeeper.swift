@@ -144,7 +144,7 @@ final class ArchiveKeeper: @unchecked Sendable {
         let advice = shortOfSpace.map {
             "the disk has less free space than retention.min_free, so the oldest files are deleted early"
                 + ($0.notUploaded > 0 ? ", \($0.notUploaded) of them before their upload" : "")
-                + "; free space or lower retention.max_bytes"
+                + "; free up space or lower retention.max_bytes"
         }
         settings.setAlarm("archive_disk_low:\(settings.name)", advice)
         settings.setAlarm(

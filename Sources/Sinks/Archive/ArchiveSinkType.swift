@@ -9,29 +9,29 @@ import RuleEngine
 struct ArchiveSinkType: SinkType {
     private enum Fields {
         static let folder = Field(
-            "folder", .nonEmptyString, hotReload: true, doc: "Its name below `archive/`; default the action's name.")
+            "folder", .nonEmptyString, hotReload: true, doc: "Directory in `archive/`; default: the action's name.")
         static let maxAge = Field("max_age", .duration, doc: "Files whose last row is older are deleted.")
         static let maxBytes = Field(
-            "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Of a node's own files.")
+            "max_bytes", .byteSize(.kilobytes(1)...(.gigabytes(1 << 20))), doc: "Maximum size of a node's own files.")
         static let minFree = Field(
             "min_free", .byteSize(.kilobytes(0)...(.gigabytes(1 << 20))),
-            doc: "With less free space, files are deleted early; default 5 % of the disk, 32MB to 1GB.")
+            doc: "With less free space, files are deleted early; defaults to 5% of the disk, within 32MB to 1GB.")
         static let retention = Field(
             group: "retention", FieldSet("retention", [maxAge, maxBytes, minFree]), hotReload: true,
             doc: "When the oldest files are deleted.")
         static let size = Field(
             "size", .byteSize(.kilobytes(1)...(.gigabytes(1))), default: .megabytes(256),
-            doc: "Of the uncompressed rows.")
+            doc: "Maximum size of a file's uncompressed rows.")
         static let rotate = Field(
             group: "rotate", FieldSet("rotate", [size]), hotReload: true,
-            doc: "When a file is finished before the full hour.")
+            doc: "When a file is rotated before the end of the hour.")
         static let copies = Field(
             "copies", .int(1...9), default: ArchiveState.defaultCopies, hotReload: true,
-            doc: "In a cluster, how many nodes have each file, with the one that wrote it.")
+            doc: "In a cluster, how many nodes have each file, including the one that wrote it.")
         static let upload = Field(
-            "upload", .object(S3Fields.upload), hotReload: true, doc: "Sends finished files to S3.")
+            "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3.")
         static let members = Field(
-            "payload", .list(.nonEmptyString), default: [], doc: "Members of a JSON payload, at any depth.")
+            "payload", .list(.nonEmptyString), default: [], doc: "Fields of a JSON payload, at any depth.")
         static let properties = Field(
             "user_properties", .list(.nonEmptyString), default: [], doc: "MQTT 5 user properties.")
         static let redact = Field(
@@ -39,7 +39,7 @@ struct ArchiveSinkType: SinkType {
             .either(
                 .object(FieldSet("redact", [members, properties])), whenKind: .mapping, or: .list(.nonEmptyString)),
             hotReload: true,
-            doc: "What is removed before a row is stored. A list names members and user properties alike.")
+            doc: "Fields removed before a row is stored. A list applies to both payload fields and user properties.")
         static let all = FieldSet(
             "actions.archive",
             [

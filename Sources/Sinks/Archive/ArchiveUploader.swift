@@ -72,7 +72,7 @@ final class ArchiveUploader: @unchecked Sendable {
             logger.warning(
                 "Archive files cannot be uploaded.", metadata: metadata.merging(["error": "\(problem)"]) { $1 })
         } else if problem == nil, failure != nil {
-            logger.notice("Archive files are uploaded again.", metadata: metadata)
+            logger.notice("Archive uploads have resumed.", metadata: metadata)
         }
         failure = problem
         settings.setAlarm(alarm, alarmText)
@@ -95,7 +95,7 @@ final class ArchiveUploader: @unchecked Sendable {
     private var alarmText: String? {
         if let failure { return "files cannot be uploaded to \(target.bucket), and stay on this node: \(failure)" }
         return conflicts.keys.min().map {
-            "\(target.location(of: $0)) exists with other content, so the file stays on this node;"
+            "\(target.location(of: $0)) exists with different content, so the file stays on this node;"
                 + " move that object, or give each cluster its own upload.prefix"
         }
     }

@@ -10,24 +10,24 @@ enum S3Fields {
     private static let host = Field(
         "host", .nonEmptyString.limited("a host name or address, without scheme or port", isHost), .required,
         hotReload: true, doc: "The service's host, such as s3.eu-west-1.amazonaws.com.")
-    private static let port = Field("port", .int(1...65535), .required, hotReload: true, doc: "Its port.")
+    private static let port = Field("port", .int(1...65535), .required, hotReload: true, doc: "The service's port.")
     private static let region = Field(
         "region", .nonEmptyString.limited("a region such as eu-west-1") { $0.allSatisfy(isNameCharacter) },
-        default: "us-east-1", hotReload: true, doc: "For the signature.")
+        default: "us-east-1", hotReload: true, doc: "The region used to sign requests.")
     private static let accessMethod = Field(
         "access_method", .choice("path", "vhost"), default: "path", hotReload: true,
         doc: "Whether the bucket is in the path or in the host name.")
     private static let keyID = Field("access_key_id", .nonEmptyString, .required, hotReload: true, doc: "The key's id.")
-    private static let secret = Field("secret_access_key", .secret, .required, hotReload: true, doc: "Its secret.")
+    private static let secret = Field("secret_access_key", .secret, .required, hotReload: true, doc: "The secret key.")
     private static let requestTimeout = Field(
-        "request_timeout", .duration, default: .seconds(30), doc: "Of one request, besides the time for its bytes.")
+        "request_timeout", .duration, default: .seconds(30), doc: "Request timeout, in addition to the transfer time.")
     private static let transport = Field(
         group: "transport_options",
         FieldSet(
             "transport_options",
             [ConnectorFields.tls, HTTPConnectorFields.connectTimeout, requestTimeout]
                 + ["pool_size", "pool_type", "enable_pipelining", "max_retries", "ipv6_probe"].map {
-                    IgnoredField($0, because: "files are uploaded one at a time, and retried until they arrive")
+                    IgnoredField($0, because: "files are uploaded one at a time, and retried until they succeed")
                 }),
         hotReload: true, doc: "TLS and timeouts. TLS is on by default for port 443.")
 
@@ -46,10 +46,10 @@ enum S3Fields {
     static let connectorName = Field("connector", .nonEmptyString, .required, doc: "The name of an s3 connector.")
     private static let bucket = Field(
         "bucket", .nonEmptyString.limited("a bucket's name") { $0.allSatisfy(isNameCharacter) && $0.first != "." },
-        .required, doc: "It must exist.")
+        .required, doc: "The bucket; it must already exist.")
     private static let prefix = Field(
         "prefix", .string.limited("folders of letters, digits and - _ . =, such as plant-1/", isPrefix), default: "",
-        doc: "The folder of the objects in the bucket.")
+        doc: "The key prefix of the objects in the bucket.")
     static let upload = FieldSet("upload", [connectorName, bucket, prefix])
 
     static func target(_ upload: ConfigValues, connector: ConfigValues) throws(SinkFailure) -> UploadTarget {

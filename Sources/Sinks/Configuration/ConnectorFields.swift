@@ -7,12 +7,12 @@ package enum ConnectorFields {
         package static let enable = Field(
             "enable", .bool, default: false, doc: "Whether TLS is used; https implies it.")
         package static let verify = Field(
-            "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Differs from EMQX: verify_peer.")
-        package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM; default the system's.")
-        package static let certificate = Field("certfile", .nonEmptyString, doc: "PEM: this side's certificate.")
+            "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Unlike EMQX, verifies by default.")
+        package static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: trusted CAs; defaults to the system's.")
+        package static let certificate = Field("certfile", .nonEmptyString, doc: "PEM: the client certificate.")
         package static let key = Field("keyfile", .nonEmptyString, doc: "PEM: its private key.")
         private static let serverName = Field(
-            "server_name_indication", .string, default: "auto", doc: "`auto`, or the server's host, which is the same.")
+            "server_name_indication", .string, default: "auto", doc: "`auto` or the server's host; both mean the same.")
         static let all = FieldSet(
             "ssl",
             [
@@ -23,7 +23,7 @@ package enum ConnectorFields {
                 UnsupportedField("verify_peer_ext_key_usage"),
             ]
                 + ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"].map {
-                    IgnoredField($0, because: "it is about Erlang's TLS")
+                    IgnoredField($0, because: "it applies only to Erlang's TLS")
                 }
         ) { values, context in
             if values[certificate] == nil, values[key] != nil {
@@ -40,27 +40,29 @@ package enum ConnectorFields {
             guard !["auto", ""].contains(name), !(authority.lowercased() + ":").hasPrefix(name + ":") else { return }
             context.report(
                 values.problem(
-                    .notSupported, "a server_name_indication other than the host is not supported", hint: "write auto",
+                    .notSupported, "a server_name_indication other than the host is not supported", hint: "use auto",
                     at: serverName))
         }
     }
-    package static let tls = Field(group: "ssl", TLS.all, hotReload: true, doc: "TLS to the server.")
+    package static let tls = Field(group: "ssl", TLS.all, hotReload: true, doc: "TLS settings for the server.")
 
     private static let resourceOptions = FieldSet(
         "resource_opts",
         [
             Field(
-                "health_check_interval", .duration, default: .seconds(15), noEffect: "deliveries themselves tell",
-                doc: "Read for EMQX's files."),
+                "health_check_interval", .duration, default: .seconds(15), noEffect: "deliveries show the health",
+                doc: "Accepted for EMQX compatibility."),
             Field(
-                "start_timeout", .duration, default: .seconds(5), noEffect: "starting never waits",
-                doc: "Read for EMQX's files."),
-            Field("start_after_created", .bool, default: true, noEffect: "always", doc: "Read for EMQX's files."),
-            IgnoredField("health_check_interval_jitter", because: "deliveries themselves tell"),
-            IgnoredField("health_check_timeout", because: "deliveries themselves tell"),
+                "start_timeout", .duration, default: .seconds(5), noEffect: "startup never waits",
+                doc: "Accepted for EMQX compatibility."),
+            Field(
+                "start_after_created", .bool, default: true, noEffect: "a connector always starts",
+                doc: "Accepted for EMQX compatibility."),
+            IgnoredField("health_check_interval_jitter", because: "deliveries show the health"),
+            IgnoredField("health_check_timeout", because: "deliveries show the health"),
         ])
 
-    static let resource = Field(group: "resource_opts", resourceOptions, doc: "Read for EMQX's files.")
+    static let resource = Field(group: "resource_opts", resourceOptions, doc: "Accepted for EMQX compatibility.")
 
     /// For connectors without further common keys of their own.
     static let common: [any ConfigField] = [
@@ -71,7 +73,7 @@ package enum ConnectorFields {
     static func connectTimeout(default seconds: Int) -> Field<Duration> {
         Field(
             "connect_timeout", .duration(.milliseconds(100)...(.seconds(3600))), default: .seconds(seconds),
-            hotReload: true, doc: "For TCP, TLS and the login.")
+            hotReload: true, doc: "Timeout for TCP, TLS and login.")
     }
 
     /// - Parameter values: of a connector.

@@ -6,23 +6,23 @@ enum DiskLogFields {
         "filepath", .nonEmptyString, .required, hotReload: true, doc: "The file's path.")
     static let maximumSize = Field(
         "max_file_size", .byteSize(.kilobytes(1)...(.gigabytes(1024))), .required, hotReload: true,
-        doc: "A larger file is done.")
+        doc: "A larger file is rotated.")
     static let maximumFiles = Field(
-        "max_file_number", .int(1...65535), .required, hotReload: true, doc: "The oldest is removed.")
+        "max_file_number", .int(1...65535), .required, hotReload: true, doc: "Maximum files; the oldest is deleted.")
 
     static let connector = FieldSet(
         "connectors.disk_log",
         [
             filePath, maximumSize, maximumFiles, DeliveryFields.enable, DeliveryFields.description, DeliveryFields.tags,
-            UnsupportedField("rotation"), IgnoredField("resource_opts", because: "starting never waits"),
+            UnsupportedField("rotation"), IgnoredField("resource_opts", because: "startup never waits"),
             DeliveryFields.createdAt, DeliveryFields.modifiedAt,
         ])
 
     enum Parameters {
-        static let template = Field("template", .string, doc: "One line; default the whole row as JSON.")
+        static let template = Field("template", .string, doc: "The line template; defaults to the whole row as JSON.")
         static let writeMode = Field(
             "write_mode", .choice("async", "sync"), default: "async", noEffect: "lines are written in batches",
-            doc: "Read for EMQX's files.")
+            doc: "Accepted for EMQX compatibility.")
         static let all = FieldSet("parameters", [template, writeMode])
     }
     static let parameters = Field(group: "parameters", Parameters.all, hotReload: true, doc: "The line.")

@@ -16,23 +16,23 @@ enum FileEvent: Hashable, Sendable {
         switch self {
         case .repaired(let path, let bytes):
             logger.warning(
-                "A torn last line was cut off.",
+                "An incomplete last line was truncated.",
                 metadata: ["sink.name": sink, "file.path": "\(path)", "file.bytes": "\(bytes)"])
         case .ended(let path):
             logger.notice(
-                "The last line of a file had no end; it has one now, and lines are added behind it.",
+                "The last line of a file had no line feed; one was added before appending.",
                 metadata: ["sink.name": sink, "file.path": "\(path)"])
         case .obstructed(let reason):
             logger.warning(
-                "A file can't be opened; what is for it waits, the others go on.",
+                "Cannot open a file; its rows stay queued, and other files are still written.",
                 metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
         case .syncFailed(let reason):
             logger.error(
-                "A file could not be synced; a power loss may cost lines.",
+                "Cannot sync a file; lines may be lost on power failure.",
                 metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
         case .rotationFailed(let reason):
             logger.warning(
-                "A file could not be renamed; its lines go on in the same one.",
+                "Cannot rotate a file; writing continues in the same file.",
                 metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
         case .compressionFailed(let reason):
             logger.warning(
@@ -44,7 +44,7 @@ enum FileEvent: Hashable, Sendable {
                 metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
         case .retentionFailed(let reason):
             logger.warning(
-                "Old files could not be deleted.", metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
+                "Cannot delete old files.", metadata: ["sink.name": sink, "sink.reason": "\(reason)"])
         }
     }
 }

@@ -29,36 +29,36 @@ extension FieldType where Value == FileSync {
 package enum FileActionFields {
     package static let path = Field(
         "path", .nonEmptyString, .required, hotReload: true,
-        doc: "strftime on event time and `${field}` parts; stays below its constant beginning.")
+        doc: "A template with strftime codes (event time) and `${field}` parts; files stay under its constant prefix.")
     package static let format = Field(
         "format", FieldType<FileFormat>.choice, default: .jsonl, hotReload: true,
-        doc: "Of a line; raw may hold line feeds.")
+        doc: "The line format; raw may contain line feeds.")
     package static let template = Field(
-        "template", .string, hotReload: true, doc: "One line; default the whole row as JSON.")
+        "template", .string, hotReload: true, doc: "The line template; defaults to the whole row as JSON.")
     package static let compress = Field(
         "compress", FieldType<FileCompression>.choice, default: FileCompression.none, hotReload: true,
         doc: "Compresses rotated files, and dated files whose period has passed.")
     package static let fsync = Field(
-        "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are forced to the disk.")
+        "fsync", .fsync, default: .interval(.seconds(1)), hotReload: true, doc: "When lines are synced to disk.")
     package static let maximumOpenFiles = Field(
         "max_open_files", .int(1...4096), default: 64, hotReload: true,
-        doc: "More are closed, the least recently used first.")
+        doc: "Maximum open files; the least recently used is closed first.")
 
     package enum Rotate {
         package static let size = Field(
             "size", .byteSize(.kilobytes(1)...(.gigabytes(1024))), default: .megabytes(256),
-            doc: "A larger file is done.")
-        package static let every = Field("every", .duration, doc: "An older file is done.")
+            doc: "A larger file is rotated.")
+        package static let every = Field("every", .duration, doc: "An older file is rotated.")
         package static let timeZone = Field(
-            "timezone", .choice("UTC", "local"), default: "UTC", doc: "Of dates in the path.")
+            "timezone", .choice("UTC", "local"), default: "UTC", doc: "The time zone of dates in the path.")
         static let all = FieldSet(
             "rotate", [size, every, timeZone, UnsupportedField("messages", accepts: "0"), UnsupportedField("idle")])
     }
-    package static let rotate = Field(group: "rotate", Rotate.all, hotReload: true, doc: "When a file is done.")
+    package static let rotate = Field(group: "rotate", Rotate.all, hotReload: true, doc: "When a file is rotated.")
 
     package enum Retention {
         package static let maximumFiles = Field(
-            "max_files", .int(0...1_000_000), default: 0, doc: "Done files kept of each path; 0 is all.")
+            "max_files", .int(0...1_000_000), default: 0, doc: "Rotated files kept per path; 0 keeps all.")
         package static let maximumAge = Field(
             "max_age", .duration(.seconds(1) ... .seconds(100 * 365 * 86_400)),
             doc: "Files whose last write is older are deleted.")
@@ -68,7 +68,7 @@ package enum FileActionFields {
         static let all = FieldSet("retention", [maximumFiles, maximumAge, maximumBytes])
     }
     package static let retention = Field(
-        group: "retention", Retention.all, hotReload: true, doc: "What becomes of done files.")
+        group: "retention", Retention.all, hotReload: true, doc: "When old files are deleted.")
 
     static let all = FieldSet(
         "actions.file",

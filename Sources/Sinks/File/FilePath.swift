@@ -52,7 +52,7 @@ struct FilePath: Sendable {
         isCompressed = settings.compression != .none
         if let bytes = template.constant {
             guard bytes.withUnsafeBytes({ Self.isInside($0) }) else {
-                throw SinkFailure("the path is no valid file name")
+                throw SinkFailure("the path is not a valid file name")
             }
             constant = String(decoding: bytes, as: UTF8.self)
             pattern = nil
@@ -81,13 +81,13 @@ struct FilePath: Sendable {
         try pattern.render(row: row, into: output, context: context, escaping: .fileName)
         guard Self.isInside(Bytes(rebasing: output.bytes[mark...])) else {
             throw .badArgument(
-                function: "file", reason: "the rendered path is no valid path below the sink's directory")
+                function: "file", reason: "the rendered path is not a valid path under the sink's directory")
         }
         let rendered = output.bytes[mark...]
         let name = rendered.lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? rendered.startIndex
         // Whoever chooses the values could have the files of others deleted for it.
         guard !FileRotation.looksComplete(Bytes(rebasing: output.bytes[name...])) else {
-            throw .badArgument(function: "file", reason: "the rendered path has the name of a file that was rotated")
+            throw .badArgument(function: "file", reason: "the rendered path has the name of a rotated file")
         }
         // Its rotated files could be mistaken for the compressed files of another path.
         if isCompressed,

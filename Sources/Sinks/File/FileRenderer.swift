@@ -39,7 +39,7 @@ package final class FileRenderer: RowRenderer {
         if let template {
             try template.render(row: row, into: output, context: context)
             if format == .jsonl, output.bytes[line...].contains(UInt8(ascii: "\n")) {
-                throw .badArgument(function: "file", reason: "a line of a JSONL file has a line feed in it")
+                throw .badArgument(function: "file", reason: "a line of a JSONL file contains a line feed")
             }
         } else {
             try context.appendRow(row, to: output)

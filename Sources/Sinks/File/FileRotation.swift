@@ -14,7 +14,7 @@ enum FileRotation {
                 (stamp, first) = (String(middle.prefix(16)), (Int(middle.suffix(6)) ?? 0) + 1)
             }
         }
-        guard first <= 999_999 else { throw FileError(text: "no free name to rename \(name) to", number: EEXIST) }
+        guard first <= 999_999 else { throw FileError(text: "no free name for rotating \(name)", number: EEXIST) }
         for number in first...999_999 {
             let target = "\(stem).\(stamp).\(padded(number, 6))\(tail)"
             // A listing can miss a file that is being compressed. The plain name disappears last, so it is checked first.
@@ -23,7 +23,7 @@ enum FileRotation {
             if renameNew(name, to: target, in: directory) { return }
             guard errno == EEXIST else { throw FileError("cannot rename \(name)") }
         }
-        throw FileError(text: "no free name to rename \(name) to", number: EEXIST)
+        throw FileError(text: "no free name for rotating \(name)", number: EEXIST)
     }
 
     /// - Returns: false with `errno`: EEXIST when there is a file of that name.

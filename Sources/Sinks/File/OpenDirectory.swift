@@ -10,7 +10,7 @@ final class OpenDirectory {
         var current = ""
         for component in path.split(separator: "/") where create {
             current += "/" + component
-            if mkdir(current, 0o750) != 0, errno != EEXIST { throw FileError("cannot make the directory \(current)") }
+            if mkdir(current, 0o750) != 0, errno != EEXIST { throw FileError("cannot create directory \(current)") }
         }
         let descriptor = open(path.isEmpty ? "/" : path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("cannot open \(path)") }

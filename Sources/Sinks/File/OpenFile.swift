@@ -62,7 +62,7 @@ final class OpenFile {
         lastWrite = now
         guard status.st_mode & S_IFMT == S_IFREG else {
             closeAll()
-            throw FileError(text: "\(path) is no regular file", number: EINVAL)
+            throw FileError(text: "\(path) is not a regular file", number: EINVAL)
         }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             closeAll()
@@ -71,7 +71,7 @@ final class OpenFile {
         // Compression or retention may have taken the file between opening and locking it.
         guard findAgain(below: base) else {
             closeAll()
-            throw FileError(text: "\(path) was moved while it was opened", number: EBUSY)
+            throw FileError(text: "\(path) was moved while being opened", number: EBUSY)
         }
     }
 
@@ -92,7 +92,7 @@ final class OpenFile {
             let isMade = mkdirat(current, component, 0o750) == 0
             // Once for each directory: what lies in it is worth no more than its name.
             guard isMade ? !isSynced || fsync(current) == 0 : errno == EEXIST else {
-                let error = FileError("cannot make the directory \(component)")
+                let error = FileError("cannot create directory \(component)")
                 close(current)
                 throw error
             }
@@ -161,7 +161,7 @@ final class OpenFile {
             end = start
         }
         guard end == 0 else {
-            throw FileError(text: "\(path) does not look like a file of lines", number: EINVAL)
+            throw FileError(text: "\(path) does not look like a line-based file", number: EINVAL)
         }
         return 0
     }
@@ -199,10 +199,10 @@ final class OpenFile {
         var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_size >= committedSize else {
             // Opening it again finds out what is left of the last line.
-            throw FileError(text: "\(path) was cut short by somebody meanwhile", number: 0)
+            throw FileError(text: "\(path) was truncated by another process", number: 0)
         }
         guard ftruncate(descriptor, off_t(committedSize)) == 0 else {
-            throw FileError("cannot take back a part of \(path)")
+            throw FileError("cannot roll back a partial write to \(path)")
         }
         size = committedSize
     }

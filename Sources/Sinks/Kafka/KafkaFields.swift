@@ -9,8 +9,8 @@ enum KafkaConnectorFields {
     static let connectTimeout = ConnectorFields.connectTimeout(default: 5)
 
     static let mechanism = Field(
-        "mechanism", .choice("plain", "scram_sha_256", "scram_sha_512"), .required, doc: "Of SASL.")
-    static let username = Field("username", .nonEmptyString, .required, doc: "The user.")
+        "mechanism", .choice("plain", "scram_sha_256", "scram_sha_512"), .required, doc: "The SASL mechanism.")
+    static let username = Field("username", .nonEmptyString, .required, doc: "The user name.")
     static let password = Field("password", .secret, .required, doc: "The user's password.")
     private static let login = FieldSet("authentication", [mechanism, username, password]) { values, context in
         // [confluentinc/librdkafka#4895]
@@ -30,10 +30,10 @@ enum KafkaConnectorFields {
         "connectors.kafka_producer",
         [hosts, connectTimeout, authentication] + ConnectorFields.common
             + ["min_metadata_refresh_interval", "metadata_request_timeout", "socket_opts"].map {
-                IgnoredField($0, because: "librdkafka decides")
+                IgnoredField($0, because: "librdkafka controls it")
             } + [
-                IgnoredField("health_check_topic", because: "deliveries themselves tell"),
-                IgnoredField("allow_auto_topic_creation", because: "the brokers' setting decides"),
+                IgnoredField("health_check_topic", because: "deliveries show the health"),
+                IgnoredField("allow_auto_topic_creation", because: "the brokers' setting applies"),
             ]
     ) { values, context in
         ConnectorFields.checkTLS(
@@ -56,26 +56,26 @@ enum KafkaActionFields {
             return Array(literal.utf8).withUnsafeBytes(KafkaRenderer.isTopic)
         }, .required, hotReload: true, doc: "Template.")
 
-    static let key = Field("key", .string, default: "${.clientid}", doc: "Template; an empty key is none.")
+    static let key = Field("key", .string, default: "${.clientid}", doc: "The key template; empty means no key.")
     static let value = Field(
-        "value", .any, doc: "A text template, or a mapping or list that becomes JSON; without one the whole row.")
+        "value", .any, doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row.")
     static let timestamp = Field(
-        "timestamp", .string, default: "${.timestamp}", doc: "Template, in milliseconds; else the event's time.")
+        "timestamp", .string, default: "${.timestamp}", doc: "A template, in milliseconds; defaults to the event time.")
     static let message = Field(
         group: "message", FieldSet("message", [key, value, timestamp]), hotReload: true, doc: "The record.")
 
     static let partitionStrategy = Field(
         "partition_strategy", .choice("key_dispatch", "random"), default: "key_dispatch", hotReload: true,
-        doc: "Differs from EMQX: key_dispatch, since Kafka keeps order only within a partition.")
+        doc: "Defaults to key_dispatch, unlike EMQX, because Kafka keeps order only within a partition.")
     static let requiredAcks = Field(
         "required_acks", .choice("all_isr", "leader_only", "none"), default: "all_isr", hotReload: true,
-        doc: "Which replicas confirm a record.")
+        doc: "Which replicas must acknowledge a record.")
     static let compression = Field(
         "compression", .choice("no_compression", "gzip", "snappy", "lz4", "zstd"), default: "no_compression",
-        hotReload: true, doc: "Of record batches.")
+        hotReload: true, doc: "Compression of record batches.")
     static let maxBatchBytes = Field(
         "max_batch_bytes", .byteSize(.kilobytes(1)...(.megabytes(900))), default: .kilobytes(896), hotReload: true,
-        doc: "Of one partition's batch, and so of one record.")
+        doc: "Maximum size of one partition's batch, and so of one record.")
     static let refreshInterval = Field(
         "partition_count_refresh_interval", .durationOrSeconds(.seconds(1)...(.seconds(3600))), default: .seconds(60),
         hotReload: true, doc: "How soon new partitions are used.")
@@ -89,7 +89,7 @@ enum KafkaActionFields {
     static let headerValue = Field("kafka_ext_header_value", .string, .required, doc: "Template.")
     static let extraHeaders = Field(
         "kafka_ext_headers", .list(.object(FieldSet("kafka_ext_headers", [headerKey, headerValue]))), default: [],
-        hotReload: true, doc: "Further headers.")
+        hotReload: true, doc: "Additional headers.")
     static let headerEncoding = Field(
         "kafka_header_value_encode_mode", .choice("none", "json"), default: "none", hotReload: true,
         doc: "With json, text values are quoted too.")
@@ -102,14 +102,14 @@ enum KafkaActionFields {
             IgnoredField("buffer", because: "the action's own buffer holds the rows"),
         ]
             + ["max_inflight", "max_linger_time", "max_linger_bytes", "query_mode", "sync_query_timeout"].map {
-                IgnoredField($0, because: "the action's batch decides")
+                IgnoredField($0, because: "the action's batch applies instead")
             }
     ) { values, context in
         guard values[requiredAcks] != "all_isr" else { return }
         context.report(
             values.problem(
                 .conflict, "with \(values[requiredAcks]), Kafka can lose records that have left the queue",
-                severity: .warning, hint: "write all_isr", at: requiredAcks))
+                severity: .warning, hint: "use all_isr", at: requiredAcks))
     }
     static let parameters = Field(group: "parameters", record, aliases: ["kafka"], hotReload: true, doc: "The records.")
     static let all = ServerFields.action("kafka_producer", [parameters])

@@ -69,14 +69,14 @@ package struct MQTTConnector: Sendable {
     static let server = Field(
         "server",
         FieldType<(scheme: Endpoint.Scheme?, address: String)>.scalar(
-            "a host or host:port, perhaps after mqtt:// or mqtts://"
+            "a host or host:port, optionally after mqtt:// or mqtts://"
         ) {
             text, _ in
             let scheme = [Endpoint.Scheme.mqtt, .mqtts].first { text.hasPrefix("\($0)://") }
             let address = String(text.dropFirst(scheme.map { $0.rawValue.count + 3 } ?? 0))
             return ServerAddress(address, defaultPort: 1883).map { _ in (scheme, address) }
         }, .required, hotReload: true, doc: "The host, and the port unless it is 1883, or 8883 with TLS.")
-    static let username = Field("username", .mqttString, hotReload: true, doc: "The user.")
+    static let username = Field("username", .mqttString, hotReload: true, doc: "The user name.")
     private static let passwordField = Field(
         "password", FieldType.secret.limited("at most 65535 bytes") { $0.revealed.utf8.count <= 65_535 },
         hotReload: true,
@@ -85,18 +85,18 @@ package struct MQTTConnector: Sendable {
         "proto_ver", .choice("v3", "v4", "v5"), default: "v4", hotReload: true,
         doc: "v4 is MQTT 3.1.1. Only with v5 can a broker refuse a single message.")
     private static let prefixField = Field(
-        "clientid_prefix", .mqttString, default: "sluice", hotReload: true, doc: "Begins the client ids.")
+        "clientid_prefix", .mqttString, default: "sluice", hotReload: true, doc: "The prefix of the client ids.")
     private static let keepAlive = Field(
         "keepalive", .durationOrSeconds(.zero...(.seconds(65_535))), default: .seconds(160), hotReload: true,
-        doc: "0 is off.")
+        doc: "The keep alive interval; 0 disables it.")
     private static let maxInflightField = Field(
-        "max_inflight", .int(1...65_535), default: 32, hotReload: true, doc: "An action's unacknowledged messages.")
+        "max_inflight", .int(1...65_535), default: 32, hotReload: true, doc: "Maximum in-flight messages per action.")
     private static let bridgeMode = Field(
         "bridge_mode", .bool, default: false, hotReload: true,
         doc: "Announces a bridge in v3 and v4, as Mosquitto does.")
     static let cleanStart = Field(
         "clean_start", .bool, default: false, hotReload: true,
-        doc: "For sources. Differs from EMQX: false, so that the broker queues messages during a failover.")
+        doc: "For sources. Defaults to false, unlike EMQX, so that the broker queues messages during a failover.")
     private static let connectTimeoutField = ConnectorFields.connectTimeout(default: 10)
 
     static let fields = FieldSet(
@@ -105,8 +105,8 @@ package struct MQTTConnector: Sendable {
             server, username, passwordField, version, prefixField, keepAlive, maxInflightField, bridgeMode, cleanStart,
             connectTimeoutField, ServerFields.poolSize,
             IgnoredField("retry_interval", because: "messages are sent again on a new connection"),
-            IgnoredField("reconnect_interval", because: "retry decides"), IgnoredField("mode", because: "there is one"),
-            UnsupportedField("static_clientids", instead: "write clientid in the action or the source"),
+            IgnoredField("reconnect_interval", because: "retry applies"), IgnoredField("mode", because: "it is fixed"),
+            UnsupportedField("static_clientids", instead: "set clientid in the action or the source"),
         ] + ConnectorFields.common
     ) { values, context in
         let endpoint = endpoint(values)
@@ -124,6 +124,6 @@ package struct MQTTConnector: Sendable {
 
 extension FieldType where Value == String {
     fileprivate static var mqttString: FieldType {
-        FieldType.string.limited("a text of at most 1024 bytes") { $0.utf8.count <= 1024 && !$0.utf8.contains(0) }
+        FieldType.string.limited("a string of at most 1024 bytes") { $0.utf8.count <= 1024 && !$0.utf8.contains(0) }
     }
 }

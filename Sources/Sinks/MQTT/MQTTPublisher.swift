@@ -121,11 +121,11 @@ final class MQTTPublisher: ClientRole, @unchecked Sendable {
         // [MQTT-3.2.2-14] [MQTT-3.2.2-15]
         if record.isRetained, limits.retainAvailable == false {
             return transfer.reject(
-                index, MQTTErrors.refusal(.retainNotSupported, "the broker has no retained messages"))
+                index, MQTTErrors.refusal(.retainNotSupported, "the broker does not support retain"))
         }
         if case let largest = limits.maximumPacketSize.map(Int.init) ?? Self.maxPacketSize, packet.size > largest {
             return transfer.reject(
-                index, MQTTErrors.refusal(.packetTooLarge, "the broker takes at most \(largest) bytes"))
+                index, MQTTErrors.refusal(.packetTooLarge, "the broker accepts at most \(largest) bytes"))
         }
         packet.append(to: connection.output)
         guard qos != .atMostOnce else { return unconfirmed.append(index) }

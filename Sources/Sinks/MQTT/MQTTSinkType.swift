@@ -90,7 +90,7 @@ enum MQTTActionFields {
         doc: "true, false or a template; a missing value is false.")
     static let payload = Field(
         "payload", .any, hotReload: true,
-        doc: "A text template, or a mapping or list that becomes JSON; without one the whole row.")
+        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row.")
     static let parameters = Field(
         group: "parameters", FieldSet("parameters", [topic, qos, retain, payload]), hotReload: true, doc: "The message."
     )

@@ -37,13 +37,13 @@ package struct MQTTSource: Sendable {
             warnings.append(
                 values.problem(
                     .conflict,
-                    "with a client id for each node, a failover begins a new session and loses the queued messages",
+                    "with a client id per node, a failover starts a new session and loses the queued messages",
                     severity: .warning, hint: "give all nodes the same one", at: MQTTConnector.clientID))
         }
         if parameters[Self.qos] == 2 {
             warnings.append(
                 parameters.problem(
-                    .notSupported, "a source subscribes at QoS 1 at most", severity: .warning, hint: "write 1",
+                    .notSupported, "a source subscribes at QoS 1 at most", severity: .warning, hint: "use 1",
                     at: Self.qos))
         }
     }
@@ -60,9 +60,9 @@ package struct MQTTSource: Sendable {
         "topic",
         FieldType.nonEmptyString.limited("a topic filter") { text in
             Array(text.utf8).withUnsafeBytes { TopicSyntax.isFilter($0) && UTF8Text.isValid($0) }
-        }, .required, hotReload: true, doc: "The filter at the other broker.")
+        }, .required, hotReload: true, doc: "The topic filter on the remote broker.")
     private static let qos = Field("qos", .int(0...2), default: 1, hotReload: true, doc: "0 or 1.")
-    private static let noLocal = Field("no_local", .bool, default: false, hotReload: true, doc: "MQTT 5's option.")
+    private static let noLocal = Field("no_local", .bool, default: false, hotReload: true, doc: "MQTT 5 No Local.")
     private static let parameters = Field(
         group: "parameters", FieldSet("parameters", [topic, qos, noLocal]), hotReload: true, doc: "The subscription.")
 

@@ -33,7 +33,7 @@ struct SilentRefusals {
             refusals += 1
         }
         return ServerError(
-            verdict: .permanent(reason: "the broker closes the connection at \(cause)"), code: "MQTT connection closed",
+            verdict: .permanent(reason: "the broker closes the connection on \(cause)"), code: "MQTT connection closed",
             message: "With proto_ver v5, the broker can give its reason.")
     }
 

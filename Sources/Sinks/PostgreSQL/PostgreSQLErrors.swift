@@ -32,7 +32,7 @@ enum PostgreSQLErrors {
 
     /// A constraint's message quotes only names.
     private static func withoutValues(_ message: String, _ group: Substring) -> String {
-        guard group != "P0" else { return "a function has raised an exception" }
+        guard group != "P0" else { return "a function raised an exception" }
         guard group != "23", let quote = message.firstIndex(where: "\"«»„“".contains) else { return message }
         return message[..<quote] + "…"
     }

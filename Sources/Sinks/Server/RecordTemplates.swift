@@ -38,7 +38,7 @@ struct RecordTemplates: Sendable {
         if let text = node.text { return .text(try compile(text)) }
         let template: TypedJSONTemplate
         do { template = try .compile(JSONTemplateNode(node), extensions: extensions, missing: policy) } catch {
-            throw SinkFailure("the payload has no JSON form: \(error)")
+            throw SinkFailure("the payload cannot be encoded as JSON: \(error)")
         }
         try add(template.placeholders)
         return .json(template)

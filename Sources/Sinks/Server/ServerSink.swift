@@ -57,7 +57,7 @@ final class ServerSink: Sink {
 
     private func timeout(_ status: ConnectionStatus) -> ServerError {
         let cause = status.lastProblem.map { ": \($0)" } ?? ""
-        guard status.isConnected else { return .noConnection("connecting timed out" + cause) }
+        guard status.isConnected else { return .noConnection("the connection attempt timed out" + cause) }
         return ServerError(verdict: .retryable(reason: "the server did not answer in time" + cause, fault: .noResponse))
     }
 

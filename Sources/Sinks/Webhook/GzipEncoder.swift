@@ -11,7 +11,7 @@ package final class GzipEncoder {
         stream.initialize(to: z_stream())
         // 15 bits of window, and 16 for gzip's framing.
         guard sluice_deflate_init(stream, Z_DEFAULT_COMPRESSION, 15 + 16) == Z_OK else {
-            throw SinkFailure("no memory for gzip")
+            throw SinkFailure("out of memory for gzip")
         }
     }
 

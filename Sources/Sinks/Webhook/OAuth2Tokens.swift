@@ -48,7 +48,7 @@ final class OAuth2Tokens {
         }
         let pairs = fields.compactMap { name, value in value.map { "\(name)=\(ByteEncodings.percentEncoded($0))" } }
         form.append(pairs.joined(separator: "&"))
-        do { transfer = try HTTPTransfer(connector, options) } catch { throw SinkFailure("no memory for a request") }
+        do { transfer = try HTTPTransfer(connector, options) } catch { throw SinkFailure("out of memory") }
         transfer.url.append(address.url)
         transfer.headers.appendMissing("accept") { $0.append("application/json") }
         transfer.completion = { [unowned self] in finish(read($0)) }

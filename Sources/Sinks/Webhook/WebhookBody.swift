@@ -22,7 +22,7 @@ enum WebhookBody: Sendable {
         case .json(let node):
             let template: TypedJSONTemplate
             do { template = try .compile(node, extensions: settings.extensions, missing: settings.missing) } catch {
-                throw SinkFailure("the body has no JSON form: \(error)")
+                throw SinkFailure("the body cannot be encoded as JSON: \(error)")
             }
             if case .object = node, settings.bodyFormat == .form {
                 self = .form(template)

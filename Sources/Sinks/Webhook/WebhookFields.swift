@@ -6,17 +6,17 @@ import RuleEngine
 package enum HTTPConnectorFields {
     package static let url = Field("url", .httpURL, .required, hotReload: true, doc: "scheme://host[:port][/base]")
     package static let headers = Field(
-        "headers", .headers, default: [], hotReload: true, doc: "Templates, for all actions.")
+        "headers", .headers, default: [], hotReload: true, doc: "Header templates for all actions.")
     package static let connectTimeout = Field(
-        "connect_timeout", .duration, default: .seconds(15), hotReload: true, doc: "TCP and TLS.")
+        "connect_timeout", .duration, default: .seconds(15), hotReload: true, doc: "Timeout for TCP and TLS setup.")
     package static let poolSize = Field(
-        "pool_size", .int(1...1024), hotReload: true, doc: "The most HTTP/1.1 connections of an action on a node.")
+        "pool_size", .int(1...1024), hotReload: true, doc: "Maximum HTTP/1.1 connections per action and node.")
     package static let poolType = Field(
-        "pool_type", .choice("random", "hash"), default: "random", noEffect: "the action's \"order\" decides",
-        doc: "Read for EMQX's files.")
+        "pool_type", .choice("random", "hash"), default: "random", noEffect: "the action's \"order\" applies",
+        doc: "Accepted for EMQX compatibility.")
     package static let pipelining = Field(
-        "enable_pipelining", .int(1...65535), default: 100, noEffect: "the action's inflight_window decides",
-        doc: "Read for EMQX's files.")
+        "enable_pipelining", .int(1...65535), default: 100, noEffect: "the action's inflight_window applies",
+        doc: "Accepted for EMQX compatibility.")
     package static let version = Field(
         "http_version", FieldType<HTTPVersionChoice>.choice, default: .auto, hotReload: true,
         doc: "auto uses HTTP/2 over TLS with libcurl 8.10 or later.")
@@ -24,7 +24,7 @@ package enum HTTPConnectorFields {
         "proxy", .url(.string), default: "", hotReload: true, doc: "http:// or socks5h:// URL.")
     package static let allowHosts = Field(
         "allow_hosts", .list(.nonEmptyString), default: [], hotReload: true,
-        doc: "Public names that may lead to private addresses.")
+        doc: "Public host names that may resolve to private addresses.")
 
     static let followRedirects = Field(
         "follow_redirects",
@@ -42,7 +42,7 @@ package enum HTTPConnectorFields {
         static let all = FieldSet("auth.basic", [username, password])
     }
     enum OAuth2 {
-        static let tokenURL = Field("token_url", .httpURL, .required, doc: "Where access tokens come from.")
+        static let tokenURL = Field("token_url", .httpURL, .required, doc: "The token endpoint.")
         static let clientID = Field("client_id", .nonEmptyString, .required, doc: "The client's id.")
         static let clientSecret = Field("client_secret", .secret, .required, doc: "The client's secret.")
         static let scope = Field("scope", .nonEmptyString, doc: "Scopes, separated by spaces.")
@@ -50,20 +50,20 @@ package enum HTTPConnectorFields {
         static let ca = Field("cacertfile", .nonEmptyString, doc: "PEM: the authorities to trust for token_url.")
         static let credentialsIn = Field(
             "credentials_in", FieldType<OAuth2Settings.CredentialsPlace>.choice, default: .header,
-            doc: "Whether id and secret are sent as HTTP basic or in the form.")
+            doc: "Whether the id and secret are sent with HTTP basic authentication or in the form body.")
         static let all = FieldSet(
             "auth.oauth2", [tokenURL, clientID, clientSecret, scope, audience, ca, credentialsIn])
     }
     package enum Auth {
-        package static let basic = Field("basic", .object(Basic.all), doc: "HTTP basic.")
-        package static let bearer = Field("bearer", .secret, doc: "A token.")
+        package static let basic = Field("basic", .object(Basic.all), doc: "HTTP basic authentication.")
+        package static let bearer = Field("bearer", .secret, doc: "A bearer token.")
         static let oauth2 = Field("oauth2", .object(OAuth2.all), doc: "The client credentials grant.")
         static let all = FieldSet("auth", [basic, bearer, oauth2, UnsupportedField("aws_sigv4")]) { values, context in
             let given = ([basic, bearer, oauth2] as [any ConfigField]).filter { values.isSet($0) }
             if given.count > 1 {
                 context.report(
                     values.problem(
-                        .conflict, "\"\(given[0].name)\" and \"\(given[1].name)\" exclude each other", at: given[1]))
+                        .conflict, "\"\(given[0].name)\" and \"\(given[1].name)\" cannot both be set", at: given[1]))
             }
             if values[bearer]?.revealed.utf8.contains(where: { $0 < 0x20 || $0 == 0x7F }) == true {
                 context.report(
@@ -79,7 +79,7 @@ package enum HTTPConnectorFields {
             url, DeliveryFields.enable, DeliveryFields.description, DeliveryFields.tags, headers, connectTimeout,
             poolSize, poolType, pipelining, version, proxy, ConnectorFields.tls, auth, allowHosts,
             ConnectorFields.resource, DeliveryFields.createdAt,
-            DeliveryFields.modifiedAt, IgnoredField("max_inactive", because: "libcurl looks after idle connections"),
+            DeliveryFields.modifiedAt, IgnoredField("max_inactive", because: "libcurl manages idle connections"),
             followRedirects, UnsupportedField("health_check"),
         ]
     ) { values, context in
@@ -90,16 +90,17 @@ package enum HTTPConnectorFields {
 /// `parameters` of an http action.
 package enum HTTPParameterFields {
     package static let method = Field(
-        "method", .method, default: .post, hotReload: true, doc: "In lower or upper case.")
+        "method", .method, default: .post, hotReload: true, doc: "The HTTP method, in lower or upper case.")
     package static let path = Field(
         "path", .string, default: "", hotReload: true, doc: "Template, appended to the connector's URL.")
     package static let headers = Field(
-        "headers", .headers, default: [], hotReload: true, doc: "Templates, over the connector's.")
+        "headers", .headers, default: [], hotReload: true, doc: "Header templates; they override the connector's.")
     package static let body = Field(
         "body", .any, hotReload: true,
-        doc: "A text template, or a mapping or list that becomes JSON; without one the whole row.")
+        doc: "A text template, or a mapping or list that becomes JSON; defaults to the whole row.")
     package static let maximumRetries = Field(
-        "max_retries", .int(0...1000), default: 2, noEffect: "\"retry\" decides", doc: "Read for EMQX's files.")
+        "max_retries", .int(0...1000), default: 2, noEffect: "\"retry\" applies",
+        doc: "Accepted for EMQX compatibility.")
 
     package static let all = FieldSet("parameters", [method, path, headers, body, maximumRetries])
 }
@@ -116,16 +117,16 @@ package enum HTTPActionFields {
 
     static let successWhen = Field(
         "success_when", .nonEmptyString, hotReload: true,
-        doc: "A condition over status, headers and body that a delivered request meets.")
+        doc: "A condition on status, headers and body that a response must meet to count as delivered.")
     static let compress = Field(
-        "compress", .choice("none", "gzip"), default: "none", hotReload: true, doc: "Of bodies.")
+        "compress", .choice("none", "gzip"), default: "none", hotReload: true, doc: "Request body compression.")
 
     enum Sign {
         static let scheme = Field(
             "scheme", FieldType<WebhookSigner.Scheme>.choice, default: .standard, doc: "Standard Webhooks, or GitHub's."
         )
         static let secret = Field("secret", .secret, .required, doc: "whsec_ and base64, or any text.")
-        static let previousSecret = Field("previous_secret", .secret, doc: "Signs too, during a rotation.")
+        static let previousSecret = Field("previous_secret", .secret, doc: "A second secret, used during rotation.")
         static let all = FieldSet("sign", [scheme, secret, previousSecret]) { values, context in
             if values[scheme] == .standard, WebhookSigner.looksEncoded(values[secret].revealed) {
                 context.report(
@@ -133,7 +134,7 @@ package enum HTTPActionFields {
                         .conflict,
                         "the secret looks like base64 but lacks whsec_, so its text is the key; Standard Webhooks libraries decode it",
                         severity: .warning,
-                        hint: "put whsec_ in front of it, unless the receiver uses the text as it is", at: secret))
+                        hint: "prefix it with whsec_, unless the receiver uses the text as it is", at: secret))
             }
             if values[scheme] == .github, values[previousSecret]?.isEmpty == false {
                 context.report(

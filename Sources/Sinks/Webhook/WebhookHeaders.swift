@@ -32,7 +32,7 @@ struct WebhookHeaders: Sendable {
                 let shown = String(decoding: name.prefix(40), as: UTF8.self)
                 throw SinkFailure(
                     Self.isName(name)
-                        ? "the value of the header \(shown) has a control character" : "\"\(shown)\" is no header name")
+                        ? "the value of header \(shown) has a control character" : "\"\(shown)\" is no header name")
             }
         }
         self.variable = variable
@@ -67,7 +67,7 @@ struct WebhookHeaders: Sendable {
         let start = output.count
         try name()
         guard isName(output.bytes[start...]) else {
-            throw .badArgument(function: "http", reason: "a rendered header name is no token")
+            throw .badArgument(function: "http", reason: "a rendered header name is invalid")
         }
         output.append(": ")
         let mark = output.count

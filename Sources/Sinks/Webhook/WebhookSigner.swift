@@ -28,7 +28,7 @@ package struct WebhookSigner: Sendable {
                 guard
                     let decoded = ByteEncodings.decodeBase64(
                         text + repeatElement(0x3D, count: (4 - text.count % 4) % 4))
-                else { throw SinkFailure("a signing secret starts with whsec_ and the rest is not base64") }
+                else { throw SinkFailure("a signing secret starts with whsec_ but the rest is not base64") }
                 key = decoded
             }
             guard !key.isEmpty else { throw SinkFailure("the signing secret is empty") }

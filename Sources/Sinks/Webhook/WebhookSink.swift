@@ -88,7 +88,7 @@ final class WebhookSink: Sink {
 
     // MARK: Sending
 
-    private static let outOfMemory = Verdict.retryable(reason: "no memory for a request")
+    private static let outOfMemory = Verdict.retryable(reason: "out of memory for a request")
 
     private func sendNextPart(_ request: WebhookRequest, _ batch: SinkBatch) -> WriteOutcome? {
         if let split = request.split {

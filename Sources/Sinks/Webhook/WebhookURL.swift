@@ -19,11 +19,11 @@ struct WebhookURL: Sendable {
 
     init(_ settings: WebhookSettings) throws(SinkFailure) {
         guard settings.path.isEmpty || !settings.url.hasSubstring("?") else {
-            throw SinkFailure("the URL has a query and the action has a path; write the query into the path")
+            throw SinkFailure("the URL has a query and the action has a path; move the query into the path")
         }
         guard !settings.url.hasSubstring("#") else { throw SinkFailure("the URL must not have a fragment") }
         let (origin, connectorPath) = Self.split(settings.url)
-        guard !origin.hasSubstring("${") else { throw SinkFailure("the host of a webhook takes no placeholder") }
+        guard !origin.hasSubstring("${") else { throw SinkFailure("a webhook's host cannot have placeholders") }
         let fixed = Self.fixedPrefix(of: connectorPath)
         do { address = try HTTPAddress(origin + Self.encodingLiterals(fixed, settings.extensions)) } catch {
             throw SinkFailure(error.reason)

@@ -105,7 +105,7 @@ def test_an_existing_object_is_accepted_only_with_the_same_content(sluice, clien
     for marker in markers:
         marker.unlink()
     broker.start()
-    wait_for(lambda: f"{key} exists with other content" in broker.ctl("alarms", "activated").stdout)
+    wait_for(lambda: f"{key} exists with different content" in broker.ctl("alarms", "activated").stdout)
     assert [marker.exists() for marker in markers] == [False, True]
     assert (s3.objects()[key], numbers(query(broker, *PUBLISHED))) == (b"something else", [0, 1])
 

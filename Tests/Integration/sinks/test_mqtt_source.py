@@ -134,7 +134,7 @@ def test_a_full_buffer_holds_the_messages_at_the_other_broker(sluice, client, fa
     wait_for_status(broker)
     broker.ask("sinks pause", rule)
     client(remote).publish_all("down/a", [str(n) for n in range(3000)], 1)
-    wait_for(lambda: "full buffer" in (source(broker)["status_reason"] or ""))
+    wait_for(lambda: "buffer space" in (source(broker)["status_reason"] or ""))
     assert source(broker)["received"] < 3000
     broker.ask("sinks resume", rule)
     wait_for(lambda: numbers(receiver) == list(range(3000)), 60, lambda: f"{len(numbers(receiver))} rows")

@@ -14,7 +14,7 @@ def alarm(broker, name):
 
 @pytest.mark.parametrize(
     "buffer, reason, line", [
-        ("max_bytes: 64KB", "since the buffer is full", "The sink's buffer is full; rows were dropped and are lost."),
+        ("max_bytes: 64KB", "because the buffer is full", "The sink's buffer is full; rows were dropped and are lost."),
         ("max_bytes: 64MB, max_age: 1s", "older than max_age", "Rows are older than the buffer's max_age"),
     ], ids=["full", "old"])
 def test_rows_that_are_dropped_are_an_alarm(sluice, client, faulty_receiver, buffer, reason, line):
@@ -48,7 +48,7 @@ def test_publishers_that_wait_for_a_sink_are_an_alarm(sluice, client, faulty_rec
     publisher.send(b"".join(publisher.publish_packet("h/a", b'{"n":1}', 0) for _ in range(5000)))
     found = wait_for(lambda: alarm(broker, "publishers_held:http:hook"), 30, "the alarm")
     assert "publishers are paused" in found["message"]
-    broker.wait_for_output("are paused until there is room")
+    broker.wait_for_output("are paused until space is available")
     assert "holding publishers" in broker.ctl("sinks", "list").stdout
     faulty_receiver(port=receiver.port)
     wait_for(lambda: not alarm(broker, "publishers_held:http:hook"), 30, "the end of the alarm")

@@ -98,7 +98,7 @@ def test_a_node_that_ends_leaves_what_waits_for_its_next_start(sluice, client, f
     wait_for(lambda: broker.ask("sinks list")[0]["status"] == "disconnected", 10, "the sink to notice")
     broker.terminate()
     assert "are lost" not in broker.output, broker.output
-    assert "stay on disk for the node's next start" in broker.output
+    assert "stay on disk until the node's next start" in broker.output
     receiver.start()
     broker.start()
     wait_for(lambda: len(rows(receiver)) >= 300, 20, lambda: f"300 rows, have {len(rows(receiver))}")

@@ -414,9 +414,9 @@ def test_a_republish_to_what_is_no_topic_is_counted_as_failed_and_said_once(slui
     assert [m.topic for m in got if m.topic != "in/a"] == ["out/good"]
     counts = broker.rule("again")
     assert counts["actions.failed"] == 30 * len(wrong) and counts["actions.success"] == 1, counts
-    broker.wait_for_output("Republishes did not take place", 5)
+    broker.wait_for_output("Messages were not republished", 5)
     # The timer looks twice a second.
-    holds_for(lambda: broker.output.count("Republishes did not take place") == 1, 1.5, "one line alone")
+    holds_for(lambda: broker.output.count("Messages were not republished") == 1, 1.5, "one line alone")
 
 
 def test_a_file_goes_on_in_its_folder_when_that_was_deleted_or_moved(sluice, client):
@@ -450,7 +450,7 @@ def test_records_that_are_given_up_are_told(sluice, client):
                                      f"      - webhook: {{url: 'http://127.0.0.1:{free_port()}/', retry: {{max_attempts: 2, initial: 50ms}}}}\n"})
     client(broker).publish("t", b"{}", qos=1)
     broker.wait_for_output("are dead letters.*", 15)
-    assert "at the last attempt" in broker.output
+    assert "on the last attempt" in broker.output
 
 
 def test_rows_that_come_while_a_sink_rests_are_as_old_as_they_are(sluice, client, faulty_receiver):
