@@ -114,10 +114,10 @@ struct BrokerConfigurationTests {
                     "sluice.yaml:4:12: error KEY001: listeners.tcp.a needs the key \"bind\"; it takes a port or an address such as 1883, \"127.0.0.1:1883\", \"[::1]:1883\" or \"unix:/run/sluice.sock\"",
                     "sluice.yaml:4:13: error KEY002: unknown key \"bnd\" in listeners.tcp.a; did you mean \"bind\"?",
                     "sluice.yaml:4:35: error KEY003: listeners.tcp.b.bind takes a port or an address such as 1883, \"127.0.0.1:1883\", \"[::1]:1883\" or \"unix:/run/sluice.sock\", not 99999",
-                    "sluice.yaml:5:12: error KEY001: listeners.ssl.s.ssl_options needs the key \"certfile\"; it takes a text",
-                    "sluice.yaml:5:12: error KEY001: listeners.ssl.s.ssl_options needs the key \"keyfile\"; it takes a text",
+                    "sluice.yaml:5:12: error KEY001: listeners.ssl.s.ssl_options needs the key \"certfile\"; it takes a string",
+                    "sluice.yaml:5:12: error KEY001: listeners.ssl.s.ssl_options needs the key \"keyfile\"; it takes a string",
                     "sluice.yaml:6:22: error KEY004: mqtt.max_inflight takes an integer from 1 to 65535, not 0",
-                    "sluice.yaml:6:50: error KEY006: mqtt.mqueue_default_priority is not supported yet; leave it out, or write lowest",
+                    "sluice.yaml:6:50: error KEY006: mqtt.mqueue_default_priority is not supported yet; remove it, or write lowest",
                     "sluice.yaml:6:56: error KEY002: unknown key \"max_qos_alowed\" in mqtt; did you mean \"max_qos_allowed\"?",
                     "sluice.yaml:7:28: error KEY006: prometheus.push_gateway is not supported yet; have Prometheus scrape `prometheus.listen`",
                     "sluice.yaml:8:14: error KEY003: log.level takes one of debug, info, notice, warning, error, not \"loud\"",
@@ -199,8 +199,8 @@ struct BrokerConfigurationTests {
         #expect(
             problems("", ["SLUICE_NODE__NAM": "x@y", "SLUICE_NOD__NAME": "x@y", "SLUICE_LOG__LEVEL": "loud"]) == [
                 "SLUICE_LOG__LEVEL:1:1: error KEY003: log.level takes one of debug, info, notice, warning, error, not \"loud\"",
-                "SLUICE_NOD__NAME:1:1: error KEY002: the variable SLUICE_NOD__NAME names no configuration key; did you mean SLUICE_NODE__NAME?",
-                "SLUICE_NODE__NAM:1:1: error KEY002: the variable SLUICE_NODE__NAM names no configuration key; did you mean SLUICE_NODE__NAME?",
+                "SLUICE_NOD__NAME:1:1: error KEY002: the variable SLUICE_NOD__NAME does not match any configuration key; did you mean SLUICE_NODE__NAME?",
+                "SLUICE_NODE__NAM:1:1: error KEY002: the variable SLUICE_NODE__NAM does not match any configuration key; did you mean SLUICE_NODE__NAME?",
             ])
     }
 

@@ -107,24 +107,24 @@ struct FieldTests {
                 "5:1 KEY002 unknown key \"ordr\" in connectors.http.c; did you mean \"order\"?",
                 "6:8 KEY003 connectors.http.c.order takes one of none, client, topic, not \"clients\"; did you mean \"client\"?",
                 "7:9 KEY003 connectors.http.c.enable takes true or false, not \"yes\"",
-                "8:10 YAML005 connectors.http.c.headers takes a mapping of names to a text, not a list",
-                "9:9 KEY006 connectors.http.c.oauth2 is not supported yet; leave it out",
-                "10:11 YAML005 connectors.http.c.tags.2 takes a text, not a mapping",
+                "8:10 YAML005 connectors.http.c.headers takes a mapping of names to a string, not a list",
+                "9:9 KEY006 connectors.http.c.oauth2 is not supported yet; remove it",
+                "10:11 YAML005 connectors.http.c.tags.2 takes a string, not a mapping",
                 "11:8 YAML005 connectors.http.c.retry takes a mapping, not 5",
-                "1:1 KEY001 connectors.http.c needs the key \"url\"; it takes a text",
+                "1:1 KEY001 connectors.http.c needs the key \"url\"; it takes a string",
             ])
     }
 
     @Test func `a key and its alias exclude each other`() {
         #expect(
             read("url: x\ntimeout: 1s\nconnect_timeout: 2s\n").problems == [
-                "3:1 KEY005 \"connect_timeout\" is another name of \"timeout\", which is there too"
+                "3:1 KEY005 \"connect_timeout\" is an alias of \"timeout\", which is also set"
             ])
     }
 
     @Test func `a key without a value counts as absent`() throws {
         #expect(try #require(read("url: x\npool_size:\nproxy: ~\n").values)[Sample.pool] == 8)
-        #expect(read("url:\n").problems == ["1:1 KEY001 connectors.http.c needs the key \"url\"; it takes a text"])
+        #expect(read("url:\n").problems == ["1:1 KEY001 connectors.http.c needs the key \"url\"; it takes a string"])
     }
 
     @Test func `a secret is never printed`() throws {

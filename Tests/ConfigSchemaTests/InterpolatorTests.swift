@@ -46,7 +46,7 @@ struct InterpolatorTests {
     @Test func `a misspelt kind is told, since it would stay as text`() {
         #expect(
             resolve("a: \"${evn:HOST}\"").problems == [
-                "1:5+11 ENV003 ${evn:…} is plain text: \"evn\" is no kind of reference"
+                "1:5+11 ENV003 ${evn:…} is plain text: \"evn\" is not a kind of reference"
             ])
         #expect(resolve("a: \"${abcdefgh:x}\"").problems.isEmpty)
     }

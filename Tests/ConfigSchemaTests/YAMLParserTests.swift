@@ -72,15 +72,15 @@ struct YAMLParserTests {
     }
 
     @Test(arguments: [
-        ("a: 1\nb: 2\na: 3\n", "t.yaml:3:1: error YAML002: the key \"a\" stands twice; first at line 1"),
-        ("a:\n\tb: 1\n", "t.yaml:2:1: error YAML003: a tab indents this line; use spaces"),
-        ("a: *nothing\n", "t.yaml:1:4: error YAML004: the alias \"*nothing\" names no anchor in front of it"),
-        ("a: &x 1\nb: *y\n", "t.yaml:2:4: error YAML004: the alias \"*y\" names no anchor in front of it"),
-        ("a: &me [*me]\n", "t.yaml:1:9: error YAML004: the alias \"*me\" names no anchor in front of it"),
+        ("a: 1\nb: 2\na: 3\n", "t.yaml:3:1: error YAML002: the key \"a\" appears twice; first at line 1"),
+        ("a:\n\tb: 1\n", "t.yaml:2:1: error YAML003: this line is indented with a tab; use spaces"),
+        ("a: *nothing\n", "t.yaml:1:4: error YAML004: the alias \"*nothing\" has no anchor before it"),
+        ("a: &x 1\nb: *y\n", "t.yaml:2:4: error YAML004: the alias \"*y\" has no anchor before it"),
+        ("a: &me [*me]\n", "t.yaml:1:9: error YAML004: the alias \"*me\" has no anchor before it"),
         ("<<: 5\n", "t.yaml:1:5: error YAML005: \"<<\" merges mappings, not 5"),
-        ("? [a]\n: 1\n", "t.yaml:1:3: error YAML005: a key must be a text, not a list"),
-        ("a: !thing 5\n", "t.yaml:1:11: error YAML008: the tag \"!thing\" means nothing here"),
-        ("a: !!int x\n", "t.yaml:1:10: error YAML008: the value is not what its tag \"!!int\" says"),
+        ("? [a]\n: 1\n", "t.yaml:1:3: error YAML005: a key must be a string, not a list"),
+        ("a: !thing 5\n", "t.yaml:1:11: error YAML008: the tag \"!thing\" is not supported"),
+        ("a: !!int x\n", "t.yaml:1:10: error YAML008: the value does not match its tag \"!!int\""),
         ("a: \"abc\nb: 1\n", "t.yaml:1:4: error YAML001: the quote that opens here is not closed"),
         (
             "a: b: c\n",
@@ -91,17 +91,17 @@ struct YAMLParserTests {
         ("a: {b: 1\n", "t.yaml:2:1: error YAML001: expected \",\" or \"}\" in the mapping that \"{\" opens at 1:4"),
         (
             "args: {topic: ${topic}}\n",
-            "t.yaml:1:15: error TPL002: \"${…}\" inside {} or [] needs quotes, since braces are YAML's there; write \"${…}\""
+            "t.yaml:1:15: error TPL002: \"${…}\" inside {} or [] needs quotes, because braces are YAML syntax there; write \"${…}\""
         ),
         ("a: @x\n", "t.yaml:1:4: error YAML001: a value cannot begin with this character; quote the value"),
         (
             "a: 1\nbcd\ne: 2\n",
-            "t.yaml:2:1: error YAML001: this line is no \"key: value\" pair; a \":\" and a space are missing, or it is "
-                + "indented wrongly"
+            "t.yaml:2:1: error YAML001: this line is not a \"key: value\" pair; a \":\" and a space are missing, or "
+                + "the indentation is wrong"
         ),
         (
             "a: \"\\q\"\n",
-            "t.yaml:1:5: error YAML001: unknown escape in a double-quoted text; write \"\\\\\" for a backslash, or use single quotes"
+            "t.yaml:1:5: error YAML001: unknown escape in a double-quoted string; write \"\\\\\" for a backslash, or use single quotes"
         ),
         ("a: \u{1}\n", "t.yaml:1:4: error YAML006: the control character 0x01 is not allowed; write it as an escape"),
     ])

@@ -17,12 +17,13 @@ package struct ClientTLSSettings: Sendable {
             isOptional
                 ? Field("enable", .bool, default: false, doc: "Whether TLS is required.")
                 : Field(
-                    "enable", .bool, default: true, noEffect: "the URL's scheme decides", doc: "Read for EMQX's files.")
+                    "enable", .bool, default: true, noEffect: "the URL's scheme decides",
+                    doc: "Accepted for EMQX compatibility.")
         )
         caCertificateFile = keys.declare(
-            "cacertfile", .nonEmptyString, doc: "PEM: who may sign the server's certificate.")
-        certificateFile = keys.declare("certfile", .nonEmptyString, doc: "PEM: the certificate to show.")
-        keyFile = keys.declare("keyfile", .nonEmptyString, doc: "PEM: its private key.")
+            "cacertfile", .nonEmptyString, doc: "A PEM file of the CAs that may sign the server's certificate.")
+        certificateFile = keys.declare("certfile", .nonEmptyString, doc: "A PEM file of the client certificate.")
+        keyFile = keys.declare("keyfile", .nonEmptyString, doc: "A PEM file of the client's private key.")
         verifies =
             keys.declare(
                 "verify", FieldType<PeerVerification>.choice, default: .peer, doc: "Whether the server is verified.")
@@ -34,7 +35,8 @@ package struct ClientTLSSettings: Sendable {
                     "a list that includes tlsv1.2"
                 ) {
                     $0.contains("tlsv1.2")
-                }, default: ["tlsv1.3", "tlsv1.2"], noEffect: "TLS 1.2 and 1.3 are used", doc: "Read for EMQX's files.")
+                }, default: ["tlsv1.3", "tlsv1.2"], noEffect: "TLS 1.2 and 1.3 are used",
+                doc: "Accepted for EMQX compatibility.")
         )
         keys.accept(
             UnsupportedField("ciphers", accepts: ""),
@@ -43,7 +45,7 @@ package struct ClientTLSSettings: Sendable {
             UnsupportedField("partial_chain", accepts: "false"), UnsupportedField("verify_peer_ext_key_usage"),
             UnsupportedField("cacerts", accepts: "false"))
         for name in ["hibernate_after", "log_level", "middlebox_comp_mode", "reuse_sessions", "secure_renegotiate"] {
-            keys.accept(IgnoredField(name, because: "it is about Erlang's TLS"))
+            keys.accept(IgnoredField(name, because: "it applies only to Erlang's TLS"))
         }
     }
 }

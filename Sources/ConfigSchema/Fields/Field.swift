@@ -112,7 +112,7 @@ package struct IgnoredField: ConfigField {
         self.reason = reason
     }
 
-    package var doc: String { "Read for EMQX's files." }
+    package var doc: String { "Accepted for EMQX compatibility." }
     package var aliases: [String] { [] }
     package var isHotReloadable: Bool { false }
     package var isRequired: Bool { false }
@@ -169,7 +169,7 @@ package struct UnsupportedField: ConfigField {
         default: break
         }
         let values = accepted.map { $0.isEmpty ? "\"\"" : $0 }.joined(separator: " or ")
-        let only = instead ?? (accepted.isEmpty ? "leave it out" : "leave it out, or write \(values)")
+        let only = instead ?? (accepted.isEmpty ? "remove it" : "remove it, or write \(values)")
         var problem = node.problem(.notSupported, "\(context.pathText) is not supported yet", hint: only)
         problem.length = node.markedLength
         context.report(problem)

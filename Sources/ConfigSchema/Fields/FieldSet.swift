@@ -106,7 +106,7 @@ package struct FieldSet: Sendable {
         if values.nodes[field.name] != nil {
             context.report(
                 entry.key.problem(
-                    .conflict, "\"\(entry.name)\" is another name of \"\(field.name)\", which is there too"))
+                    .conflict, "\"\(entry.name)\" is an alias of \"\(field.name)\", which is also set"))
             return
         }
         // A key without a value counts as absent, so that `dead_letter: null` says what it seems to say.
@@ -158,9 +158,10 @@ package struct FieldSet: Sendable {
         let hint =
             near.map { near in
                 "did you mean \(variable.replacing(entry.name.uppercased(), with: near.uppercased().replacing(".", with: "__"), maxReplacements: 1))?"
-            } ?? "two underscores part the keys: SLUICE_NODE__NAME is node.name"
+            } ?? "two underscores separate the keys: SLUICE_NODE__NAME is node.name"
         return ConfigProblem(
-            .unknownKey, "the variable \(variable) names no configuration key", hint: hint, in: entry.key.source,
+            .unknownKey, "the variable \(variable) does not match any configuration key", hint: hint,
+            in: entry.key.source,
             at: entry.key.start, showsSource: false)
     }
 }

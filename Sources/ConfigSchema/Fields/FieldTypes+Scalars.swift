@@ -50,11 +50,11 @@ extension FieldType where Value == Double {
 extension FieldType where Value == String {
     /// Any text; plain numbers and booleans count as the text they are written as.
     package static var string: FieldType {
-        .scalar("a text", show: { $0.isEmpty ? "\"\"" : $0 }) { text, _ in text }
+        .scalar("a string", show: { $0.isEmpty ? "\"\"" : $0 }) { text, _ in text }
     }
 
     package static var nonEmptyString: FieldType {
-        FieldType.string.limited("a text that is not empty") { !$0.isEmpty }
+        FieldType.string.limited("a non-empty string") { !$0.isEmpty }
     }
 
     /// One of some words.

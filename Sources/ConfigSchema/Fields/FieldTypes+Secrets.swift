@@ -1,9 +1,9 @@
 extension FieldType where Value == SecretString {
     /// A text that is never printed. A file says where it stands and does not hold it: see ``refusingLiteralSecrets()``.
     package static var secret: FieldType {
-        FieldType("a secret text", isSecret: true, show: { _ in "******" }) { node, context in
+        FieldType("a secret string", isSecret: true, show: { _ in "******" }) { node, context in
             guard let text = node.text else {
-                context.reportWrongType(node, "a secret text")
+                context.reportWrongType(node, "a secret string")
                 return nil
             }
             context.tellLiteralSecret(node)

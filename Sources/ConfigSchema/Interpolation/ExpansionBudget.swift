@@ -22,7 +22,7 @@ package final class ExpansionBudget: Sendable {
     /// The error of a value that does not fit.
     package static func problem(at node: YAMLNode) -> ConfigProblem {
         node.problem(
-            .limit, "references and defaults expand to more than \(maxBytes) bytes in all",
+            .limit, "references and defaults expand to more than \(maxBytes) bytes in total",
             hint: "shorten the variables, files or defaults that are used many times")
     }
 

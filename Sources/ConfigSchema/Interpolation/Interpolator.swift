@@ -213,7 +213,7 @@ package struct Interpolator: Sendable {
         else { return }
         var problem = place(
             reference, base, node, .oddReference,
-            "${\(reference.kind):…} is plain text: \"\(reference.kind)\" is no kind of "
+            "${\(reference.kind):…} is plain text: \"\(reference.kind)\" is not a kind of "
                 + "reference", "did you mean \"\(near)\"?")
         problem.severity = .warning
         problems.append(problem)

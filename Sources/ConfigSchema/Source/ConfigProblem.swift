@@ -71,7 +71,7 @@ extension Sequence where Element == ConfigProblem {
             guard index == ConfigProblem.maxReported else { return nil }
             return ConfigProblem(
                 .tooManyProblems,
-                "\(omitted) more \(problem.severity.rawValue) messages are not shown, the first one here",
+                "\(omitted) more \(problem.severity.rawValue) messages are not shown; the first is here",
                 severity: problem.severity, hint: "fix those above and check again", in: problem.source,
                 at: problem.position, showsSource: false)
         }

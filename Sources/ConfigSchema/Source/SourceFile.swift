@@ -30,7 +30,7 @@ package final class SourceFile: Sendable {
     /// What helps when it is no YAML, if its name tells: EMQX's own files are HOCON, or Erlang's terms.
     package var formatHint: String? {
         name.hasSuffix(".conf") || name.hasSuffix(".hocon")
-            ? "is it one of EMQX's? Convert it with: sluice import emqx FILE --out DIR"
+            ? "is this an EMQX file? Convert it with: sluice import emqx FILE --out DIR"
             : nil
     }
 

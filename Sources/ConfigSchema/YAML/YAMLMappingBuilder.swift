@@ -9,7 +9,7 @@ struct YAMLMappingBuilder {
         guard let name = key.text else {
             let hint =
                 key.kind == .mapping && key.style == .flow ? "write the placeholder {{name}} as \"${name}\"" : nil
-            problems.append(key.problem(.wrongType, "a key must be a text, not \(key.kindInWords)", hint: hint))
+            problems.append(key.problem(.wrongType, "a key must be a string, not \(key.kindInWords)", hint: hint))
             return
         }
         let names: [YAMLNode]? = name == "<<" && key.style == .plain ? value.items ?? [value] : nil
@@ -25,7 +25,7 @@ struct YAMLMappingBuilder {
         }
         if let first = places[name] {
             problems.append(
-                key.problem(.duplicateKey, "the key \"\(name)\" stands twice", hint: "first at line \(first.line)"))
+                key.problem(.duplicateKey, "the key \"\(name)\" appears twice", hint: "first at line \(first.line)"))
             return
         }
         places[name] = key.start

@@ -163,7 +163,7 @@ package struct YAMLParser {
     ) throws(Stop) -> (node: YAMLNode, size: Size) {
         guard let (node, size) = anchors[name] else {
             let near = suggestions.nearest(to: name, among: anchors.keys).map { "did you mean \"*\($0)\"?" }
-            problems.append(problem(.alias, "the alias \"*\(name)\" names no anchor in front of it", event, hint: near))
+            problems.append(problem(.alias, "the alias \"*\(name)\" has no anchor before it", event, hint: near))
             let place = source.position(ofScalar: event.start)
             let empty = YAMLNode(.scalar(""), style: .plain, source: source, start: place, end: place)
             return (empty, Size(nodes: 1, height: 1))
@@ -204,10 +204,10 @@ package struct YAMLParser {
             default: fits = false
             }
         default:
-            problems.append(node.problem(.tag, "the tag \"\(name)\" means nothing here"))
+            problems.append(node.problem(.tag, "the tag \"\(name)\" is not supported"))
             return
         }
-        if !fits { problems.append(node.problem(.tag, "the value is not what its tag \"!!\(name)\" says")) }
+        if !fits { problems.append(node.problem(.tag, "the value does not match its tag \"!!\(name)\"")) }
     }
 
     /// Where the content begins, behind an anchor and a tag.

@@ -84,7 +84,7 @@ extension YAMLNode {
 
     /// For messages: `a mapping`, `the text "abc"`, `the number 7`. What came from a variable or a file is shown as its reference.
     package var kindInWords: String {
-        if holdsSecret, text != nil { return uninterpolated.map { "\"\($0)\"" } ?? "what it was given" }
+        if holdsSecret, text != nil { return uninterpolated.map { "\"\($0)\"" } ?? "the given value" }
         switch content {
         case .mapping: return "a mapping"
         case .sequence: return "a list"

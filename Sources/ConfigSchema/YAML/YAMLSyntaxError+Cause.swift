@@ -22,7 +22,7 @@ extension YAMLSyntaxError {
         guard problem.hasPrefix("mapping values"), let previous, previous.isText, own.isUnindented,
             previous.isUnindented
         else { return nil }
-        return "line \(previous.number) is no \"key: value\" pair: add the \": \", or begin a title with \"#\""
+        return "line \(previous.number) is not a \"key: value\" pair: add the \": \", or begin a title with \"#\""
     }
 
     /// Whether text followed where a value had ended.

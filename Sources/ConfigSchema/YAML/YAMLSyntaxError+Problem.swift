@@ -6,11 +6,11 @@ extension YAMLSyntaxError {
         let offset = source.byteOffset(of: place)
         let byte = offset < source.bytes.count ? source.bytes[offset] : 0
         if byte == UInt8(ascii: "\t") || problem.contains("tab character") {
-            return ConfigProblem(.tab, "a tab indents this line", hint: "use spaces", in: source, at: place)
+            return ConfigProblem(.tab, "this line is indented with a tab", hint: "use spaces", in: source, at: place)
         }
         if let dollar = unquotedPlaceholder(source, offset) {
             return ConfigProblem(
-                .templateNeedsQuotes, "\"${…}\" inside {} or [] needs quotes, since braces are YAML's there",
+                .templateNeedsQuotes, "\"${…}\" inside {} or [] needs quotes, because braces are YAML syntax there",
                 hint: "write \"${…}\"", in: source, at: source.position(ofByte: dollar), length: 2)
         }
         let words = clearWords(opened)
@@ -47,7 +47,10 @@ extension YAMLSyntaxError {
         case "found unexpected end of stream":
             ("the quote that opens here is not closed", nil, true)
         case "could not find expected ':'":
-            ("this line is no \"key: value\" pair", "a \":\" and a space are missing, or it is indented wrongly", true)
+            (
+                "this line is not a \"key: value\" pair",
+                "a \":\" and a space are missing, or the indentation is wrong", true
+            )
         case "mapping values are not allowed in this context":
             ("a \":\" is not expected here", "quote the value when it contains \": \", or check the indentation", false)
         case "mapping keys are not allowed in this context":
@@ -61,22 +64,23 @@ extension YAMLSyntaxError {
         case "did not find expected node content":
             ("expected a value", nil, false)
         case "did not find expected <document start>":
-            ("expected the end of the document, or \"---\" in front of the next one", "check the indentation", false)
+            ("expected the end of the document, or \"---\" before the next one", "check the indentation", false)
         case "found character that cannot start any token":
             ("a value cannot begin with this character", "quote the value", false)
         case "found unknown escape character":
-            ("unknown escape in a double-quoted text", "write \"\\\\\" for a backslash, or use single quotes", false)
+            ("unknown escape in a double-quoted string", "write \"\\\\\" for a backslash, or use single quotes", false)
         case "did not find expected hexdecimal number", "found invalid Unicode character escape code":
-            ("this \\x, \\u or \\U escape is not a character", nil, false)
+            ("this \\x, \\u or \\U escape is not a valid character", nil, false)
         case "found undefined tag handle":
             ("this tag is not known", nil, false)
         case "found incompatible YAML document":
-            ("only YAML 1.1 and 1.2 are read", nil, false)
+            ("only YAML 1.1 and 1.2 are supported", nil, false)
         case "found unexpected document indicator":
             ("the quote that opens at \(opened) is not closed before the document ends", nil, false)
         case "did not find expected alphabetic or numeric character":
             (
-                "a name of letters, digits, \"-\" and \"_\" must follow \"&\" or \"*\"", "quote a value that begins so",
+                "a name of letters, digits, \"-\" and \"_\" must follow \"&\" or \"*\"",
+                "quote a value that begins with one of them",
                 false
             )
         case "did not find expected comment or line break":
