@@ -8,8 +8,9 @@ extension Checker {
         let name = path(alias)
         diagnostics.append(
             Diagnostic(
-                .aliasLikeColumn, alias.span, "this names the value before it `\(name)`, which is a column too",
-                hint: "write a comma before it, or AS \(name) if it is meant so"))
+                .aliasLikeColumn, alias.span,
+                "this gives the preceding value the alias `\(name)`, which is also a column",
+                hint: "write a comma before it, or AS \(name) if that is intended"))
     }
 
     /// `SELECT payload.id AS id, *` has the message's own `id` in its row.
@@ -24,7 +25,7 @@ extension Checker {
             diagnostics.append(
                 Diagnostic(
                     .starBehindAlias, alias.span,
-                    "the row has the column `\(alias.name)` instead: `*` comes behind this",
+                    "the column `\(alias.name)` overwrites this alias, because `*` comes after it",
                     hint: "write `*` first"))
         }
     }
@@ -40,7 +41,7 @@ extension Checker {
         guard known.contains(text) || text.hasPrefix("payload.") else { return }
         diagnostics.append(
             Diagnostic(
-                .textLikeColumn, expression.span, "this is the text '\(text)', not what stands in the column",
+                .textLikeColumn, expression.span, "this is the string '\(text)', not the column's value",
                 hint: "write \(text) without quotes"))
     }
 
@@ -61,7 +62,7 @@ extension Checker {
             diagnostics.append(
                 Diagnostic(
                     .wildcardEquality, other.span,
-                    "`\(operation == .equal ? "=" : "!=")` compares text; `+` and `#` are plain characters to it",
+                    "`\(operation == .equal ? "=" : "!=")` compares strings; `+` and `#` are plain characters here",
                     hint: operation == .equal ? "topic =~ '\(filter)'" : "NOT topic =~ '\(filter)'"))
         }
     }
@@ -81,7 +82,7 @@ extension Checker {
         diagnostics.append(
             Diagnostic(
                 .wordInList, span,
-                "`\(name)` is a word, which no text in a list equals: this is always \(isNegated ? "true" : "false")",
+                "`\(name)` is a word, which equals no string in a list: this is always \(isNegated ? "true" : "false")",
                 hint: isNegated ? "\(name) != '…' AND \(name) != '…'" : "\(name) = '…' OR \(name) = '…'"))
     }
 
@@ -109,7 +110,7 @@ extension Checker {
             Diagnostic(
                 .dashInName, left.span.lowerBound..<right.span.upperBound,
                 "this subtracts `\(rest.name)` from `\(path(whole))`",
-                hint: "a name with a dash is quoted: \(before)\"\(last)-\(rest.name)\""))
+                hint: "quote a name that contains a dash: \(before)\"\(last)-\(rest.name)\""))
     }
 
     mutating func report(unknown reference: Reference) {
@@ -123,7 +124,7 @@ extension Checker {
     private func hint(forColumn reference: Reference) -> String? {
         let name = reference.name
         if ["null", "undefined", "none", "nil"].contains(name.lowercased()) {
-            return "there is no null literal; for JSON's null write is_null_var(…), for what is missing is_null(…)"
+            return "there is no null literal; for JSON's null write is_null_var(…), for a missing value is_null(…)"
         }
         if ["true", "false"].contains(name.lowercased()) { return "write \(name.lowercased()), in lower case" }
         if let column = Self.synonyms[name.lowercased()], known.contains(column.name) {
@@ -132,11 +133,11 @@ extension Checker {
         let names = known.union(aliases.prefix(Findings.most)).sorted()
         // Quotes of other languages: a name is rarely quoted unless it has to be.
         if reference.isQuoted, !names.contains(where: { $0.lowercased() == name.lowercased() }) {
-            return "a text stands in single quotes: '\(name)'"
+            return "put a string in single quotes: '\(name)'"
         }
         if let near = Suggestion.hint(for: name, among: names) { return near }
         if known.contains("payload") {
-            return "what is in the payload is written payload.\(Parser.written(name))"
+            return "for a payload field, write payload.\(Parser.written(name))"
         }
         let columns = names.filter { !["event", "timestamp", "node", "metadata"].contains($0) }
         return columns.isEmpty ? nil : "its columns are \(columns.joined(separator: ", "))"
@@ -156,6 +157,7 @@ extension Checker {
         let lower = name.lowercased()
         if lower != name, FunctionTable.entry(named: lower) != nil { return "functions are lower case: \(lower)(…)" }
         if let hint = LeftOutFunctions.advice(for: name) ?? ForeignWords.functions[lower] { return hint }
-        return Suggestion.hint(for: name, among: FunctionTable.all.map(\.name)) ?? "`sluice rules functions` lists all"
+        return Suggestion.hint(for: name, among: FunctionTable.all.map(\.name))
+            ?? "`sluice rules functions` lists all functions"
     }
 }

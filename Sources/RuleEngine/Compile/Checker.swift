@@ -71,8 +71,8 @@ struct Checker {
             if ["#", "+/#"].contains(topic.text), statement.condition == nil, statement.grouping == nil {
                 diagnostics.append(
                     Diagnostic(
-                        .everyMessage, topic.span, "this rule takes every message of the broker",
-                        hint: "name the topics, or choose with WHERE"))
+                        .everyMessage, topic.span, "this rule matches every message on the broker",
+                        hint: "name the topics, or filter with WHERE"))
             }
         }
         events.formUnion(topics.map(\.event))
@@ -145,12 +145,12 @@ struct Checker {
             guard case .all = field.value else { continue }
             diagnostics.append(
                 Diagnostic(
-                    .foreachStar, field.span, "FOREACH takes an array; `*` is none",
+                    .foreachStar, field.span, "FOREACH takes an array, not `*`",
                     hint: "FOREACH payload.list AS item"))
         }
         if let alias = fields.last?.alias, !alias.steps.isEmpty {
             diagnostics.append(
-                Diagnostic(.foreachAlias, alias.span, "the name of FOREACH's element is a plain name, not a path"))
+                Diagnostic(.foreachAlias, alias.span, "the name of FOREACH's element must be a plain name, not a path"))
         }
         check(fields)
         if let condition { checkWhere(condition) }
@@ -249,7 +249,8 @@ struct Checker {
             guard mayBeMissing(reference), !guarded.contains(path(reference)) else { continue }
             let problem = "`!=` is false where \(path(reference)) is missing"
             diagnostics.append(
-                Diagnostic(.inequalityOnMissing, span, problem, hint: "NOT (\(path(reference)) = …) is true there"))
+                Diagnostic(
+                    .inequalityOnMissing, span, problem, hint: "NOT (\(path(reference)) = …) is true in that case"))
             return
         }
     }

@@ -92,7 +92,7 @@ package final class CompiledRule: @unchecked Sendable {
             diagnostics += compiler.diagnostics.filter { $0.span.upperBound <= sql.utf8.count }
             return (rule, diagnostics.sorted { $0.span.lowerBound < $1.span.lowerBound })
         } catch {
-            let problem = Diagnostic(.badText, statement.span, "the statement's literals take too much memory")
+            let problem = Diagnostic(.badText, statement.span, "the statement's literals use too much memory")
             return (nil, diagnostics + [problem])
         }
     }

@@ -35,7 +35,7 @@ extension Compiler {
             return { frame throws(EvaluationError) in
                 let result = try value(frame)
                 if result.kind == .boolean { return result.boolean }
-                guard inCase else { throw .badCondition("\(shown) gives no boolean") }
+                guard inCase else { throw .badCondition("\(shown) is not a boolean") }
                 return false
             }
         default:

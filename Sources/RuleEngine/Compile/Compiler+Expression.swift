@@ -86,7 +86,8 @@ extension Compiler {
         } catch {
             diagnostics.append(
                 Diagnostic(
-                    .alwaysRaises, span, "`\(text(span))` raises whenever it is evaluated", hint: error.explanation))
+                    .alwaysRaises, span, "`\(text(span))` raises an error whenever it is evaluated",
+                    hint: error.explanation))
             return CompiledExpression(evaluate: { _ throws(EvaluationError) in throw error })
         }
     }
@@ -97,7 +98,7 @@ extension Compiler {
             try JSON.append(value, to: output)
         } catch {
             // A bit string has no JSON form; the plan shows that it is known, not what it is.
-            return folded.append((span, "a value that JSON cannot show"))
+            return folded.append((span, "a value that JSON cannot represent"))
         }
         let shown = output.description
         folded.append((span, shown.count > 60 ? shown.prefix(60) + "…" : shown))

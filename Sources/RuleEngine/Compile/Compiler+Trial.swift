@@ -48,7 +48,7 @@ extension Compiler {
             guard let error else { continue }
             return diagnostics.append(
                 Diagnostic(
-                    .alwaysRaises, span, "`\(text(span))` raises for every message", hint: error.explanation))
+                    .alwaysRaises, span, "`\(text(span))` raises an error for every message", hint: error.explanation))
         }
     }
 }

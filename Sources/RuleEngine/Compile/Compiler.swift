@@ -104,7 +104,7 @@ struct Compiler {
             if let inCase { Condition(holds: try compileClause(.inCase, inCase, scope)) } else { nil }
         if let inCase {
             order.append(
-                RulePlan.Step(.inCase, "INCASE " + text(inCase.span), note: "false leaves the element out"))
+                RulePlan.Step(.inCase, "INCASE " + text(inCase.span), note: "false skips the element"))
         }
         var rowScope = Scope(overlay: scope.overlay, hidesPayload: scope.hidesPayload)
         let row: FieldList

@@ -56,7 +56,7 @@ enum LookalikeFilter {
 
     private static func trimmed(_ filter: String, _ reasons: inout [String]) -> String {
         let result = String(filter.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
-        if result != filter { reasons.append("white space at its ends is part of the topic") }
+        if result != filter { reasons.append("leading and trailing white space is part of the topic") }
         return result
     }
 
@@ -64,14 +64,14 @@ enum LookalikeFilter {
         let levels = filter.split(separator: "/", omittingEmptySubsequences: false)
         return levels.enumerated().map { index, level in
             if level.contains("*") {
-                reasons.append("`*` is no wildcard in MQTT")
+                reasons.append("`*` is not a wildcard in MQTT")
                 return index == levels.count - 1 && (level == "**" || filter == "*") ? "#" : "+"
             }
             // Braces around a GUID are part of a name.
             guard level.hasPrefix("${") || level.hasPrefix("{") && !level.contains("-"), level.hasSuffix("}") else {
                 return String(level)
             }
-            reasons.append("a filter has no placeholders")
+            reasons.append("a filter cannot have placeholders")
             return "+"
         }.joined(separator: "/")
     }

@@ -49,7 +49,7 @@ package final class RowCondition: @unchecked Sendable {
             let condition = RowCondition(text, test, compiler, columns)
             return (condition, diagnostics + compiler.diagnostics)
         } catch {
-            let problem = Diagnostic(.badText, expression.span, "the condition's literals take too much memory")
+            let problem = Diagnostic(.badText, expression.span, "the condition's literals use too much memory")
             return (nil, diagnostics + [problem])
         }
     }

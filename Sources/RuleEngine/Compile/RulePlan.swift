@@ -58,7 +58,7 @@ extension RulePlan {
         for event in events { text += "  listens to the event \(event)\n" }
         text += "  reads columns: \(Self.list(columns))\n"
         text += "  reads JSON paths: \(Self.list(paths))\n"
-        for one in folded { text += "  known beforehand: \(one.text) is \(one.value)\n" }
+        for one in folded { text += "  constant: \(one.text) is \(one.value)\n" }
         text += "  order of evaluation:\n"
         for (index, step) in steps.enumerated() {
             text += "    \(index + 1). \(step.text)"
@@ -107,14 +107,15 @@ extension Compiler {
             order.append(
                 RulePlan.Step(
                     .scan, "the payload as JSON, in one pass over the paths above",
-                    note: "where it is no JSON the rule fails, whatever WHERE says"))
+                    note: "if it is not JSON, the rule fails regardless of WHERE"))
         }
         for step in list.steps where step.isEager && condition != nil {
             order.append(
                 RulePlan.Step(
                     .field, step.text, isConstant: step.isConstant,
                     note: step.mayRaise
-                        ? "it can fail, and then does whatever WHERE says" : "WHERE or such a field needs it"))
+                        ? "it can fail, and then the rule fails regardless of WHERE" : "WHERE or such a field needs it")
+            )
         }
         if let condition {
             order.append(RulePlan.Step(.condition, "WHERE " + text(condition.span), note: "false ends the rule here"))
@@ -123,7 +124,7 @@ extension Compiler {
             order.append(
                 RulePlan.Step(
                     .field, step.text, isLazy: condition != nil, isConstant: step.isConstant,
-                    note: step.isConstant ? "known beforehand" : nil))
+                    note: step.isConstant ? "constant" : nil))
         }
     }
 }

@@ -32,22 +32,22 @@ extension RuleTopic {
         if text == "$bridges" || text.hasPrefix(sourcePrefix) {
             let id = text.dropFirst(sourcePrefix.count)
             if id.wholeMatch(of: /mqtt:[A-Za-z0-9_-]+/) != nil { return ([.source(String(id))], nil) }
-            let problem = "`\(text)` names no MQTT source"
+            let problem = "`\(text)` does not name an MQTT source"
             return ([], Diagnostic(.bridgeTopic, topic.span, problem, hint: "write $bridges/mqtt:<name>"))
         }
         if text.hasPrefix("$events/") { return resolveEvent(text, topic.span) }
         let isValid = bytes(of: text, TopicSyntax.isFilter)
         let entry: RuleTopic = isValid ? .filter(text) : .invalid(text)
         if let inner = filter(behindPrefixOf: text) {
-            let problem = "`\(text)` is how a client subscribes, not a topic of messages"
+            let problem = "`\(text)` is subscription syntax, not a message topic"
             return ([entry], Diagnostic(.neverMatches, topic.span, problem, hint: "FROM \"\(inner)\""))
         }
         if let lookalike = LookalikeFilter.diagnostic(text, topic.span, quote: "\"") {
             return ([entry], lookalike)
         }
         guard isValid else {
-            let hint = "`#` stands alone at the end, `+` stands for a whole level"
-            let problem = "`\(text)` is no valid topic filter and matches nothing"
+            let hint = "`#` must be the whole last level, and `+` must be a whole level"
+            let problem = "`\(text)` is not a valid topic filter and matches nothing"
             return ([entry], Diagnostic(.neverMatches, topic.span, problem, hint: hint))
         }
         return ([entry], likeEvent(topic))
@@ -75,7 +75,7 @@ extension RuleTopic {
                 ? Suggestion.nearest(to: isName ? "$events/\(topic.text)" : topic.text, among: names) : nil
         return meant.map {
             Diagnostic(
-                .eventLikeTopic, topic.span, "`\(topic.text)` is a filter of publishes, no event",
+                .eventLikeTopic, topic.span, "`\(topic.text)` is a topic filter, not an event",
                 hint: "did you mean `\($0)`?")
         }
     }
@@ -85,8 +85,8 @@ extension RuleTopic {
     ) {
         if let event = EventName.named(topic: text) { return ([.event(event)], nil) }
         guard bytes(of: text, TopicSyntax.isFilter) else {
-            let hint = "`#` stands alone at the end, `+` stands for a whole level"
-            return ([], Diagnostic(.unknownEvent, span, "`\(text)` is no valid topic filter", hint: hint))
+            let hint = "`#` must be the whole last level, and `+` must be a whole level"
+            return ([], Diagnostic(.unknownEvent, span, "`\(text)` is not a valid topic filter", hint: hint))
         }
         let events = EventName.matching(filter: text)
         if !events.isEmpty { return (events.map(RuleTopic.event), nil) }
@@ -96,18 +96,18 @@ extension RuleTopic {
     /// Why no event goes by this name or filter.
     private static func absence(of text: String, _ span: Range<Int>) -> Diagnostic {
         if let absent = AbsentEvent.matching(filter: text) {
-            let problem = "`\(text)` never happens: there is no \(absent.feature)"
+            let problem = "`\(text)` never occurs: there is no \(absent.feature)"
             return Diagnostic(.unknownEvent, span, problem)
         }
         if publishTopics.contains(text) {
-            let problem = "`\(text)`: a publish is chosen by its topic"
+            let problem = "`\(text)`: published messages are selected by topic"
             return Diagnostic(.unknownEvent, span, problem, hint: "FROM \"t/#\"")
         }
         guard bytes(of: text, TopicSyntax.hasWildcard) else {
             let hint = Suggestion.hint(for: text, among: EventName.byTopic.keys.sorted())
             return Diagnostic(.unknownEvent, span, "there is no event `\(text)`", hint: hint)
         }
-        let hint = "events stand below `$events/client/`, `message/`, `session/`, `auth/` and `sys/`"
+        let hint = "events are under `$events/client/`, `message/`, `session/`, `auth/` and `sys/`"
         return Diagnostic(.unknownEvent, span, "no event matches `\(text)`", hint: hint)
     }
 

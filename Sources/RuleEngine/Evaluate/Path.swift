@@ -149,12 +149,12 @@ extension Value {
     ///   more than one before the first. Of what begins behind the array's end and the place after it, nothing is looked at.
     ///   [EMQX rule-sql: range read]
     func slice(_ first: Int, _ last: Int) throws(EvaluationError) -> Value {
-        guard kind == .array else { throw .badArgument(function: "[..]", reason: "takes a range of an array only") }
+        guard kind == .array else { throw .badArgument(function: "[..]", reason: "a range applies only to an array") }
         let count = elements.count
         let lower = first < 0 ? count + first + 1 : first
         let upper = last < 0 ? count + last + 1 : last
         guard lower >= 1, first != 0, last != 0, upper >= lower - 1 || lower > count + 1 else {
-            throw .badArgument(function: "[..]", reason: "the range \(first)..\(last) lies outside of the array")
+            throw .badArgument(function: "[..]", reason: "the range \(first)..\(last) is outside the array")
         }
         let end = min(upper, count)
         guard lower <= end else { return .emptyArray }

@@ -8,33 +8,33 @@ extension EventDeclaration {
         "A source has received a message from another broker. `event` is the source's name in FROM.",
         [
             identity, EventColumn("server", .text, "The other broker's host and port."),
-            EventColumn("topic", .text, "The topic at the other broker."),
-            EventColumn("payload", .text, "The payload, as it came."),
+            EventColumn("topic", .text, "The topic on the other broker."),
+            EventColumn("payload", .text, "The payload, as received."),
             EventColumn("qos", .integer, "The QoS at which it was received."),
             EventColumn("dup", .boolean, "Whether the other broker may have sent it before."),
             EventColumn("retain", .boolean, "Whether it is a retained message."),
             EventColumn("pub_props", .object, "The PUBLISH's properties by their MQTT names."),
-            EventColumn("message_received_at", .integer, "When the source got it (ms)."),
+            EventColumn("message_received_at", .integer, "When the source received it (ms)."),
         ])
 
     // MARK: Messages
 
-    private static let identity = EventColumn("id", .text, "The message's identity: 32 hexadecimal digits.")
+    private static let identity = EventColumn("id", .text, "The message's id: 32 hexadecimal digits.")
     private static let attributes = EventColumn("client_attrs", .object, "The client's attributes.")
 
     private static let content = [
-        EventColumn("payload", .text, "The payload, as it came."),
+        EventColumn("payload", .text, "The payload, as received."),
         EventColumn("topic", .text, "The topic."),
-        EventColumn("flags", .object, "`retain` and `dup`; `sys` with the broker's own messages on `$SYS/…`."),
+        EventColumn("flags", .object, "`retain` and `dup`; `sys` for the broker's own messages on `$SYS/…`."),
         EventColumn(
             "pub_props", .object,
-            "The PUBLISH's properties by their MQTT names, `User-Property` always among them."),
-        EventColumn("publish_received_at", .integer, "When the broker got the message (ms)."),
+            "The PUBLISH's properties by their MQTT names; `User-Property` is always present."),
+        EventColumn("publish_received_at", .integer, "When the broker received the message (ms)."),
     ]
 
     private static let published =
         [
-            identity, EventColumn("clientid", .text, "Who published."),
+            identity, EventColumn("clientid", .text, "The publisher's client id."),
             EventColumn("username", .text, optional: true, "The publisher's user name."),
             EventColumn("peerhost", .text, optional: true, "The publisher's address."),
             EventColumn("peername", .text, optional: true, "The publisher's address and port."),
@@ -43,9 +43,9 @@ extension EventDeclaration {
 
     private static let delivered =
         [
-            identity, EventColumn("from_clientid", .text, optional: true, "Who published."),
+            identity, EventColumn("from_clientid", .text, optional: true, "The publisher's client id."),
             EventColumn("from_username", .text, optional: true, "The publisher's user name."),
-            EventColumn("clientid", .text, "The receiver."),
+            EventColumn("clientid", .text, "The receiver's client id."),
             EventColumn("username", .text, optional: true, "The receiver's user name."),
             EventColumn("peerhost", .text, "The receiver's address."),
             EventColumn("peername", .text, "The receiver's address and port."),
@@ -58,14 +58,15 @@ extension EventDeclaration {
             published + [attributes]),
         EventDeclaration(
             .messageDelivered, ["$events/message_delivered", "$events/message/delivered"],
-            "A message was sent to a subscriber; once for each subscriber, and again when it is sent again.", delivered),
+            "A message was sent to a subscriber; once for each subscriber, and again for each retransmission.",
+            delivered),
         EventDeclaration(
             .messageAcked, ["$events/message_acked", "$events/message/acked"],
             "A subscriber acknowledged a message: by PUBACK (QoS 1) or PUBREC (QoS 2).",
             delivered + [EventColumn("puback_props", .object, "The acknowledgement's properties.")]),
         EventDeclaration(
             .messageDropped, ["$events/message_dropped", "$events/message/dropped"],
-            "A message went to nobody, or its copy for another node was dropped.",
+            "A message had no subscribers, or its copy for another node was dropped.",
             words: [
                 (
                     "reason",
@@ -95,7 +96,7 @@ extension EventDeclaration {
     // MARK: Clients
 
     private static let client = [
-        EventColumn("clientid", .text, "The client."),
+        EventColumn("clientid", .text, "The client id."),
         EventColumn("username", .text, optional: true, "The client's user name."),
         EventColumn("peername", .text, "The client's address and port."),
     ]
@@ -122,7 +123,8 @@ extension EventDeclaration {
             connection + agreed + [
                 EventColumn("mountpoint", .text, optional: true, "The client's topic prefix."),
                 EventColumn("receive_maximum", .integer, "How many messages may be in flight to the client."),
-                EventColumn("is_bridge", .boolean, "Whether it is a bridge of MQTT 3, as Mosquitto's."), connectedAt,
+                EventColumn("is_bridge", .boolean, "Whether the client is an MQTT 3 bridge, such as Mosquitto's."),
+                connectedAt,
                 attributes,
             ]),
         EventDeclaration(
@@ -139,20 +141,21 @@ extension EventDeclaration {
                 )
             ],
             connection + [
-                EventColumn("reason", .word, "Why; for a malformed or too large packet `internal_error`."),
+                EventColumn("reason", .word, "The reason; `internal_error` for a malformed or oversized packet."),
                 EventColumn("disconn_props", .object, "The DISCONNECT's properties."),
                 EventColumn("disconnected_at", .integer, "When the connection ended (ms)."), connectedAt, attributes,
             ]),
         EventDeclaration(
             .clientConnack, ["$events/client_connack", "$events/client/connack"],
-            "The broker answered a CONNECT, be it with success or not.",
+            "The broker answered a CONNECT, successfully or not.",
             words: [("reason_code", ["success", "client_identifier_not_valid", "bad_authentication_method"])],
             connection + agreed + [
                 EventColumn("reason_code", .word, "The name of MQTT 5's reason code, also for older clients."),
-                EventColumn("connected_at", .integer, "When the CONNECT came (ms)."),
+                EventColumn("connected_at", .integer, "When the CONNECT arrived (ms)."),
             ]),
         EventDeclaration(
-            .clientPing, ["$events/client/ping"], "A client sent a PINGREQ; one that publishes all the time may never.",
+            .clientPing, ["$events/client/ping"],
+            "A client sent a PINGREQ; a client that publishes constantly may never send one.",
             connection + agreed),
     ]
 
@@ -161,23 +164,23 @@ extension EventDeclaration {
     private static let access = [
         EventDeclaration(
             .clientCheckAuthnComplete, ["$events/client_check_authn_complete", "$events/auth/check_authn_complete"],
-            "It was decided who a client is, and whether it is let in.",
+            "A client's authentication completed, successfully or not.",
             client + [
-                EventColumn("reason_code", .text, "`success`, or why not."),
-                EventColumn("is_anonymous", .boolean, "Whether nobody asked who it is."),
-                EventColumn("is_superuser", .boolean, "Whether it may do everything."), attributes,
+                EventColumn("reason_code", .text, "`success`, or the reason for the failure."),
+                EventColumn("is_anonymous", .boolean, "Whether the client connected without authentication."),
+                EventColumn("is_superuser", .boolean, "Whether the client is a superuser."), attributes,
             ]),
         EventDeclaration(
             .clientCheckAuthzComplete, ["$events/client_check_authz_complete", "$events/auth/check_authz_complete"],
-            "It was decided whether a client may publish or subscribe: for each PUBLISH and each topic filter of a "
+            "An authorization check completed; there is one for each PUBLISH and for each topic filter of a "
                 + "SUBSCRIBE.",
             words: [("action", ["publish", "subscribe"]), ("result", ["allow", "deny"])],
             client + [
                 EventColumn("peerhost", .text, "The client's address."),
                 EventColumn("topic", .text, "The topic, or the topic filter without `$share/…`."),
-                EventColumn("action", .word, "What it wanted to do."),
-                EventColumn("authz_source", .word, "Who decided; `default` where nobody had an opinion."),
-                EventColumn("result", .word, "What was decided."), attributes,
+                EventColumn("action", .word, "The requested action."),
+                EventColumn("authz_source", .word, "The source that decided; `default` if no source matched."),
+                EventColumn("result", .word, "The decision."), attributes,
             ]),
     ]
 
@@ -186,7 +189,7 @@ extension EventDeclaration {
     private static let subscription =
         client + [
             EventColumn("peerhost", .text, "The client's address."),
-            EventColumn("topic", .text, "The topic filter, with `$share/…` where it is shared."),
+            EventColumn("topic", .text, "The topic filter, with `$share/…` if it is shared."),
             EventColumn("qos", .integer, "The QoS that was granted."), attributes,
         ]
 
@@ -205,15 +208,15 @@ extension EventDeclaration {
 
     private static let alarm = [
         EventColumn("name", .text, "The alarm's name."),
-        EventColumn("details", .object, "What belongs to the alarm."),
-        EventColumn("message", .text, "One sentence for people."),
+        EventColumn("details", .object, "The alarm's details."),
+        EventColumn("message", .text, "A human-readable description."),
         EventColumn("activated_at", .integer, "When it was activated (ms)."),
     ]
 
     private static let alarms = [
         EventDeclaration(.alarmActivated, ["$events/sys/alarm_activated"], "An alarm was activated.", alarm),
         EventDeclaration(
-            .alarmDeactivated, ["$events/sys/alarm_deactivated"], "An alarm is over.",
+            .alarmDeactivated, ["$events/sys/alarm_deactivated"], "An alarm was deactivated.",
             alarm + [EventColumn("deactivated_at", .integer, "When it was deactivated (ms).")]),
     ]
 }

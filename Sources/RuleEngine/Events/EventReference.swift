@@ -10,25 +10,25 @@ package enum EventReference {
         """
         # Events
 
-        <!-- Made of the declarations in Sources/RuleEngine/Events by `UPDATE_DOCS=1 swift test --filter EventReference`. -->
+        <!-- Generated from the declarations in Sources/RuleEngine/Events by `UPDATE_DOCS=1 swift test --filter EventReference`. -->
 
-        A rule listens to publishes by a topic filter, and to what else happens in the broker by the name of an event:
+        A rule listens to publishes by a topic filter, and to other broker activity by event name:
 
         ```sql
         SELECT clientid, reason FROM "$events/client_disconnected" WHERE reason != 'normal'
         ```
 
-        An event that no rule listens to is not made. The names and columns are EMQX's; both spellings of a name mean the same.
+        An event that no rule listens to is not generated. The names and columns are EMQX's; both spellings of a name are equivalent.
 
-        * **Wildcards** choose all events of which one spelling matches: `$events/#` is every event, `$events/session/+` both of
-          sessions, `$events/+` all that have a spelling with one level. Publishes are not among them. EMQX takes them from 5.10 on.
-        * **Refused**, each with a message of its own (`SQL103`, `SQL104`): names that no event has, sources other than MQTT,
-          `$events/message_publish` (a publish is chosen by its topic), and the events of schema validation and message
+        * **Wildcards** select every event with a matching spelling: `$events/#` is every event, `$events/session/+` both session
+          events, `$events/+` all that have a one-level spelling. They never match publishes. EMQX supports them since 5.10.
+        * **Refused**, each with its own message (`SQL103`, `SQL104`): unknown event names, sources other than MQTT,
+          `$events/message_publish` (publishes are selected by topic), and the events of schema validation and message
           transformation, which do not exist here.
-        * `$SYS/…` messages set off no message event while `rule_engine.ignore_sys_message` is true, the default.
-        * A column of the kind *word* is text in output and for `=`; `IN` and `is_str` do not take it for a string. A column
-          marked *may be missing* is undefined in some events. Properties are objects by their MQTT names, such as
-          `Message-Expiry-Interval`; `User-Property` is always there, `User-Property-Pairs` where there are some.
+        * `$SYS/…` messages trigger no message event while `rule_engine.ignore_sys_message` is true, the default.
+        * A column of the kind *word* is a string in output and for `=`; `IN` and `is_str` do not treat it as one. A column
+          marked *may be missing* is undefined in some events. Properties are objects keyed by their MQTT names, such as
+          `Message-Expiry-Interval`; `User-Property` is always present, `User-Property-Pairs` only if there are any.
 
 
         """ + overview + "\nEvery event has these columns:\n\n" + table(EventDeclaration.common)

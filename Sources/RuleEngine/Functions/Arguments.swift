@@ -34,7 +34,7 @@ extension Arguments {
 
     /// An integer that fits into 64 bits.
     func smallInteger(_ index: Int, of function: String) throws(EvaluationError) -> Int {
-        guard self[index].kind == .integer else { throw mismatch(index, function, "an integer of 64 bits") }
+        guard self[index].kind == .integer else { throw mismatch(index, function, "a 64-bit integer") }
         return self[index].integer
     }
 
@@ -59,7 +59,8 @@ extension Arguments {
         case .string, .atom:
             let decoded = try JSON.decodeIfValid(value.bytes, in: arena)
             if decoded.kind == .object { return decoded }
-            throw .badArgument(function: function, reason: "argument \(index + 1) is text, but no JSON object")
+            throw .badArgument(
+                function: function, reason: "argument \(index + 1) is a string that is not a JSON object")
         default: throw mismatch(index, function, "an object")
         }
     }
@@ -72,7 +73,8 @@ extension Arguments {
         var bytes: [UInt8] = []
         guard try Self.flatten(self[index], into: &bytes, depth: 0) else {
             throw .badArgument(
-                function: function, reason: "argument \(index + 1) is an array that is not of bytes and strings")
+                function: function,
+                reason: "argument \(index + 1) is an array with elements other than bytes and strings")
         }
         let copy = try arena.bytes(count: bytes.count)
         copy.copyBytes(from: bytes)
@@ -107,6 +109,6 @@ extension Arguments {
     func isPresent(_ index: Int) -> Bool { index < count && !self[index].isUndefined }
 
     private func mismatch(_ index: Int, _ function: String, _ wanted: String) -> EvaluationError {
-        .badArgument(function: function, reason: "argument \(index + 1) has to be \(wanted), it is \(self[index].kind)")
+        .badArgument(function: function, reason: "argument \(index + 1) must be \(wanted), not \(self[index].kind)")
     }
 }

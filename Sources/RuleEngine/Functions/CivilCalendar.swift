@@ -179,7 +179,8 @@ enum TimeZoneOffset {
         }
         throw .badArgument(
             function: function,
-            reason: "an offset is as '+08:00', '-0330', 'Z', 'local', a number of seconds, or a time zone's name as "
+            reason:
+                "an offset must be like '+08:00', '-0330', 'Z', 'local', a number of seconds, or a time zone such as "
                 + "'Europe/Berlin'")
     }
 

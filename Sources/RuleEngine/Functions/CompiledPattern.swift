@@ -116,7 +116,7 @@ final class CompiledPattern: Sendable {
     private static func message(_ error: CInt, _ offset: Int) -> String {
         var text = [UInt8](repeating: 0, count: 160)
         let length = pcre2_get_error_message_8(error, &text, text.count)
-        return "the pattern: \(String(decoding: text.prefix(max(0, Int(length))), as: UTF8.self)) at byte \(offset)"
+        return "invalid pattern: \(String(decoding: text.prefix(max(0, Int(length))), as: UTF8.self)) at byte \(offset)"
     }
 }
 

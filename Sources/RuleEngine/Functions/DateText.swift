@@ -11,7 +11,7 @@ enum RFC3339 {
         guard Civil.range.contains(moment.seconds), Civil.range.contains(moment.seconds + offset),
             let civil = Civil(seconds: moment.seconds + offset)
         else {
-            throw .badArgument(function: function, reason: "the time is outside of the years 0 to 9999")
+            throw .badArgument(function: function, reason: "the time is outside the years 0 to 9999")
         }
         let output = arena.scratch
         output.removeAll()
@@ -184,7 +184,7 @@ enum DateFormat {
             // What follows the seconds may be missing from the end.
             case .fraction where position >= text.count, .offset where position >= text.count: position += 1
             case .fraction(let digits):
-                parsed.nanosecond = try number(text, &position, digits, "part of a second")
+                parsed.nanosecond = try number(text, &position, digits, "fraction of a second")
                 for _ in digits..<9 { parsed.nanosecond *= 10 }
             case .offset(let colons):
                 let end = position + 5 + [0, 1, 4][colons]
@@ -219,7 +219,7 @@ enum DateFormat {
 
         func moment() throws(EvaluationError) -> Moment {
             guard let year, let month, let day, let hour, let minute, let second else {
-                throw failure("the format has to have year, month, day, hour, minute and second")
+                throw failure("the format must have year, month, day, hour, minute and second")
             }
             let civil = Civil(year: year, month: month, day: day, hour: hour, minute: minute, second: second)
             guard civil.hasValidDay else { throw failure("there is no such day") }

@@ -2,7 +2,7 @@
 enum DecimalRounding {
     static func round(_ value: Value, digits: Int, in arena: Arena) throws(EvaluationError) -> Value {
         guard (-18...18).contains(digits) else {
-            throw .badArgument(function: "round", reason: "digits is from -18 to 18, not \(digits)")
+            throw .badArgument(function: "round", reason: "digits must be from -18 to 18, not \(digits)")
         }
         if value.isInteger { return digits >= 0 ? value : try round(value, to: powerOfTenInteger(-digits), in: arena) }
         let number = try Operators.double("round", value)

@@ -134,7 +134,7 @@ extension ErlangTerm {
     package static func decode(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
         var reader = Reader(bytes: bytes, arena: arena)
         guard try reader.byte() == version else {
-            throw .badArgument(function: "term_decode", reason: "the bytes are no Erlang term of version 131")
+            throw .badArgument(function: "term_decode", reason: "the bytes are not an Erlang term of version 131")
         }
         return try reader.term(depth: 0)
     }
@@ -150,7 +150,7 @@ extension ErlangTerm {
         }
 
         private static let truncated = EvaluationError.badArgument(
-            function: "term_decode", reason: "the term ends in the middle")
+            function: "term_decode", reason: "the term is truncated")
 
         mutating func byte() throws(EvaluationError) -> UInt8 { try take(1)[0] }
 
@@ -199,7 +199,7 @@ extension ErlangTerm {
         private mutating func float() throws(EvaluationError) -> Value {
             let value = Double(bitPattern: try number(UInt64.self))
             guard value.isFinite else {
-                throw .badArgument(function: "term_decode", reason: "a float is finite")
+                throw .badArgument(function: "term_decode", reason: "a float must be finite")
             }
             return .float(value)
         }
@@ -216,7 +216,7 @@ extension ErlangTerm {
             let count = Int(try number(UInt32.self))
             let used = Int(try byte())
             guard count > 0, 1...8 ~= used else {
-                throw .badArgument(function: "term_decode", reason: "a bit string's last byte holds 1 to 8 bits")
+                throw .badArgument(function: "term_decode", reason: "a bit string's last byte must hold 1 to 8 bits")
             }
             let source = try take(count)
             if used == 8 { return .string(source) }
@@ -241,7 +241,7 @@ extension ErlangTerm {
             let elements = try arena.allocate(Value.self, count: count)
             for index in 0..<count { elements.initializeElement(at: index, to: try term(depth: depth + 1)) }
             guard try byte() == Tag.empty else {
-                throw .badArgument(function: "term_decode", reason: "an improper list is no array")
+                throw .badArgument(function: "term_decode", reason: "an improper list is not an array")
             }
             return .array(UnsafeBufferPointer(elements))
         }
@@ -263,7 +263,8 @@ extension ErlangTerm {
             switch key.kind {
             case .string, .atom: return key.bytes
             case .undefined, .null, .boolean: return try key.text(in: arena).bytes
-            default: throw .badArgument(function: "term_decode", reason: "an object's key is text, not \(key.kind)")
+            default:
+                throw .badArgument(function: "term_decode", reason: "an object's key must be a string, not \(key.kind)")
             }
         }
     }

@@ -116,7 +116,7 @@ extension Formatter {
             if value.kind == .string, value.count == 1 { return value.bytes }
             // The code of a printable character of ASCII.
             guard value.kind == .integer, 32...126 ~= value.integer else {
-                throw failure("the padding is one printable character of ASCII")
+                throw failure("the padding must be one printable ASCII character")
             }
             return Self.printable.part(value.integer - 32..<value.integer - 31)
         }
@@ -155,7 +155,7 @@ extension Formatter {
             let value = try next()
             guard value.kind == .float else { throw failure("the directive takes a float, not \(value.kind)") }
             guard DecimalDigits(value.float).append(directive.letter, precision: directive.precision, to: field) else {
-                throw failure("the directive has no such precision")
+                throw failure("the precision is invalid for the directive")
             }
             try fitTerm(directive)
         default: throw failure("the format has an unknown directive")
@@ -271,7 +271,7 @@ extension Formatter {
         let value = try next()
         guard let number = BigInteger(value) else { throw failure("the directive takes an integer, not \(value.kind)") }
         let base = directive.precision ?? 10
-        guard (2...36).contains(base) else { throw failure("the base is 2 to 36") }
+        guard (2...36).contains(base) else { throw failure("the base must be 2 to 36") }
         guard number.bitWidth <= BigIntegerLimits.digits * 3 else { throw .memoryLimit }
         let isUpper = [UInt8(ascii: "B"), UInt8(ascii: "X"), UInt8(ascii: "#")].contains(directive.letter)
         if number.isNegative { field.append(UInt8(ascii: "-")) }

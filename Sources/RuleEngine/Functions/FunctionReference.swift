@@ -6,13 +6,13 @@ package enum FunctionReference {
             # Rule SQL: functions
 
             This page is generated: `sluice rules functions --markdown > docs/reference/functions.md`. Every example runs as a
-            test. `sluice rules functions NAME` shows one function, `--json` gives all of it to programs.
+            test. `sluice rules functions NAME` shows one function, `--json` prints the reference as JSON.
 
-            An argument in brackets may be left out; three dots take any number. An argument of another type than the table says
-            makes the call raise: the rule counts `failed.exception` and nothing is sent. Types are not converted unless a
+            An argument in brackets is optional; three dots mean any number of arguments. An argument of the wrong type
+            raises an error: the rule counts `failed.exception` and nothing is sent. Types are not converted unless a
             function says so. The names are case-sensitive.
 
-            The functions of EMQX's schema registry are left out; using one is an error that says what to do instead:
+            The functions of EMQX's schema registry are unsupported; using one is an error that says what to do instead:
             \(LeftOutFunctions.names.map { "`\($0)`" }.joined(separator: ", ")).
 
             """
@@ -81,7 +81,7 @@ extension FunctionEntry.Group {
         case .hash: "Digests"
         case .compression: "Compression"
         case .date: "Date and time"
-        case .state: "State, chance and environment"
+        case .state: "State, randomness and environment"
         case .jq: "jq"
         }
     }

@@ -3,7 +3,7 @@ extension FunctionTable {
     static let array: [FunctionEntry] = [
         FunctionEntry(
             "nth", .array, [.init("n", .integer), .init("array", .array)], returns: .any,
-            doc: "The n-th element, counted from 1; raises when there is none.",
+            doc: "The n-th element, counted from 1; raises an error when there is none.",
             examples: [.init("nth(2, [3, 1, 2])", "1"), .init("nth(0, [3, 1, 2])", nil)],
             body: { arguments, _ throws(EvaluationError) in
                 let number = try arguments.integer(0, of: "nth")
@@ -13,7 +13,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "first", .array, [.init("array", .array)], returns: .any,
-            doc: "The first element; raises when the array is empty.",
+            doc: "The first element; raises an error when the array is empty.",
             examples: [.init("first([3, 1, 2])", "3"), .init("first([])", nil)],
             body: { arguments, _ throws(EvaluationError) in
                 guard let element = try arguments.array(0, of: "first").first else { throw outOfRange("first", 0) }
@@ -21,7 +21,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "last", .array, [.init("array", .array)], returns: .any,
-            doc: "The last element; raises when the array is empty.",
+            doc: "The last element; raises an error when the array is empty.",
             examples: [.init("last([3, 1, 2])", "2"), .init("last([])", nil)],
             body: { arguments, _ throws(EvaluationError) in
                 guard let element = try arguments.array(0, of: "last").last else { throw outOfRange("last", 0) }
@@ -49,7 +49,7 @@ extension FunctionTable {
         "sublist", .array,
         [.init("start_or_length", .integer), .init("length_or_array", .any), .init("array", .array, optional: true)],
         returns: .array,
-        doc: "`sublist(length, array)` is the front of an array, `sublist(start, length, array)` a part that starts at "
+        doc: "`sublist(length, array)` is the start of an array, `sublist(start, length, array)` a part that starts at "
             + "`start`, counted from 1; both are cut at the array's end.",
         examples: [
             .init("sublist(2, [3, 1, 2])", "[3, 1]"), .init("sublist(2, 9, [3, 1, 2])", "[1, 2]"),
@@ -61,7 +61,8 @@ extension FunctionTable {
             let length = try arguments.integer(hasStart ? 1 : 0, of: "sublist")
             let elements = try arguments.array(hasStart ? 2 : 1, of: "sublist")
             guard start >= 1, length >= 0 else {
-                throw .badArgument(function: "sublist", reason: "takes a start of 1 or more and no negative length")
+                throw .badArgument(
+                    function: "sublist", reason: "start must be at least 1, and length must not be negative")
             }
             guard start <= elements.count else { return .emptyArray }
             let end = start - 1 + min(length, elements.count - (start - 1))

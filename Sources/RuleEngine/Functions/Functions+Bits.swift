@@ -6,21 +6,21 @@ extension FunctionTable {
 
     private static let operations: [FunctionEntry] = [
         FunctionEntry(
-            "bitnot", .bits, [.init("a", .integer)], returns: .integer, doc: "All bits of an integer turned over.",
+            "bitnot", .bits, [.init("a", .integer)], returns: .integer, doc: "An integer with all bits inverted.",
             examples: [.init("bitnot(10)", "-11"), .init("bitnot(18446744073709551615)", "-18446744073709551616")],
             body: { arguments, context throws(EvaluationError) in
                 if arguments[0].kind == .integer { return .integer(~arguments[0].integer) }
                 return try context.arena.integer(~(try arguments.bigInteger(0, of: "bitnot")))
             }),
-        operation("bitand", "The bits set in both.", ("bitand(12, 10)", "8"), { $0 & $1 }),
-        operation("bitor", "The bits set in one of both.", ("bitor(12, 10)", "14"), { $0 | $1 }),
-        operation("bitxor", "The bits that differ.", ("bitxor(12, 10)", "6"), { $0 ^ $1 }),
+        operation("bitand", "The bitwise AND.", ("bitand(12, 10)", "8"), { $0 & $1 }),
+        operation("bitor", "The bitwise OR.", ("bitor(12, 10)", "14"), { $0 | $1 }),
+        operation("bitxor", "The bitwise XOR.", ("bitxor(12, 10)", "6"), { $0 ^ $1 }),
     ]
 
     private static let shifts: [FunctionEntry] = [
         FunctionEntry(
             "bitsl", .bits, [.init("a", .integer), .init("n", .integer)], returns: .integer,
-            doc: "An integer shifted to the left by `n` bits, to the right when `n` is negative; bits never get lost.",
+            doc: "An integer shifted to the left by `n` bits, to the right when `n` is negative; no bits are lost.",
             examples: [.init("bitsl(1, 70)", "1180591620717411303424"), .init("bitsl(16, -2)", "4")],
             body: { arguments, context throws(EvaluationError) in
                 try shift("bitsl", arguments, left: try arguments.integer(1, of: "bitsl"), context.arena)

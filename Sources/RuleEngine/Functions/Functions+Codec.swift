@@ -7,7 +7,7 @@ extension FunctionTable {
     private static let base64: [FunctionEntry] = [
         FunctionEntry(
             "base64_encode", .codec, [.init("s", .string)], returns: .string,
-            doc: "Base 64 with the standard alphabet and padding.",
+            doc: "Base64 with the standard alphabet and padding.",
             examples: [.init("base64_encode('Hi')", "'SGk='"), .init("base64_encode(1)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let bytes = try arguments.text(0, of: "base64_encode")
@@ -18,14 +18,14 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "base64_decode", .codec, [.init("s", .string)], returns: .string,
-            doc: "The bytes of base 64 text; white space is skipped, missing padding and other characters raise.",
+            doc: "Decodes base64; white space is skipped, and missing padding or other characters raise an error.",
             examples: [.init("base64_decode('SG k=')", "'Hi'"), .init("base64_decode('SGk')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let text = try arguments.text(0, of: "base64_decode")
                 let scratch = context.arena.scratch
                 scratch.removeAll()
                 guard Base64Decoding.append(text, to: scratch) else {
-                    throw .badArgument(function: "base64_decode", reason: "the text is no base 64 with padding")
+                    throw .badArgument(function: "base64_decode", reason: "the text is not valid padded base64")
                 }
                 return try context.arena.string(copying: scratch.bytes)
             }),
@@ -44,7 +44,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "json_decode", .codec, [.init("s", .string)], returns: .any,
-            doc: "The value that JSON text stands for; text that is not JSON raises.",
+            doc: "Decodes JSON text; invalid JSON raises an error.",
             examples: [.init("json_decode('[1,2.0]')", "[1, 2.0]"), .init("json_decode('[1,')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let text = try arguments.text(0, of: "json_decode")
@@ -73,7 +73,7 @@ extension FunctionTable {
         FunctionEntry(
             "term_decode", .codec, [.init("s", .string)], returns: .any,
             doc:
-                "The value that bytes in Erlang's external term format stand for; tuples, pids and functions raise.",
+                "Decodes Erlang's external term format; tuples, pids and functions raise an error.",
             examples: [.init("term_decode(base64_decode('g20AAAABYQ=='))", "'a'"), .init("term_decode('abc')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 try ErlangTerm.decode(try arguments.text(0, of: "term_decode"), in: context.arena)

@@ -4,13 +4,13 @@ internal import CZlib
 // Deflate with the three kinds of framing. [EMQX rule-sql: compression]
 extension FunctionTable {
     static let compression: [FunctionEntry] = [
-        compressing("zip", .raw, "Deflated without header.", "unzip(zip('abc'))"),
-        expanding("unzip", .raw, "What raw deflate expands to.", "unzip(base64_decode('S0xKBgA='))"),
-        compressing("gzip", .gzip, "Deflated with gzip's header.", "gunzip(gzip('abc'))"),
-        expanding("gunzip", .gzip, "What gzip expands to.", "gunzip(gzip('abc'))"),
-        compressing("zip_compress", .zlib, "Deflated with zlib's header.", "zip_uncompress(zip_compress('abc'))"),
+        compressing("zip", .raw, "Compresses with raw deflate, without a header.", "unzip(zip('abc'))"),
+        expanding("unzip", .raw, "Decompresses raw deflate data.", "unzip(base64_decode('S0xKBgA='))"),
+        compressing("gzip", .gzip, "Compresses in gzip format.", "gunzip(gzip('abc'))"),
+        expanding("gunzip", .gzip, "Decompresses gzip data.", "gunzip(gzip('abc'))"),
+        compressing("zip_compress", .zlib, "Compresses in zlib format.", "zip_uncompress(zip_compress('abc'))"),
         expanding(
-            "zip_uncompress", .zlib, "What zlib's format expands to.",
+            "zip_uncompress", .zlib, "Decompresses zlib data.",
             "zip_uncompress(base64_decode('eJxLTEoGAAJNASc='))"
         ),
     ]
@@ -35,7 +35,7 @@ extension FunctionTable {
     ) -> FunctionEntry {
         FunctionEntry(
             name, .compression, [.init("s", .string)], returns: .string,
-            doc: "\(doc) Bad data and more than 8 MiB of result raise.",
+            doc: "\(doc) Invalid data or a result above 8 MiB raises an error.",
             examples: [.init(example, "'abc'"), .init("\(name)('garbage')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 // Not the arena's scratch, which would keep the room of the largest result.
@@ -126,7 +126,7 @@ private enum Deflate {
             // No progress although there was room: the data ends in the middle.
             let goesOn = written > 0 || stream.pointee.avail_in < before || given < bytes.count
             guard result == Z_OK || result == Z_BUF_ERROR, goesOn else {
-                throw .badArgument(function: function, reason: "the bytes are no complete compressed data")
+                throw .badArgument(function: function, reason: "the compressed data is invalid or truncated")
             }
         }
     }

@@ -10,42 +10,42 @@ extension FunctionTable {
             body: { arguments, context throws(EvaluationError) in try arguments[0].text(in: context.arena) }),
         FunctionEntry(
             "str_utf8", .conversion, [.init("x", .any)], returns: .string,
-            doc: "The value as text that is UTF-8; raises for a string of other bytes.",
+            doc: "The value as UTF-8 text; raises an error for a string that is not UTF-8.",
             examples: [.init("str_utf8(2.0)", "'2.0'"), .init("str_utf8(hexstr2bin('ff'))", nil)],
             body: Conversions.utf8),
         FunctionEntry(
             "str_utf16_le", .conversion, [.init("x", .any)], returns: .string,
-            doc: "The value's text as bytes of UTF-16, little endian.",
+            doc: "The value's text encoded as little-endian UTF-16.",
             examples: [.init("bin2hexstr(str_utf16_le('中'))", "'2D4E'")],
             body: Conversions.utf16),
         FunctionEntry(
             "bool", .conversion, [.init("x", .any)], returns: .boolean,
-            doc: "A boolean of `true`, `false`, their names as text, or a number equal to 1 or 0; else raises.",
+            doc: "Converts `true`, `false`, their names as text, 1 or 0 to a boolean; otherwise raises an error.",
             examples: [.init("bool('true')", "true"), .init("bool(2)", nil)],
             body: Conversions.boolean),
         FunctionEntry(
             "int", .conversion, [.init("x", .any)], returns: .integer,
-            doc: "An integer: floats and numeric text rounded down, booleans as 1 and 0; else raises.",
+            doc: "A number or numeric text rounded down, or a boolean as 1 or 0; anything else raises an error.",
             examples: [.init("int(-1.1)", "-2"), .init("int('1e3')", nil)],
             body: Conversions.integer),
         FunctionEntry(
             "float", .conversion, [.init("x", .any), .init("decimals", .integer, optional: true)], returns: .float,
-            doc: "A float of a number or numeric text, rounded to that many decimals (1 to 253) if given.",
+            doc: "Converts a number or numeric text to a float, rounded to `decimals` (1 to 253) if given.",
             examples: [.init("float('-2')", "-2.0"), .init("float(3.14159, 2)", "3.14")],
             body: Conversions.float),
         FunctionEntry(
             "float2str", .conversion, [.init("x", .float), .init("decimals", .integer)], returns: .string,
-            doc: "A float with at most that many decimals (0 to 253), but one at least unless 0 are asked for.",
+            doc: "A float as text with at most `decimals` (0 to 253) decimals; at least one unless that is 0.",
             examples: [.init("float2str(30.25, 1)", "'30.3'"), .init("float2str(1, 2)", nil)],
             body: Conversions.floatText),
         FunctionEntry(
             "map", .conversion, [.init("x", .any)], returns: .object,
-            doc: "An object, or the one that JSON text stands for; else raises.",
+            doc: "An object as is, or the object decoded from JSON text; otherwise raises an error.",
             examples: [.init("map('{\"a\": 1}')", "json_decode('{\"a\":1}')"), .init("map(1)", nil)],
             body: Conversions.map),
         FunctionEntry(
             "bin2hexstr", .conversion, [.init("s", .string), .init("prefix", .string, optional: true)],
-            returns: .string, doc: "The bytes in upper-case hexadecimal digits behind the prefix.",
+            returns: .string, doc: "The bytes in upper-case hexadecimal digits after the prefix.",
             examples: [.init("bin2hexstr('abc')", "'616263'"), .init("bin2hexstr('a', '0x')", "'0x61'")],
             body: { arguments, context throws(EvaluationError) in
                 let prefix = arguments.isPresent(1) ? try arguments.text(1, of: "bin2hexstr") : nil
@@ -54,12 +54,12 @@ extension FunctionTable {
         FunctionEntry(
             "hexstr2bin", .conversion, [.init("s", .string), .init("prefix", .string, optional: true)],
             returns: .string,
-            doc: "The bytes of hexadecimal digits behind the prefix, which is required; an odd number gets a 0 first.",
+            doc: "Decodes the hexadecimal digits after the required prefix; an odd number of digits gets a leading 0.",
             examples: [.init("hexstr2bin('0x6162', '0x')", "'ab'"), .init("hexstr2bin('6 1')", nil)],
             body: Conversions.unhex),
         FunctionEntry(
             "sqlserver_bin2hexstr", .conversion, [.init("s", .string)], returns: .string,
-            doc: "The bytes in upper-case hexadecimal digits behind `0x`.",
+            doc: "The bytes in upper-case hexadecimal digits after `0x`.",
             examples: [.init("sqlserver_bin2hexstr('abc')", "'0x616263'")],
             body: { arguments, context throws(EvaluationError) in
                 try Conversions.hex("sqlserver_bin2hexstr", arguments, Value.string("0x").bytes, context.arena)
@@ -99,7 +99,7 @@ private enum Conversions {
             if compareBytes(value.bytes, Value.string("false").bytes) == 0 { return .false }
         default: break
         }
-        throw .badArgument(function: "bool", reason: "the value is neither true nor false, nor 1 nor 0")
+        throw .badArgument(function: "bool", reason: "the value is not true, false, 1 or 0")
     }
 
     static func integer(_ arguments: Arguments, _ context: EvaluationContext) throws(EvaluationError) -> Value {
@@ -112,7 +112,7 @@ private enum Conversions {
             if let number = try NumberText.parse(value.bytes, in: context.arena) {
                 return number.kind == .float ? try floor(number.float, context.arena) : number
             }
-            throw .badArgument(function: "int", reason: "the text is no number")
+            throw .badArgument(function: "int", reason: "the text is not a number")
         default: throw .badArgument(function: "int", reason: "takes a number, text or a boolean, not \(value.kind)")
         }
     }
@@ -129,13 +129,13 @@ private enum Conversions {
         guard arguments.count > 1 else { return .float(value) }
         let decimals = try arguments.integer(1, of: "float")
         guard (1...253).contains(decimals) else {
-            throw .badArgument(function: "float", reason: "the decimals are 1 to 253, not \(decimals)")
+            throw .badArgument(function: "float", reason: "decimals must be 1 to 253, not \(decimals)")
         }
         let scratch = context.arena.scratch
         scratch.removeAll()
         FloatText.appendFixed(value, decimals: decimals, compact: false, to: scratch)
         guard let rounded = nearestDouble(scratch.bytes) else {
-            throw .arithmetic("float: the result is no finite float")
+            throw .arithmetic("float: the result is not a finite float")
         }
         return .float(rounded)
     }
@@ -143,7 +143,7 @@ private enum Conversions {
     private static func number(_ value: Value, _ arena: Arena) throws(EvaluationError) -> Double {
         guard value.isText else { return try Operators.double("float", value) }
         guard let number = try NumberText.parse(value.bytes, in: arena) else {
-            throw .badArgument(function: "float", reason: "the text is no number")
+            throw .badArgument(function: "float", reason: "the text is not a number")
         }
         return try Operators.double("float", number)
     }
@@ -154,7 +154,7 @@ private enum Conversions {
         }
         let decimals = try arguments.integer(1, of: "float2str")
         guard (0...253).contains(decimals) else {
-            throw .badArgument(function: "float2str", reason: "the decimals are 0 to 253, not \(decimals)")
+            throw .badArgument(function: "float2str", reason: "decimals must be 0 to 253, not \(decimals)")
         }
         let scratch = context.arena.scratch
         scratch.removeAll()
@@ -220,7 +220,7 @@ extension Conversions {
         var byte: UInt8 = 0
         for digit in digits {
             guard let nibble = hexDigitValue(digit) else {
-                throw .badArgument(function: "hexstr2bin", reason: "the text is not of hexadecimal digits")
+                throw .badArgument(function: "hexstr2bin", reason: "the text is not hexadecimal")
             }
             byte = byte << 4 | nibble
             if position & 1 == 1 {

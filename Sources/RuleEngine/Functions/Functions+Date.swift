@@ -31,8 +31,8 @@ extension FunctionTable {
         FunctionEntry(
             "mongo_date", .date, [.init("ts", .integer, optional: true), unit], returns: .object, pure: false,
             doc: """
-                A moment in MongoDB JSON: `{"$date": milliseconds}`, by default now; `ts` is in milliseconds \
-                by default. Differs from EMQX: a value that every sink can write.
+                A timestamp in MongoDB JSON: `{"$date": milliseconds}`, by default now; `ts` is in milliseconds by \
+                default. Differs from EMQX: a value that every sink can write.
                 """,
             examples: [
                 .init("json_encode(mongo_date(5))", "'{\"$date\":5}'"),
@@ -65,7 +65,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "rfc3339_to_unix_ts", .date, [.init("s", .string), unit], returns: .integer,
-            doc: "The time since 1970 of RFC 3339 text, cut to the unit (default second).",
+            doc: "Converts RFC 3339 text to a time since 1970, truncated to the unit (default second).",
             examples: [
                 .init("rfc3339_to_unix_ts('2023-11-15T06:13:20.5+08:00', 'millisecond')", "1700000000500"),
                 .init("rfc3339_to_unix_ts('2023-02-30T00:00:00Z')", nil),
@@ -76,7 +76,7 @@ extension FunctionTable {
                 guard let moment = RFC3339.moment(text) else {
                     throw .badArgument(
                         function: "rfc3339_to_unix_ts",
-                        reason: "takes a date and time as 2023-11-14T22:13:20Z, with Z or an offset")
+                        reason: "takes a date and time such as 2023-11-14T22:13:20Z, with Z or an offset")
                 }
                 return try moment.value(in: unit, context.arena)
             }),
@@ -90,8 +90,9 @@ extension FunctionTable {
                 .init("ts", .integer, optional: true),
             ], returns: .string, pure: false,
             doc: """
-                A time since 1970 (default: now) with `%Y %m %d %H %M %S`, `%N %3N %6N` (parts of the second) and \
-                `%z %:z %::z` (the offset) replaced; other text stays. The offset is as in `timezone_to_offset_seconds`.
+                A time since 1970 (default: now) with `%Y %m %d %H %M %S`, `%N %3N %6N` (fractions of a second) and \
+                `%z %:z %::z` (the offset) replaced; other text is unchanged. The offset is as in \
+                `timezone_to_offset_seconds`.
                 """,
             examples: [
                 .init(
@@ -124,9 +125,9 @@ extension FunctionTable {
             ],
             returns: .integer, pure: false,
             doc: """
-                The time since 1970 of text in the format of `format_date`. Other characters of the format skip one of \
-                the text each; year to second are required, what follows the format is ignored. Of a local time that \
-                there is twice, the first counts.
+                Parses text in the format of `format_date` into a time since 1970. Any other format character skips \
+                one character of the text; year to second are required, and trailing text is ignored. An ambiguous \
+                local time resolves to its first occurrence.
                 """,
             examples: [
                 .init("date_to_unix_ts('second', '%Y-%m-%d %H:%M:%S', '2023-11-14 22:13:20')", "1700000000"),
@@ -155,7 +156,7 @@ extension FunctionTable {
             name, .date, [.init("offset", .any)], returns: .integer, pure: false,
             doc: """
                 The seconds of an offset: `+hh:mm`, `-hh:mm:ss`, `+hhmm`, `Z`, `local`, or the IANA name of a time \
-                zone (as it is now); integers stay. Differs from EMQX: names raise there.
+                zone (its current offset); integers are unchanged. Differs from EMQX: names raise an error there.
                 """,
             examples: [
                 .init("\(name)('+08:00')", "28800"), .init("\(name)('Asia/Tokyo')", "32400"),
@@ -180,7 +181,7 @@ extension Arguments {
         guard self[index].isText, let unit = TimeUnit(rawValue: String(decoding: self[index].bytes, as: UTF8.self))
         else {
             throw .badArgument(
-                function: function, reason: "a unit is 'second', 'millisecond', 'microsecond' or 'nanosecond'")
+                function: function, reason: "the unit must be 'second', 'millisecond', 'microsecond' or 'nanosecond'")
         }
         return unit
     }
@@ -197,6 +198,6 @@ extension Moment {
 
 extension EvaluationError {
     fileprivate static func overflow(_ function: String) -> EvaluationError {
-        .badArgument(function: function, reason: "the time is beyond what the unit or the calendar holds")
+        .badArgument(function: function, reason: "the time is out of range for the unit or the calendar")
     }
 }

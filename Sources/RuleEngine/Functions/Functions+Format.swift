@@ -17,7 +17,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "sprintf_s", .string, [.init("format", .string), .init("args", .array)], returns: .string,
-            doc: "As `sprintf`, with the arguments in an array.",
+            doc: "Like `sprintf`, with the arguments in an array.",
             examples: [.init("sprintf_s('~5..0b', [42])", "'00042'"), .init("sprintf_s('~s', [1])", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let format = try arguments.text(0, of: "sprintf_s")

@@ -20,7 +20,7 @@ extension FunctionTable {
                 let name = String(decoding: try arguments.text(0, of: "hash"), as: UTF8.self)
                 let bytes = try arguments.subject(1, of: "hash")
                 guard let algorithm = DigestAlgorithm(rawValue: name) else {
-                    throw .badArgument(function: "hash", reason: "the first argument is one of \(digestNames)")
+                    throw .badArgument(function: "hash", reason: "the first argument must be one of \(digestNames)")
                 }
                 return try context.arena.digest(of: bytes, algorithm, function: "hash")
             }),

@@ -7,10 +7,10 @@ extension FunctionTable {
             "jq", .jq, [.init("program", .string), .init("json", .any), .init("timeout", .integer, optional: true)],
             returns: .array, pure: false,
             doc: """
-                All results of a jq program over JSON text or a value, as an array. Errors raise, as does a run of \
-                more than `timeout` milliseconds or of what is left of the rule's 50. Needs Debian's package libjq1. \
-                An integer beyond 2^53 stays exact where the program copies it; a result that depends on rounding it \
-                raises. Differs from EMQX: programs see no environment and no modules.
+                All results of a jq program over JSON text or a value, as an array. It raises an error if the program \
+                fails, or runs longer than `timeout` milliseconds or the rest of the rule's 50 ms. Needs Debian's \
+                package libjq1. An integer beyond 2^53 stays exact where the program copies it; a result that depends \
+                on rounding it raises an error. Differs from EMQX: programs see no environment and no modules.
                 """,
             examples: [
                 .init("jq('.a + 1, .b[]', '{\"a\":1,\"b\":[3]}')", "[2, 3]"),
@@ -23,7 +23,7 @@ extension FunctionTable {
                 var timeout = Int.max
                 if arguments.count > 2 {
                     guard arguments[2].kind == .integer, 1...86_400_000 ~= arguments[2].integer else {
-                        throw .badArgument(function: "jq", reason: "the timeout is from 1 ms to a day")
+                        throw .badArgument(function: "jq", reason: "the timeout must be from 1 ms to 1 day")
                     }
                     timeout = arguments[2].integer * 1_000_000
                 }

@@ -5,14 +5,14 @@ extension FunctionTable {
     static let map: [FunctionEntry] = [mapNew] + pathAccess + keyAccess + iteration
 
     private static let mapNew = FunctionEntry(
-        "map_new", .map, [], returns: .object, doc: "An object without members.",
+        "map_new", .map, [], returns: .object, doc: "An empty object.",
         examples: [.init("map_size(map_new())", "0")], body: { _, _ in .emptyObject })
 
     private static let pathAccess: [FunctionEntry] = [
         FunctionEntry(
             "map_get", .map, [.init("path", .string), .init("map", .any), .init("default", .any, optional: true)],
             returns: .any,
-            doc: "What the path of keys with dots between leads to; if it leads nowhere, the default or undefined.",
+            doc: "The value at a dot-separated key path; if there is none, the default or undefined.",
             examples: [
                 .init(#"map_get('a.b', '{"a":{"b":1}}')"#, "1"), .init("map_get('z', map_new(), 9)", "9"),
                 .init("map_get('a', 'no JSON')", "null()"),
@@ -31,8 +31,8 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "map_put", .map, [.init("path", .string), .init("value", .any), .init("map", .any)], returns: .object,
-            doc: "The object with the value put where the path of keys with dots between leads; what is no object on "
-                + "the way becomes one. Differs from EMQX: an object given as JSON text keeps its other members.",
+            doc: "The object with the value set at a dot-separated key path; any value that is not an object along "
+                + "the path becomes one. Differs from EMQX: an object given as JSON text keeps its other members.",
             examples: [
                 .init("map_get('b.c', map_put('b.c', 2, map_new()))", "2"),
                 .init(#"mget('b', map_put('a', 1, '{"b":2}'))"#, "2"),
@@ -49,7 +49,7 @@ extension FunctionTable {
         FunctionEntry(
             "mget", .map, [.init("key", .string), .init("map", .object), .init("default", .any, optional: true)],
             returns: .any,
-            doc: "The member of exactly that key, dots included; if there is none, the default or undefined.",
+            doc: "The member with exactly that key, dots included; if there is none, the default or undefined.",
             examples: [.init(#"mget('a.b', '{"a.b":7}')"#, "7"), .init("mget('a', 'no JSON')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let object = try arguments.object(1, of: "mget", in: context.arena)
@@ -59,7 +59,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "mput", .map, [.init("key", .string), .init("value", .any), .init("map", .object)], returns: .object,
-            doc: "The object with the member of exactly that key set, dots included.",
+            doc: "The object with exactly that key set, dots included.",
             examples: [.init("mget('a.b', mput('a.b', 1, map_new()))", "1"), .init("mput('a', 1, nosuch)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let object = try arguments.object(2, of: "mput", in: context.arena)

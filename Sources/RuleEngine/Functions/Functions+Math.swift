@@ -7,14 +7,14 @@ extension FunctionTable {
     private static let integerMath: [FunctionEntry] = [
         FunctionEntry(
             "div", .math, [.init("a", .integer), .init("b", .integer)], returns: .integer,
-            doc: "The quotient of two integers, truncated toward zero; raises for zero.",
+            doc: "The quotient of two integers, truncated toward zero; a zero divisor raises an error.",
             examples: [.init("div(-9, 2)", "-4"), .init("div(9.0, 2)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 try Operators.integerDivide(arguments[0], arguments[1], context.arena)
             }),
         FunctionEntry(
             "mod", .math, [.init("a", .integer), .init("b", .integer)], returns: .integer,
-            doc: "The remainder of two integers, with the sign of the first; raises for zero.",
+            doc: "The remainder of two integers, with the sign of the first; a zero divisor raises an error.",
             examples: [.init("mod(-9, 4)", "-1"), .init("mod(9, 0)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 try Operators.remainder(arguments[0], arguments[1], context.arena)
@@ -26,7 +26,7 @@ extension FunctionTable {
             body: { arguments, _ in .boolean(Operators.order(arguments[0], arguments[1]) == 0) }),
         FunctionEntry(
             "abs", .math, [.init("x", .number)], returns: .number,
-            doc: "The magnitude of a number, of the same type. Differs from EMQX: a float does not raise.",
+            doc: "The absolute value of a number, of the same type. Differs from EMQX: a float is accepted.",
             examples: [.init("abs(-5)", "5"), .init("abs(-1.5)", "1.5")],
             body: { arguments, context throws(EvaluationError) in
                 let value = arguments[0]
@@ -44,8 +44,8 @@ extension FunctionTable {
         rounding("floor", "The greatest integer that is not above `x`.", ("floor(1.8)", "1"), .down),
         FunctionEntry(
             "round", .math, [.init("x", .number), .init("digits", .integer, optional: true)], returns: .number,
-            doc: "The nearest integer, or with `digits` from -18 to 18 the nearest number with so many decimal places. "
-                + "Halves go away from zero.",
+            doc: "The nearest integer, or with `digits` from -18 to 18 the nearest number with that many decimals. "
+                + "Halves round away from zero.",
             examples: [
                 .init("round(-2.5)", "-3"), .init("round(2.675, 2)", "2.68"), .init("round(1250, -2)", "1300"),
                 .init("round('1')", nil),
@@ -70,7 +70,7 @@ extension FunctionTable {
         },
         float("cos", "The cosine of an angle in radians.", ("cos(0)", "1.0")) { cos($0) },
         float("cosh", "The hyperbolic cosine.", ("cosh(0)", "1.0"), "cosh(1000)") { cosh($0) },
-        float("exp", "The exponential function; raises beyond the range of a float.", ("exp(0)", "1.0"), "exp(1000)") {
+        float("exp", "The exponential function; raises an error on overflow.", ("exp(0)", "1.0"), "exp(1000)") {
             exp($0)
         },
         float("log", "The natural logarithm of a positive number.", ("log(1)", "0.0"), "log(-1)") { log($0) },
@@ -94,7 +94,7 @@ extension FunctionTable {
 
     private static let floatRemainder = FunctionEntry(
         "fmod", .math, [.init("x", .number), .init("y", .number)], returns: .float,
-        doc: "The remainder of `x / y` as a float, with the sign of `x`; raises for zero.",
+        doc: "The remainder of `x / y` as a float, with the sign of `x`; a zero divisor raises an error.",
         examples: [.init("fmod(5.5, 2)", "1.5"), .init("fmod(1, 0)", nil)],
         body: { arguments, _ throws(EvaluationError) in
             let dividend = try Operators.double("fmod", arguments[0])

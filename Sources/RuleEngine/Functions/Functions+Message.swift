@@ -18,7 +18,7 @@ extension FunctionTable {
     private static let structured: [FunctionEntry] = [
         FunctionEntry(
             "topic", .message, [.init("n", .integer, optional: true)], returns: .string, pure: false,
-            doc: "The message's topic, or its n-th level, counted from 1; raises when there is no such level.",
+            doc: "The message's topic, or its n-th level, counted from 1; raises an error when there is no such level.",
             examples: [.init("topic()", "topic"), .init("topic(1)", "'t'"), .init("topic(9)", nil)],
             body: { arguments, context throws(EvaluationError) in
                 let topic = try value(of: .topic, context)
@@ -27,7 +27,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "flags", .message, [], returns: .object, pure: false,
-            doc: "The message's flags; an object without members when the event has none.",
+            doc: "The message's flags; an empty object when the event has none.",
             examples: [.init("flags()", "flags")],
             body: { _, context throws(EvaluationError) in
                 let flags = try value(of: .flags, context)
@@ -35,7 +35,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "flag", .message, [.init("name", .string)], returns: .boolean, pure: false,
-            doc: "One of the message's flags; undefined when it is not there.",
+            doc: "One of the message's flags; undefined when it is absent.",
             examples: [.init("flag('retain')", "flags.retain"), .init("flag('nosuch')", "null()")],
             body: { arguments, context throws(EvaluationError) in
                 // A name that is no text names no flag.
@@ -44,7 +44,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "payload", .message, [.init("path", .string, optional: true)], returns: .any, pure: false,
-            doc: "The payload, or what the path of keys with dots between leads to in a payload that is an object "
+            doc: "The payload, or the value at a dot-separated key path in a payload that is an object "
                 + "already; text is not decoded.",
             examples: [.init("payload()", "payload"), .init("payload('a.b')", "null()")],
             body: { arguments, context throws(EvaluationError) in
@@ -110,7 +110,7 @@ extension FunctionTable {
             [.init("filters", .array), .init("topic", .string), .init("qos", .integer, optional: true)],
             returns: .boolean,
             doc: "Whether an element of a list of `{topic, qos}` \(what) and, if given, has that `qos`. "
-                + "Differs from EMQX: there it never holds when `qos` is given.",
+                + "Differs from EMQX: there it is always false when `qos` is given.",
             examples: [
                 .init("\(name)(\(list), \(examples.0))", "true"), .init("\(name)(\(list), \(examples.1))", "false"),
                 .init("\(name)(\(list), \(examples.0), 2)", "false"),

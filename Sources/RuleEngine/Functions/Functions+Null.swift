@@ -48,7 +48,7 @@ extension FunctionTable {
 
     private static let isEmpty = FunctionEntry(
         "is_empty", .null, [.init("x", .any)], returns: .boolean,
-        doc: "Whether an array, an object or text has nothing in it; text that is not empty must be a JSON object.",
+        doc: "Whether an array, an object or text is empty; non-empty text must be a JSON object.",
         examples: [.init("is_empty('{}')", "true"), .init("is_empty([1])", "false"), .init("is_empty('a')", nil)],
         body: { arguments, context throws(EvaluationError) in
             let value = arguments[0]

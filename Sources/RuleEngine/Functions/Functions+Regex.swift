@@ -9,7 +9,7 @@ extension FunctionTable {
             doc: """
                 Whether the PCRE pattern matches anywhere in the text. A pattern with a non-ASCII character matches by \
                 character, any other by byte. Begin an ASCII pattern with `(*UTF)` to match by character (text that is \
-                not UTF-8 then raises), and add `(*UCP)` for `\\w`, `\\d` and `\\s` to cover all scripts.
+                not UTF-8 then raises an error), and add `(*UCP)` for `\\w`, `\\d` and `\\s` to cover all scripts.
                 """,
             examples: [
                 .init("regex_match('abc1', '[0-9]$')", "true"), .init("regex_match('我的订单', '[投诉]')", "false"),
@@ -27,7 +27,7 @@ extension FunctionTable {
             returns: .string,
             doc: """
                 The text with all matches replaced; in the replacement `&` is the whole match, `\\1`, `\\g1` and \
-                `\\g{1}` are groups, and a backslash makes any other character itself. For characters, bytes and \
+                `\\g{1}` are groups, and a backslash makes any other character literal. For characters, bytes and \
                 `(*UTF)`, see `regex_match`.
                 """,
             examples: [
@@ -53,8 +53,8 @@ extension FunctionTable {
         FunctionEntry(
             "regex_extract", .string, [.init("s", .string), .init("pattern", .string)], returns: .array,
             doc: """
-                The groups of the first match up to the last one that took part; an empty array without a match. For \
-                characters, bytes and `(*UTF)`, see `regex_match`.
+                The groups of the first match up to the last one that matched; an empty array if there is no match. \
+                For characters, bytes and `(*UTF)`, see `regex_match`.
                 """,
             examples: [
                 .init("regex_extract('Room 4711', '(\\d+)')", "['4711']"),

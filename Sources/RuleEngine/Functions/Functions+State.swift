@@ -6,17 +6,18 @@ extension FunctionTable {
 
     private static let chance: [FunctionEntry] = [
         FunctionEntry(
-            "random", .state, [], returns: .float, pure: false, doc: "A random float of 0 and more, below 1.",
+            "random", .state, [], returns: .float, pure: false,
+            doc: "A random float from 0 (inclusive) to 1 (exclusive).",
             examples: [.init("random() < 1", "true")],
             body: { _, context in .float(Double(context.random.next() >> 11) * 0x1p-53) }),
         FunctionEntry(
             "uuid_v4", .state, [], returns: .string, pure: false,
-            doc: "A random UUID of version 4, lower case. [RFC 9562 §5.4]",
+            doc: "A random version 4 UUID, lower case. [RFC 9562 §5.4]",
             examples: [.init("bytesize(uuid_v4())", "36")],
             body: { _, context throws(EvaluationError) in try uuid(context, hyphens: true) }),
         FunctionEntry(
             "uuid_v4_no_hyphen", .state, [], returns: .string, pure: false,
-            doc: "As `uuid_v4`, without hyphens.", examples: [.init("bytesize(uuid_v4_no_hyphen())", "32")],
+            doc: "Like `uuid_v4`, without hyphens.", examples: [.init("bytesize(uuid_v4_no_hyphen())", "32")],
             body: { _, context throws(EvaluationError) in try uuid(context, hyphens: false) }),
     ]
 
@@ -24,8 +25,8 @@ extension FunctionTable {
         FunctionEntry(
             "kv_store_put", .state, [.init("key", .any), .init("value", .any)], returns: .boolean, pure: false,
             doc:
-                "Keeps a value under a key of any type in the node's memory; true. Raises beyond 10,000 keys, 1 MiB for "
-                + "a key or a value, and 64 MiB for all of them.",
+                "Stores a value under any key in the node's memory; returns true. Limits: 10,000 keys, 1 MiB for "
+                + "a key or a value, and 64 MiB in total; exceeding one raises an error.",
             examples: [.init("kv_store_put('k', 'v')", "true")],
             body: { arguments, context throws(EvaluationError) in
                 try context.store.put(try arguments[0].storable(), try arguments[1].storable())
@@ -33,7 +34,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "kv_store_get", .state, [.init("key", .any), .init("default", .any, optional: true)], returns: .any,
-            pure: false, doc: "The value kept under exactly that key; if there is none, the default or undefined.",
+            pure: false, doc: "The value stored under exactly that key; if there is none, the default or undefined.",
             examples: [.init("kv_store_get('nosuch', 'gone')", "'gone'")],
             body: { arguments, context throws(EvaluationError) in
                 guard let value = context.store.get(try arguments[0].storable()) else {
@@ -43,7 +44,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "kv_store_del", .state, [.init("key", .any)], returns: .boolean, pure: false,
-            doc: "Forgets what is kept under a key; true, also when there is nothing.",
+            doc: "Deletes the value under a key; returns true, even if there is none.",
             examples: [.init("kv_store_del('nosuch')", "true")],
             body: { arguments, context throws(EvaluationError) in
                 context.store.remove(try arguments[0].storable())
@@ -55,9 +56,9 @@ extension FunctionTable {
         FunctionEntry(
             "proc_dict_put", .state, [.init("key", .any), .init("value", .any)], returns: .any, pure: false,
             doc:
-                "Keeps a value for the connection whose event is evaluated; what was there before, or undefined. Raises "
-                + "beyond 10,000 keys, 1 MiB for a key or a value, and 4 MiB for all of them. Of very many connections those that "
-                + "have not used theirs for longest lose it.",
+                "Stores a value for the event's connection; returns the previous value, or undefined. Raises an error "
+                + "beyond 10,000 keys, 1 MiB for a key or a value, or 4 MiB in total. With very many connections, the "
+                + "values of the least recently active ones are evicted.",
             examples: [.init("proc_dict_put('new', 1)", "null()")],
             body: { arguments, context throws(EvaluationError) in
                 let key = try arguments[0].storable()
@@ -69,7 +70,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "proc_dict_get", .state, [.init("key", .any)], returns: .any, pure: false,
-            doc: "The value kept for the connection under exactly that key, or undefined.",
+            doc: "The value stored for the connection under exactly that key, or undefined.",
             examples: [.init("proc_dict_get('nosuch')", "null()")],
             body: { arguments, context throws(EvaluationError) in
                 let key = try arguments[0].storable()
@@ -77,7 +78,7 @@ extension FunctionTable {
             }),
         FunctionEntry(
             "proc_dict_del", .state, [.init("key", .any)], returns: .any, pure: false,
-            doc: "Forgets a value kept for the connection; what was there before, or undefined.",
+            doc: "Deletes a value stored for the connection; returns the previous value, or undefined.",
             examples: [.init("proc_dict_del('nosuch')", "null()")],
             body: { arguments, context throws(EvaluationError) in
                 let key = try arguments[0].storable()
@@ -89,14 +90,14 @@ extension FunctionTable {
     private static let lookup = FunctionEntry(
         LookupTable.functionName, .state,
         [.init("table", .string), .init("key", .any), .init("column", .string, optional: true)], returns: .any,
-        doc: "The row of a table of `tables` whose key has that text, or one column of it; undefined if there is none. "
+        doc: "The row with that key in a table under `tables`, or one of its columns; undefined if there is none. "
             + "The examples have a table `sites` with the row `{id: north, city: Oslo}`.",
         examples: [.init("lookup('sites', 'north', 'city')", "'Oslo'"), .init("lookup('sites', 'west')", "null()")],
         body: { _, _ in .undefined })
 
     private static let environment = FunctionEntry(
         "getenv", .state, [.init("name", .string)], returns: .string, pure: false,
-        doc: "The environment variable whose name is `EMQXVAR_` (or `SLUICEVAR_`) and `name`, as it was at the start; "
+        doc: "The environment variable whose name is `EMQXVAR_` (or `SLUICEVAR_`) and `name`, as it was at startup; "
             + "empty text when it is not set. Other variables cannot be read.",
         examples: [.init("getenv('NOSUCH')", "''"), .init("getenv(1)", nil)],
         body: { arguments, context throws(EvaluationError) in

@@ -22,7 +22,7 @@ extension FunctionTable {
             "upper", [text], "The text in upper case, by the rules of Unicode.", [.init("upper('aß')", "'ASS'")],
             TextShape.upper),
         entry(
-            "trim", [text], "The text without white space at both ends.", [.init("trim(' a b ')", "'a b'")],
+            "trim", [text], "The text without leading and trailing white space.", [.init("trim(' a b ')", "'a b'")],
             TextShape.trim),
         entry(
             "ltrim", [text], "The text without white space at its start.", [.init("ltrim(' a ')", "'a '")],
@@ -33,13 +33,13 @@ extension FunctionTable {
             [.init("rtrim(' a ')", "' a'"), .init("rtrim('abc,,', ',')", "'abc'")], TextShape.trimEnd),
         entry(
             "reverse", [text],
-            "The text with its characters in reverse order. Differs from EMQX: any text, not Latin-1 alone.",
+            "The text with its characters in reverse order. Differs from EMQX: any text, not only Latin-1.",
             [.init("reverse('abc')", "'cba'"), .init("reverse('你好')", "'好你'")], TextShape.reverse),
         entry(
             "pad", [text, .init("length", .integer), side, .init("char", .string, optional: true)],
             """
-            The text filled up to a length in characters, `trailing` (default), `leading` or `both`, with spaces or a \
-            text that counts as one character.
+            The text padded to a length in characters, `trailing` (default), `leading` or `both`, with spaces or a \
+            string that counts as one character.
             """,
             [.init("pad('5', 3, 'leading', '0')", "'005'"), .init("pad('abc', 2)", "'abc'")], TextShape.pad),
     ]
@@ -47,10 +47,10 @@ extension FunctionTable {
     private static let measures: [FunctionEntry] = [
         entry(
             "strlen", [text], returns: .integer,
-            "The number of characters as people count them; raises for ill-formed UTF-8.",
+            "The number of user-perceived characters; raises an error for invalid UTF-8.",
             [.init("strlen('你好')", "2"), .init("strlen(1)", nil)], TextPart.length),
         entry(
-            "ascii", [text], returns: .integer, "The first byte; raises for empty text.",
+            "ascii", [text], returns: .integer, "The first byte; raises an error for empty text.",
             [.init("ascii('a')", "97"), .init("ascii('')", nil)], TextPart.firstByte),
     ]
 
@@ -61,7 +61,7 @@ extension FunctionTable {
             [.init("substr('abcdef', 2, 3)", "'cde'"), .init("substr('abc', -1)", nil)], TextPart.substring),
         entry(
             "rm_prefix", [text, .init("prefix", .string)],
-            "The text without the prefix, if it begins with it; other values come back as they are.",
+            "The text without the prefix, if it begins with it; other values are returned unchanged.",
             [.init("rm_prefix('foo/bar', 'foo/')", "'bar'"), .init("rm_prefix('foo', 'bar')", "'foo'")],
             TextPart.removePrefix),
         entry(
@@ -113,7 +113,7 @@ extension FunctionTable {
             TextList.sqlValues),
         entry(
             "map_to_redis_hset_args", [.init("x", .any)], returns: .array,
-            "The name of the function, then keys and scalar values of an object by turns: arguments for HSET.",
+            "The name of the function, then keys and scalar values of an object alternating: arguments for HSET.",
             [.init("map_to_redis_hset_args('{\"a\":1}')", "['map_to_redis_hset_args', 'a', '1']")],
             TextList.hashArguments),
     ]

@@ -11,7 +11,7 @@ extension FunctionTable {
         ], returns: .any,
         doc: "`subbits(s, length)` and `subbits(s, start, length, type, sign, endian)` read bits of a string, counted "
             + "from 1, as `integer` (default), `float` (16, 32 or 64 bits) or `bits`; `unsigned` (default) or "
-            + "`signed`; `big` (default) or `little`. Too few bits: what is left; none: undefined.",
+            + "`signed`; `big` (default) or `little`. Reads fewer bits at the end; past it, returns undefined.",
         examples: [
             .init("subbits('ab', 9, 8)", "98"), .init("subbits('ab', 1, 16, 'integer', 'unsigned', 'little')", "25185"),
             .init("is_null(subbits('ab', 17, 1))", "true"), .init("subbits('ab', 1, 16, 'xxx')", nil),
@@ -32,7 +32,7 @@ extension FunctionTable {
             case 1:
                 // What is no float of that length is read as one of all that is left, as Erlang's patterns do.
                 guard let float = range.float(isLittle: isLittle) ?? rest.float(isLittle: isLittle) else {
-                    throw .badArgument(function: "subbits", reason: "these \(range.count) bits are no finite float")
+                    throw .badArgument(function: "subbits", reason: "these \(range.count) bits are not a finite float")
                 }
                 return .float(float)
             default: return try range.string(context.arena)

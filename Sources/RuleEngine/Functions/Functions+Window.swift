@@ -24,7 +24,7 @@ extension FunctionTable {
     static let window: [FunctionEntry] = [
         entry(
             .tumblingWindow, [unit, .init("length", .integer)], .undefined,
-            "In GROUP BY: windows that follow each other. The unit is `ss`, `mi`, `hh` or `dd`.",
+            "In GROUP BY: consecutive, non-overlapping windows. The unit is `ss`, `mi`, `hh` or `dd`.",
             "count(*) FROM \"t\" GROUP BY tumblingwindow(ss, 20)", "[2, 1]"),
         entry(
             .hoppingWindow, [unit, .init("length", .integer), .init("hop", .integer)], .undefined,
@@ -36,10 +36,10 @@ extension FunctionTable {
             inMinute("count(payload.temp)"), "[3]"),
         entry(.sum, [number], .number, "The sum; an integer if all values are.", inMinute("sum(payload.temp)"), "[66]"),
         entry(.avg, [number], .float, "The arithmetic mean.", inMinute("avg(payload.temp)"), "[22.0]"),
-        entry(.min, [number], .number, "The least number.", inMinute("min(payload.temp)"), "[20]"),
-        entry(.max, [number], .number, "The greatest number.", inMinute("max(payload.temp)"), "[25]"),
+        entry(.min, [number], .number, "The minimum.", inMinute("min(payload.temp)"), "[20]"),
+        entry(.max, [number], .number, "The maximum.", inMinute("max(payload.temp)"), "[25]"),
         entry(
-            .stddev, [number], .float, "The standard deviation of the population.",
+            .stddev, [number], .float, "The population standard deviation.",
             inMinute("round(stddev(payload.temp), 2)"), "[2.16]"),
         entry(
             .firstValue, [.init("x", .any)], .any, "The earliest value, by time and then by arrival.",
@@ -61,7 +61,7 @@ extension FunctionTable {
             [.init("x", .any), .init("offset", .integer, optional: true), .init("default", .any, optional: true)],
             .any,
             "The value that `x` had 1 to 16 messages earlier, or the default if there was no such message. "
-                + "`OVER (PARTITION BY key)` after the call counts each key's messages apart.",
+                + "`OVER (PARTITION BY key)` after the call counts each key's messages separately.",
             "lag(payload.temp, 1, 0) OVER (PARTITION BY clientid) FROM \"t\"", "[0, 20, 25]"),
     ]
 

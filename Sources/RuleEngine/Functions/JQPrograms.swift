@@ -33,7 +33,7 @@ final class JQPrograms {
         _ text: Bytes, over json: Bytes, microseconds: Int, in arena: Arena
     ) throws(EvaluationError) -> (results: Bytes, microseconds: Int) {
         guard text.count <= Self.programLimit, !text.contains(0) else {
-            throw Self.failure("a program is of at most 64 KiB and without NUL")
+            throw Self.failure("a program must be at most 64 KiB and must not contain NUL")
         }
         let reply: Reply
         do throws(JQWorker.Failure) {
@@ -96,15 +96,15 @@ final class JQPrograms {
         switch failure {
         case .refused(let reason): return Self.failure(reason)
         case .ended(SLUICE_JQ_NO_LIBRARY):
-            return Self.failure("libjq.so.1 is missing, which is in Debian's package libjq1")
+            return Self.failure("libjq.so.1 is missing; install Debian's package libjq1")
         case .ended:
-            let reason = "the program ended jq"
+            let reason = "the program terminated jq"
             if let program = inCompilation { _ = refuse(program, reason) }
             inCompilation = nil
             return Self.failure(reason)
         case .silent: return .timeLimit
         case .notStarted(let error):
-            return Self.failure("its process does not start: \(String(cString: strerror(error)))")
+            return Self.failure("cannot start its process: \(String(cString: strerror(error)))")
         case .memoryLimit: return .memoryLimit
         }
     }

@@ -9,7 +9,8 @@ package enum LeftOutFunctions {
     /// - Returns: nil for a name that is not EMQX's either.
     package static func advice(for name: String) -> String? {
         guard names.contains(name) else { return nil }
-        return "it belongs to EMQX's schema registry, which is left out: publish JSON and use json_decode, or hand the "
+        return
+            "it belongs to EMQX's schema registry, which is unsupported: publish JSON and use json_decode, or pass the "
             + "payload on as base64_encode(payload) to a webhook that knows the schema"
     }
 }

@@ -60,7 +60,7 @@ struct RegexReplacement {
     }
 
     private static let badGroup = EvaluationError.badArgument(
-        function: "regex_replace", reason: "\\g is followed by the number of a group")
+        function: "regex_replace", reason: "\\g must be followed by the number of a group")
 
     private func number(_ text: Bytes, _ position: inout Int) throws(EvaluationError) -> Int {
         let start = position

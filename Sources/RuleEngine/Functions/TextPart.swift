@@ -23,7 +23,7 @@ enum TextPart {
         let length = arguments.count > 2 ? try arguments.integer(2, of: "substr") : Int.max
         if length == 0 { return .emptyString }
         guard start >= 0, length >= 0 else {
-            throw .badArgument(function: "substr", reason: "start and length are not negative")
+            throw .badArgument(function: "substr", reason: "start and length must not be negative")
         }
         if start == 0, length == Int.max { return .string(text) }
         if text.isOneByteGraphemes {

@@ -147,6 +147,6 @@ extension Arguments {
         for (number, known) in words.enumerated() where compareBytes(word, Value.string(known).bytes) == 0 {
             return number
         }
-        throw .badArgument(function: function, reason: "argument \(index + 1) is one of \(words)")
+        throw .badArgument(function: function, reason: "argument \(index + 1) must be one of \(words)")
     }
 }

@@ -77,7 +77,7 @@ final class OperatorContext {
         }
         let growth = scratch.count - (slot.map { keys.index.state(of: $0).count } ?? -key.count - KeyStore.overhead)
         if growth > 0, keys.bytes + growth > settings.maxBytes {
-            throw StateRejection.limit.error("the rule's keys take \(keys.bytes) bytes; raise state.max_bytes")
+            throw StateRejection.limit.error("the rule's keys use \(keys.bytes) bytes; raise state.max_bytes")
         }
         keys.set(key, at: slot, state: scratch.bytes, deadline: deadline)
     }

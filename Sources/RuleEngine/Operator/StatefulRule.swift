@@ -105,7 +105,7 @@ package final class StatefulRule: Sendable {
                 guard output.count - start <= StateInput.maxBytes else {
                     throw .rejected(
                         name: StateRejection.limit.rawValue,
-                        reason: "the input has more than 64 KB; select less of the message")
+                        reason: "the input is larger than 64 KB; select less of the message")
                 }
             }
         } catch {
@@ -142,7 +142,7 @@ package final class StatefulRule: Sendable {
             default:
                 throw .badArgument(
                     function: shape.aggregates[index].function.rawValue,
-                    reason: "takes numbers, not \(value.kind); float(x) converts a text")
+                    reason: "takes numbers, not \(value.kind); float(x) converts a string")
             }
         }
         guard shape.hasTime, case let time = values[values.count - 2], time.kind != .integer, time.kind != .float else {
@@ -168,7 +168,7 @@ extension StatefulRule {
         case nil: break
         }
         if let alarm = settings.alarm {
-            let end = alarm.resolves ? ", with its end" : ""
+            let end = alarm.resolves ? ", and when it resolves" : ""
             lines.append("\(kind.rawValue): \(text(alarm.duration)), for each \(alarm.key ?? "client")\(end)")
         }
         func size(_ bytes: Int) -> String {

@@ -90,7 +90,8 @@ final class WindowLogic: KeyLogic {
         let time = Int64(max(0, written))
         guard !isClosed(time) else {
             let advice = time < now / 100 ? "window.time takes milliseconds, not seconds" : "raise window.grace"
-            throw StateRejection.late.error("its time is \(now - time) ms ago, and its window has closed; \(advice)")
+            throw StateRejection.late.error(
+                "its time is \(now - time) ms in the past, and its window has closed; \(advice)")
         }
         return time
     }

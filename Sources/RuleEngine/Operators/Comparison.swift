@@ -80,7 +80,8 @@ extension Operators {
             // Digits beyond 64 bits; their words need memory for the length of this comparison only.
             let arena = Arena(chunkSize: 256)
             guard let value = try NumberText.parse(text.bytes, in: arena) else {
-                throw .badArgument(function: "comparison", reason: "compares a number with text that is no number")
+                throw .badArgument(
+                    function: "comparison", reason: "compares a number with a string that is not a number")
             }
             order = numberOrder(number, value)
         }

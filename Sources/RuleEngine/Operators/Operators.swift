@@ -112,7 +112,7 @@ extension Operators {
 
     /// - Throws: ``EvaluationError/arithmetic(_:)`` when there is no such float.
     package static func finite(_ name: String, _ value: Double) throws(EvaluationError) -> Value {
-        guard value.isFinite else { throw .arithmetic("\(name): the result is no finite float") }
+        guard value.isFinite else { throw .arithmetic("\(name): the result is not a finite float") }
         return .float(value)
     }
 

@@ -21,86 +21,87 @@ extension Diagnostic.Code {
         switch self {
         case .unexpectedToken:
             Reference(
-                "Unexpected text", "Something else has to stand at this place; the message lists what can.",
-                "Look at the caret and just before it: a comma, a quote or a keyword is missing, misspelt or too much.",
+                "Unexpected text", "Something else is expected here; the message lists the alternatives.",
+                "Look at the caret and just before it: a comma, a quote or a keyword is missing, misspelt or extra.",
                 example: "select-from-where-misspelt")
         case .unknownCharacter:
             Reference(
-                "Character without a meaning", "The character is no part of the language outside of quotes.",
-                "Quote names and texts that hold it, or use what the hint names.", example: "semicolon")
+                "Invalid character", "The character is not allowed outside quotes.",
+                "Quote names and strings that contain it, or follow the hint.", example: "semicolon")
         case .unterminated:
             Reference(
-                "Text without an end", "A quote opens a text or a name and nothing closes it.",
-                "Write the missing quote. A backslash escapes nothing.",
+                "Unterminated string", "A quote opens a string or a name that is never closed.",
+                "Add the missing quote. A backslash escapes nothing.",
                 example: "string-without-end-before-others")
         case .badText:
             Reference(
-                "Statement that is no statement",
-                "It is blank, longer than 64 KB, or its literals take too much memory.",
-                "Write a statement; split what is too long into several rules.", example: "blank")
+                "Blank or oversized statement",
+                "It is blank, longer than 64 KB, or its literals use too much memory.",
+                "Write a statement; split a long one into several rules.", example: "blank")
         case .tooDeep:
             Reference(
-                "Too deep or too long an expression",
+                "Expression too deep or too long",
                 "Expressions nest at most 64 deep, a path has at most 64 steps, a statement 2048 operators.",
-                "Give parts an alias in fields before.", example: "nested-too-deep")
+                "Move parts of it into earlier fields with aliases.", example: "nested-too-deep")
         case .misplacedForm:
             Reference(
                 "Expression in the wrong place",
-                "Conditions belong to WHERE, INCASE and WHEN; CASE stands alone; comparisons are not chained.",
+                "Conditions belong in WHERE, INCASE and WHEN; CASE cannot be nested; comparisons cannot be chained.",
                 "Move it, or give it an alias in a field of its own.", example: "condition-in-field")
         case .reservedWord:
             Reference(
-                "Reserved word as a name", "The keywords of the language cannot be bare names, in any case.",
-                "Put the name in double quotes, a key of a path in single ones.", example: "reserved-alias")
+                "Reserved word as a name", "Keywords cannot be bare names, in upper or lower case.",
+                "Put the name in double quotes, or a path's key in single quotes.", example: "reserved-alias")
         case .badNumber:
             Reference(
-                "Number out of range", "A float is beyond the range of 64 bits, or an index or a range's bound is.",
-                "Write a smaller number. Integers elsewhere have any size.", example: "float-out-of-range")
+                "Number out of range", "A float, an index or a range's bound does not fit in 64 bits.",
+                "Write a smaller number. Other integers can have any size.", example: "float-out-of-range")
         case .foreignSyntax:
             Reference(
                 "Operator or notation of another language",
-                "What stands here has a meaning in other dialects, in program code or in templates, and none in rule SQL.",
-                "Use what the hint names.", example: "and-symbols")
+                "This notation is valid in other SQL dialects, programming languages or templates, but not in rule SQL.",
+                "Follow the hint.", example: "and-symbols")
         case .typographicCharacter:
             Reference(
                 "Typographic or full-width character",
-                "A word processor, a chat or an input method has put a lookalike in the place of an ASCII character.",
-                "Type the character again; inside of quotes such characters are fine.",
+                "A word processor, a chat program or an input method has replaced an ASCII character with a lookalike.",
+                "Retype the character; such characters are allowed inside quotes.",
                 example: "full-width-punctuation")
         case .foreignClause:
             Reference(
-                "Clause of another SQL",
+                "Clause of another SQL dialect",
                 "A rule does not sort, limit or join.",
-                "Leave the clause out and do it where the rows end up.", example: "group-by-limit")
+                "Remove the clause, and do that work at the rows' destination.", example: "group-by-limit")
         case .clauseOrder:
             Reference(
-                "Clause in the wrong place", "A clause stands a second time, or before one that comes first.",
+                "Clause in the wrong place", "A clause appears twice or out of order.",
                 "The order is SELECT … FROM … WHERE …, or FOREACH … DO … INCASE … FROM … WHERE ….",
                 example: "where-before-from")
         case .unclosedBracket:
             Reference(
-                "Bracket or CASE that is not closed",
-                "It is open where the next clause begins, or closes what is not open.",
-                "Write the closing one, or leave the one too much out.", example: "parenthesis-open")
+                "Unbalanced bracket or CASE",
+                "It is still open where the next clause begins, or it closes something that is not open.",
+                "Add the missing closing bracket or END, or remove the extra one.", example: "parenthesis-open")
         case .unknownFunction:
             Reference(
-                "Unknown function", "There is no function of this name; names are lower case.",
-                "`sluice rules functions` lists all; the hint names the nearest.", example: "function-misspelt")
+                "Unknown function", "There is no function with this name; names are lower case.",
+                "`sluice rules functions` lists all functions; the hint suggests the closest match.",
+                example: "function-misspelt")
         case .wrongArity:
             Reference(
                 "Wrong number of arguments", "The function takes more or fewer arguments; the hint shows its form.",
-                "Give the arguments that the hint names; those in brackets may be left out.", example: "arity")
+                "Pass the arguments that the hint shows; those in brackets are optional.", example: "arity")
         case .unknownEvent:
             Reference(
-                "Unknown event", "FROM names an event below `$events/` that does not exist.",
-                "Use the name of the hint.", example: "event-misspelt")
+                "Unknown event", "FROM names an event under `$events/` that does not exist.",
+                "Use the name in the hint.", example: "event-misspelt")
         case .bridgeTopic:
             Reference(
                 "Unknown kind of source", "`$bridges/…` names one source, and MQTT is the only type.",
                 "Write `$bridges/mqtt:<name>`, without wildcards.", example: "bridge-topic")
         case .foreachStar:
             Reference(
-                "FOREACH without an array", "FOREACH goes through the elements of one array; `*` is none.",
+                "FOREACH without an array", "FOREACH iterates over one array; `*` is not an array.",
                 "Name the array: FOREACH payload.list AS item.", example: "foreach-star")
         case .foreachAlias:
             Reference(
@@ -108,12 +109,12 @@ extension Diagnostic.Code {
                 "Use a name without dots and brackets.", example: "foreach-alias-path")
         case .literalCondition:
             Reference(
-                "Condition that is a value", "A number or a text is neither true nor false.",
+                "Condition that is a value", "A number or a string is neither true nor false.",
                 "Compare it with something.",
                 example: "literal-condition")
         case .missingWindow:
             Reference(
-                "Aggregate without a window", "Messages never end, so an aggregate needs a window of time.",
+                "Aggregate without a window", "The message stream never ends, so an aggregate needs a time window.",
                 "Add GROUP BY with the keys and a window.", example: "aggregate-without-window")
         case .badWindow:
             Reference(
@@ -122,12 +123,12 @@ extension Diagnostic.Code {
         case .notGrouped:
             Reference(
                 "Neither a key nor an aggregate",
-                "A window gives one row for many messages, so fields and HAVING cannot read a single message.",
+                "A window produces one row for many messages, so fields and HAVING cannot read a single message.",
                 "Add the value to GROUP BY, or aggregate it.", example: "field-not-grouped")
         case .misplacedState:
             Reference(
                 "Aggregate or lag in the wrong place",
-                "They do not nest, and a statement has either a window or lag with one partition.",
+                "They cannot be nested, and a statement has either a window or lag with one partition.",
                 "Follow the hint, or republish the rows to a second rule.", example: "aggregate-in-where")
         case .unknownTable:
             Reference(
@@ -137,50 +138,50 @@ extension Diagnostic.Code {
         case .unknownColumn:
             Reference(
                 "Unknown column",
-                "No event of FROM has a column of this name, and no field before makes one: it is undefined.",
-                "Correct the name. What is in the payload is written `payload.name`, a text stands in single quotes.",
+                "No event in FROM has a column with this name, and no earlier field defines one, so it is undefined.",
+                "Correct the name. Write a payload field as `payload.name`, and a string in single quotes.",
                 example: "column-in-payload")
         case .inequalityOnMissing:
             Reference(
                 "`!=` with a value that can be missing",
                 "Every comparison with an undefined value is false, `!=` as well: messages without the field do not pass.",
-                "If they should, write NOT (x = …); if not, the warning can stay.", example: "inequality-on-missing")
+                "If they should, write NOT (x = …); if not, ignore the warning.", example: "inequality-on-missing")
         case .everyMessage:
             Reference(
-                "Every message", "FROM takes all topics and there is no WHERE, so that the rule runs for all messages.",
-                "Name the topics, or choose with WHERE; leave it for an archive.", example: "every-message")
+                "Every message", "FROM matches all topics and there is no WHERE, so the rule runs for all messages.",
+                "Name the topics, or filter with WHERE. For an archive, ignore the warning.", example: "every-message")
         case .alwaysRaises:
             Reference(
                 "Expression that always fails",
                 "It has only constants and fails, so the rule fails for every event that it is evaluated for.",
-                "Correct it; the hint tells why it fails.", example: "always-raises")
+                "Correct it; the hint explains why it fails.", example: "always-raises")
         case .neverMatches:
             Reference(
-                "Filter that matches nothing", "`#` stands alone at the end, `+` is a whole level.",
+                "Filter that matches nothing", "`#` must be the whole last level, and `+` must be a whole level.",
                 "Correct the filter.",
                 example: "filter-invalid")
         case .commentAtEnd:
             Reference(
                 "Comment on the last line",
                 "Without a line break at its end, `--` is read as two minus signs, as EMQX does.",
-                "Put a line break behind the comment.", example: "comment-on-last-line")
+                "Put a line break after the comment.", example: "comment-on-last-line")
         case .hiddenColumn:
             Reference(
                 "Column hidden in WHERE",
-                "A field without an alias, `payload.temp`, makes a new `payload` that holds only `temp`; WHERE sees that one.",
+                "A field without an alias, `payload.temp`, creates a new `payload` that holds only `temp`; WHERE sees that one.",
                 "Give the field an alias.", example: "column-hidden-in-where")
         case .aliasLikeColumn:
             Reference(
                 "Alias that is a column",
-                "Without AS, a name behind a value is its alias; two columns without a comma read so.",
-                "Write the comma, or AS if it is meant.", example: "comma-missing-alias-like-column")
+                "Without AS, a name after a value is its alias, so two columns without a comma are read that way.",
+                "Add the comma, or AS if the alias is intended.", example: "comma-missing-alias-like-column")
         case .textLikeColumn:
             Reference(
-                "Column in single quotes", "Single quotes make a text, not a name.", "Leave the quotes out.",
+                "Column in single quotes", "Single quotes enclose a string, not a name.", "Remove the quotes.",
                 example: "single-quoted-column")
         case .wildcardEquality:
             Reference(
-                "Topic compared with a filter", "`=` compares character by character; wildcards mean nothing to it.",
+                "Topic compared with a filter", "`=` compares character by character; it does not expand wildcards.",
                 "Use `=~`, or name the filter in FROM.", example: "topic-equals-filter")
         case .indexZero:
             Reference(
@@ -188,27 +189,27 @@ extension Diagnostic.Code {
                 example: "index-zero")
         case .dashInName:
             Reference(
-                "Dash in a name", "A dash between two names without white space reads as a difference.",
-                "Quote the name that has a dash; put spaces around a minus that is meant.", example: "dash-name")
+                "Dash in a name", "A dash between two names without white space is read as a subtraction.",
+                "Quote the name that has a dash; put spaces around an intended minus.", example: "dash-name")
         case .eventLikeTopic:
             Reference(
                 "Topic that looks like an event",
-                "Only names below `$events/` are events; this is a filter of publishes.",
-                "Write the event's whole name.", example: "event-without-s")
+                "Only names under `$events/` are events; this is a topic filter.",
+                "Write the event's full name.", example: "event-without-s")
         case .wordInList:
             Reference(
-                "IN with a word of the broker",
-                "IN compares without conversion, and these columns are words, not texts: it is false for every text.",
+                "IN with a word column",
+                "IN compares without conversion, and these columns are words, so it is false for every string.",
                 "Compare with `=`, which converts.", example: "word-in-list")
         case .starBehindAlias:
             Reference(
                 "Alias that `*` replaces",
-                "`*` copies all columns into the row, also over what a field before it has named like one.",
+                "`*` copies all columns into the row, overwriting any earlier field with the same name.",
                 "Write `*` first.", example: "star-behind-alias")
         case .lookalikeFilter:
             Reference(
                 "Filter with another system's syntax",
-                "MQTT takes `*`, commas, placeholders, full-width characters and spaces in a filter literally.",
+                "MQTT treats `*`, commas, placeholders, full-width characters and spaces in a filter literally.",
                 "Use `+` and `#`, and put each filter in its own quotes.", example: "filter-lookalike")
         }
     }

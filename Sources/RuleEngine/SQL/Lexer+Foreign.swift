@@ -13,9 +13,9 @@ extension Lexer {
         Foreign(text: "===", meaning: .symbol(.equal), hint: "equality is written `=`"),
         Foreign(text: "==", meaning: .symbol(.equal), hint: "equality is written `=`"),
         Foreign(text: "!==", meaning: .symbol(.notEqual), hint: "inequality is written `!=` or `<>`"),
-        Foreign(text: "=<", meaning: .symbol(.lessOrEqual), hint: "at most is written `<=`"),
-        Foreign(text: "=>", meaning: .symbol(.greaterOrEqual), hint: "at least is written `>=`"),
-        Foreign(text: ":=", meaning: .symbol(.equal), hint: "a value gets its name behind it: 1 AS x"),
+        Foreign(text: "=<", meaning: .symbol(.lessOrEqual), hint: "less than or equal is written `<=`"),
+        Foreign(text: "=>", meaning: .symbol(.greaterOrEqual), hint: "greater than or equal is written `>=`"),
+        Foreign(text: ":=", meaning: .symbol(.equal), hint: "an alias follows its value: 1 AS x"),
         Foreign(text: "&&", meaning: .keyword(.and), hint: "conditions are joined with AND"),
         Foreign(text: "->>", meaning: .symbol(.dot), hint: "a path is written with dots: payload.temp"),
         Foreign(text: "->", meaning: .symbol(.dot), hint: "a path is written with dots: payload.temp"),
@@ -35,13 +35,13 @@ extension Lexer {
         }
         for foreign in Self.operators where starts(with: foreign.text) {
             position += foreign.text.utf8.count
-            reportForeign(start..<position, "`\(foreign.text)` is no operator of rule SQL", hint: foreign.hint)
+            reportForeign(start..<position, "`\(foreign.text)` is not an operator of rule SQL", hint: foreign.hint)
             append(foreign.meaning, from: start)
             return true
         }
         guard text[start] == UInt8(ascii: "!"), peek(1) != UInt8(ascii: "=") else { return false }
         position += 1
-        reportForeign(start..<position, "`!` is no operator of rule SQL", hint: "write NOT")
+        reportForeign(start..<position, "`!` is not an operator of rule SQL", hint: "write NOT")
         append(.keyword(.not), from: start)
         return true
     }
@@ -54,7 +54,7 @@ extension Lexer {
         let isCondition = [.where, .incase, .when].contains(clause) && position - start == 2
         let name = String(decoding: text[start..<position], as: UTF8.self)
         reportForeign(
-            start..<position, "`\(name)` is no operator of rule SQL",
+            start..<position, "`\(name)` is not an operator of rule SQL",
             hint: isCondition ? "conditions are joined with OR" : "text is joined with `+` or concat(a, b)")
         append(isCondition ? .keyword(.or) : .symbol(.plus), from: start)
         return true
@@ -92,8 +92,8 @@ extension Lexer {
         }
         let shown = text[start] == UInt8(ascii: "#") ? "#" : starts(with: "//", at: start) ? "//" : "/* */"
         reportForeign(
-            start..<start + (shown == "#" ? 1 : 2), "`\(shown)` begins no comment",
-            hint: "a comment begins with `--` and ends with its line; a topic filter stands in quotes")
+            start..<start + (shown == "#" ? 1 : 2), "`\(shown)` does not begin a comment",
+            hint: "a comment begins with `--` and ends with its line; a topic filter must be quoted")
         return true
     }
 
@@ -108,20 +108,20 @@ extension Lexer {
         let short = shown.count > 40 ? shown.prefix(40) + "…" : shown[...]
         if open > start {
             reportForeign(
-                start..<position, "`\(short)` is a placeholder, which templates of actions have",
-                hint: "in SQL the column itself is written: \(inner)")
+                start..<position, "`\(short)` is a placeholder, which only action templates support",
+                hint: "in SQL, write the column itself: \(inner)")
         } else if starts(with: "{{", at: start) {
             reportForeign(
-                start..<position, "`\(short)` is of a template language, which SQL is not run through",
-                hint: "in SQL the column itself is written: \(inner)")
+                start..<position, "`\(short)` is template syntax, which SQL does not support",
+                hint: "in SQL, write the column itself: \(inner)")
         } else if starts(with: "{%", at: start) {
             reportForeign(
-                start..<position, "`\(short)` is of a template language, which SQL is not run through",
-                hint: "a choice is written CASE WHEN … THEN … ELSE … END")
+                start..<position, "`\(short)` is template syntax, which SQL does not support",
+                hint: "a conditional is written CASE WHEN … THEN … ELSE … END")
             return true
         } else {
             reportForeign(
-                start..<position, "objects cannot be written out",
+                start..<position, "there are no object literals",
                 hint: "build one with aliases, `1 AS obj.a`, or with json_decode('{\"a\":1}')")
         }
         append(.invalid, from: start)
@@ -157,7 +157,7 @@ extension Lexer {
         let name = String(decoding: text[start..<position], as: UTF8.self)
         diagnostics.append(
             Diagnostic(
-                .unknownCharacter, start..<position, "a bare name begins with a letter, unlike `\(name)`",
+                .unknownCharacter, start..<position, "a bare name must begin with a letter, unlike `\(name)`",
                 hint: "write \"\(name)\""))
         append(.name(name, quoted: true), from: start)
         return true
@@ -183,7 +183,7 @@ extension Lexer {
         position = next
         diagnostics.append(
             Diagnostic(
-                .unexpectedToken, start..<next, "a topic filter stands in quotes", hint: "write \"\(bare)\""))
+                .unexpectedToken, start..<next, "a topic filter must be quoted", hint: "write \"\(bare)\""))
         append(.string(Array(bare.utf8)), from: start)
         return true
     }
@@ -198,15 +198,15 @@ extension Lexer {
             diagnostics.removeAll { $0.span.lowerBound >= span.lowerBound }
             diagnostics.append(
                 Diagnostic(
-                    .unterminated, span, "this \(kind) seems to have no end: it runs on over \(word)",
-                    hint: "the number of quotes is odd; write the one that is missing"))
+                    .unterminated, span, "this \(kind) seems to be unterminated: it continues past \(word)",
+                    hint: "the number of quotes is odd; add the missing one"))
             position = end
             return append(.invalid, from: span.lowerBound)
         }
         position = end
         diagnostics.append(
             Diagnostic(
-                .unterminated, start..<start + 1, "this \(kind) has no end",
+                .unterminated, start..<start + 1, "this \(kind) is not terminated",
                 hint: "write the closing \(quote == UInt8(ascii: "'") ? "`'`" : "`\"`")"))
         append(.invalid, from: start)
     }
@@ -239,9 +239,9 @@ extension Lexer {
         diagnostics.removeAll { $0.span.lowerBound >= begin }
         diagnostics.append(
             Diagnostic(
-                .unterminated, backslash..<backslash + 2, "a backslash escapes nothing: the text ends at this quote",
+                .unterminated, backslash..<backslash + 2, "a backslash escapes nothing: the string ends at this quote",
                 hint: quote == UInt8(ascii: "'")
-                    ? "write a line break or a quote with unescape('it\\x27s')" : "leave the quote out"))
+                    ? "write a line break or a quote with unescape('it\\x27s')" : "remove the quote"))
         position = next + 1
         appendQuoted(quote, from: begin)
         return true
@@ -270,19 +270,19 @@ extension Lexer {
         switch character {
         case "`": hint = "names are quoted with double quotes"
         case "#":
-            hint = "a topic filter stands in quotes"
+            hint = "a topic filter must be quoted"
             append(.invalid, from: span.lowerBound)
-        case ";": hint = "a rule is one statement and has no semicolon at its end"
+        case ";": hint = "a rule is one statement, without a trailing semicolon"
         case "%":
             hint = "the remainder is written `mod`"
             append(.keyword(.mod), from: span.lowerBound)
         case "~":
             hint = "topics are matched with `=~`"
             append(.symbol(.matchesTopic), from: span.lowerBound)
-        case "$", "@": hint = "a column is written without it"
-        case "\\": hint = "there are no escapes; a line may just break"
+        case "$", "@": hint = "write the column without it"
+        case "\\": hint = "there are no escapes; a line break needs no backslash"
         case ":":
-            hint = "a range is written [1..2], a name is given with AS"
+            hint = "a range is written [1..2], and an alias with AS"
             append(.invalid, from: span.lowerBound)
         case "?":
             hint = "there are no parameters; write the value"

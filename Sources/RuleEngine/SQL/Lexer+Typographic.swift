@@ -67,15 +67,15 @@ extension Lexer {
         case " ":
             diagnostics.append(
                 Diagnostic(
-                    .typographicCharacter, span, "this is not the ordinary space", hint: "type the space again"))
+                    .typographicCharacter, span, "this is not an ordinary space", hint: "retype the space"))
         case "":
             diagnostics.append(
-                Diagnostic(.typographicCharacter, span, "an invisible character stands here", hint: "delete it"))
+                Diagnostic(.typographicCharacter, span, "there is an invisible character here", hint: "delete it"))
         case ";":
             diagnostics.append(
                 Diagnostic(
                     .typographicCharacter, span, "`\(shown)` is not the ASCII character it looks like",
-                    hint: "leave it out: a rule has no semicolon at its end"))
+                    hint: "remove it: a rule has no trailing semicolon"))
         default:
             diagnostics.append(
                 Diagnostic(
@@ -91,8 +91,8 @@ extension Lexer {
             position = end
             diagnostics.append(
                 Diagnostic(
-                    .unterminated, start..<open, "this typographic quote is no quote, and has no end",
-                    hint: quote == UInt8(ascii: "'") ? "text stands in '…'" : "names and topics stand in \"…\""))
+                    .unterminated, start..<open, "this typographic quote is not a valid quote, and is not closed",
+                    hint: quote == UInt8(ascii: "'") ? "put strings in '…'" : "put names and topics in \"…\""))
             return append(.invalid, from: start)
         }
         position = after
@@ -124,7 +124,7 @@ extension Lexer {
         let mark = quote == UInt8(ascii: "'") ? "'" : "\""
         diagnostics.append(
             Diagnostic(
-                .typographicCharacter, close..<after, "a typographic quote does not end the text",
+                .typographicCharacter, close..<after, "a typographic quote does not end the string",
                 hint: "write \(mark)\(inner)\(mark)"))
         position = after
         append(mark == "'" ? .string(Array(inner.utf8)) : .name(inner, quoted: true), from: start)
@@ -142,8 +142,8 @@ extension Lexer {
         let name = String(decoding: text[start..<position], as: UTF8.self)
         diagnostics.append(
             Diagnostic(
-                .unknownCharacter, start..<position, "`\(name)` is no bare name: it has letters beyond ASCII",
-                hint: "write \"\(name)\", or '\(name)' if it is a text"))
+                .unknownCharacter, start..<position, "`\(name)` cannot be a bare name: it has non-ASCII letters",
+                hint: "write \"\(name)\", or '\(name)' if it is a string"))
         append(.name(name, quoted: true), from: start)
         return true
     }

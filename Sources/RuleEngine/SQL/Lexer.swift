@@ -152,7 +152,7 @@ struct Lexer {
         let start = position
         position = next + 1
         guard let lower = Int(first), let upper = Int(last) else {
-            diagnostics.append(Diagnostic(.badNumber, start..<position, "the bounds of a range must fit 64 bits"))
+            diagnostics.append(Diagnostic(.badNumber, start..<position, "the bounds of a range must fit in 64 bits"))
             append(.range(1, 1), from: start)
             return true
         }

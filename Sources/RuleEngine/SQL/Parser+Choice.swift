@@ -62,7 +62,7 @@ extension Parser {
         let value = try parseExpression()
         if value.form == .condition { misplaced(value, "THEN and ELSE take an expression or one comparison") }
         if value.form == .choice {
-            misplaced(value, "CASE cannot stand inside CASE", hint: "give the inner one an alias in a field before")
+            misplaced(value, "CASE cannot be nested in CASE", hint: "give the inner one an alias in an earlier field")
         }
         return value
     }

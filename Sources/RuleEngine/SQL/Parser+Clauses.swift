@@ -4,7 +4,7 @@ extension Parser {
         var body = parseBody()
         var condition: Expression?
         if isAt(.where), tokens[index...].contains(where: { $0.kind == .keyword(.from) }) {
-            report(.clauseOrder, "WHERE stands before FROM", hint: "the order is SELECT … FROM … WHERE …")
+            report(.clauseOrder, "WHERE must come after FROM", hint: "the order is SELECT … FROM … WHERE …")
             condition = parseCondition(.where)
         }
         var topics: [Topic] = []
@@ -37,7 +37,8 @@ extension Parser {
         }
         if isAt(.from) {
             report(
-                .clauseOrder, "SELECT or FOREACH stands before FROM", hint: "SELECT * FROM \"t/#\" takes all columns")
+                .clauseOrder, "SELECT or FOREACH must come before FROM",
+                hint: "SELECT * FROM \"t/#\" selects all columns")
             return .select([])
         }
         if case .name(let first, false) = current.kind, case .name(let second, false) = following.kind,
@@ -69,7 +70,7 @@ extension Parser {
         if takeKeyword(.do) { each = parseFields(.do) }
         let inCase = parseCondition(.incase)
         if isAt(.do) {
-            diagnostics.append(Diagnostic(.clauseOrder, current.span, "DO stands before INCASE"))
+            diagnostics.append(Diagnostic(.clauseOrder, current.span, "DO must come before INCASE"))
             advance()
             each = parseFields(.do)
         }
@@ -105,7 +106,7 @@ extension Parser {
     private mutating func reportEmptyField(_ clause: Keyword) {
         while isAt(.select) || isAt(.foreach) {
             report(
-                .clauseOrder, "\(current.kind.description) stands here a second time",
+                .clauseOrder, "\(current.kind.description) appears twice",
                 hint: "a rule is one statement; its fields are listed with commas")
             advance()
         }
@@ -126,8 +127,8 @@ extension Parser {
         let expression = try parseExpression()
         if expression.form == .condition {
             misplaced(
-                expression, "AND, OR, NOT, IN and comparisons in parentheses cannot stand in a field",
-                hint: "CASE WHEN … THEN true ELSE false END makes a value of a condition")
+                expression, "AND, OR, NOT, IN and comparisons in parentheses are not allowed in a field",
+                hint: "CASE WHEN … THEN true ELSE false END turns a condition into a value")
         }
         var alias: Reference?
         let hasAs = takeKeyword(.as)
@@ -141,9 +142,9 @@ extension Parser {
 
     private var missingFieldHint: String? {
         switch previous {
-        case _ where current.kind == .symbol(.comma): "leave this comma out"
-        case .symbol(.comma)?: "leave the comma before it out"
-        case .keyword(.select)?: "SELECT * takes all columns"
+        case _ where current.kind == .symbol(.comma): "remove this comma"
+        case .symbol(.comma)?: "remove the comma before it"
+        case .keyword(.select)?: "SELECT * selects all columns"
         default: nil
         }
     }
@@ -153,7 +154,7 @@ extension Parser {
         switch current.kind {
         case .string(let bytes):
             let name = String(decoding: bytes, as: UTF8.self)
-            report(.unexpectedToken, "a name has no single quotes", hint: "write \"\(name)\"")
+            report(.unexpectedToken, "a name cannot be in single quotes", hint: "write \"\(name)\"")
             advance()
             return Reference(name: name, steps: [], span: start, nameSpan: start, isQuoted: true)
         case .keyword(let word)
@@ -190,7 +191,7 @@ extension Parser {
             return
         }
         if current.kind == .symbol(.closeParenthesis) || current.kind == .symbol(.closeBracket) {
-            report(.unclosedBracket, "nothing is open that \(current.kind.description) closes", hint: "leave it out")
+            report(.unclosedBracket, "unmatched \(current.kind.description)", hint: "remove it")
             advance()
             if isAtFieldEnd { return }
         } else {
@@ -277,7 +278,7 @@ extension Parser {
         let names = keyword == .where ? ["AND", "OR", "the end"] : ["AND", "OR", "FROM"]
         switch current.kind {
         case .symbol(.closeParenthesis), .symbol(.closeBracket):
-            report(.unclosedBracket, "nothing is open that \(current.kind.description) closes", hint: "leave it out")
+            report(.unclosedBracket, "unmatched \(current.kind.description)", hint: "remove it")
             return advance()
         case .symbol(.comma):
             expected(names, hint: "conditions are joined with AND")
@@ -302,11 +303,11 @@ extension Parser {
                 condition = parseCondition(.where)
             case .keyword(.where) where !hasWhere: condition = parseCondition(.where)
             case .keyword(.where):
-                report(.clauseOrder, "WHERE stands here a second time", hint: "conditions are joined with AND")
+                report(.clauseOrder, "WHERE appears twice", hint: "conditions are joined with AND")
                 _ = parseCondition(.where)
             case .keyword(.from):
                 report(
-                    .clauseOrder, "FROM stands here a second time",
+                    .clauseOrder, "FROM appears twice",
                     hint: "topics are listed with commas: FROM \"a\", \"b\"")
                 advance()
                 topics += parseTopics()
@@ -318,7 +319,7 @@ extension Parser {
                 return
             case .keyword(.incase), .keyword(.do):
                 report(
-                    .clauseOrder, "\(current.kind.description) belongs to FOREACH and stands before FROM",
+                    .clauseOrder, "\(current.kind.description) belongs to FOREACH and must come before FROM",
                     hint: "FOREACH payload.list AS item DO item.x INCASE item.x > 1 FROM \"t/#\"")
                 if isAt(.do) { skip { $0.isAtClause && !$0.isAt(.do) } } else { _ = parseCondition(.incase) }
             default:

@@ -173,7 +173,7 @@ extension Parser {
             toldSubquery = true
             try fail(expected: ["an expression"], hint: "there are no subqueries")
         case .as where previous == .symbol(.comma) || previous == .keyword(.select):
-            try fail(expected: ["an expression"], hint: "AS stands between a value and its name")
+            try fail(expected: ["an expression"], hint: "AS goes between a value and its name")
         case .end, .when, .then, .else:
             try fail(expected: ["an expression"], hint: operandHint ?? "write \"\(word.rawValue)\" if it is a name")
         default: try fail(expected: ["an expression"], hint: operandHint)
@@ -184,10 +184,10 @@ extension Parser {
     private var operandHint: String? {
         switch (previous, current.kind) {
         case (.symbol(.comma)?, .symbol(.closeParenthesis)), (.symbol(.comma)?, .symbol(.comma)):
-            "leave the comma before it out"
-        case (.symbol(.openParenthesis)?, .symbol(.comma)): "leave this comma out"
+            "remove the comma before it"
+        case (.symbol(.openParenthesis)?, .symbol(.comma)): "remove this comma"
         case (.symbol(.openParenthesis)?, .symbol(.times)): "only count(*) takes `*`"
-        case (_, .symbol(.dot)) where isDigit(following): "a number with a point has digits on both sides: 0.5"
+        case (_, .symbol(.dot)) where isDigit(following): "a decimal point needs digits on both sides: 0.5"
         case (.symbol?, .end), (.keyword?, .end): "the statement ends in the middle of an expression"
         default: hintForWord
         }
@@ -261,7 +261,7 @@ extension Parser {
         if !takeSymbol(.closeParenthesis) { try unclosed(open, expected: [",", ")"]) }
         if isAdjoining, current.kind == .symbol(.dot) || current.kind == .symbol(.openBracket) {
             report(
-                .misplacedForm, "a path cannot go on after a call",
+                .misplacedForm, "a path cannot continue after a call",
                 hint: "give the call an alias and read from that in the next field")
             throw Recover()
         }
@@ -325,12 +325,12 @@ extension Parser {
     private mutating func requirePlain(_ expression: Expression, in place: String) {
         switch expression.form {
         case .plain: break
-        case .choice: misplaced(expression, "CASE cannot stand inside \(place)")
-        case .comparison: misplaced(expression, "a comparison cannot stand inside \(place)")
+        case .choice: misplaced(expression, "CASE is not allowed inside \(place)")
+        case .comparison: misplaced(expression, "a comparison is not allowed inside \(place)")
         case .condition:
             misplaced(
-                expression, "a condition cannot stand inside \(place)",
-                hint: "AND, OR, NOT, IN and comparisons in parentheses belong to WHERE, INCASE and WHEN")
+                expression, "a condition is not allowed inside \(place)",
+                hint: "AND, OR, NOT, IN and comparisons in parentheses belong in WHERE, INCASE and WHEN")
         }
     }
 

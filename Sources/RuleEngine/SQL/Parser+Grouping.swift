@@ -30,7 +30,7 @@ extension Parser {
     mutating func parsePartition(of function: StateFunction, at start: Int) throws {
         guard current.isWord("OVER"), following.kind == .symbol(.openParenthesis) else { return }
         if function != .lag { report(.misplacedForm, "only lag takes OVER", hint: "write \(WindowSplitter.example)") }
-        let hint = "write OVER (PARTITION BY clientid); the order is that of arrival"
+        let hint = "write OVER (PARTITION BY clientid); messages are ordered by arrival"
         advance()
         advance()
         if takeSymbol(.closeParenthesis) { return }

@@ -7,7 +7,7 @@ extension Parser {
         let span = isAtEnd ? previousEnd..<previousEnd + 1 : current.span
         let message = "expected \(Self.alternatives(list)), found \(current.kind.description)"
         if case .name(let name, false) = current.kind, let use = ForeignWords.operators[name.uppercased()] {
-            return report(.foreignSyntax, "`\(name)` is no operator of rule SQL", hint: use)
+            return report(.foreignSyntax, "`\(name)` is not an operator of rule SQL", hint: use)
         }
         diagnostics.append(Diagnostic(.unexpectedToken, span, message, hint: hint ?? hintForWord))
     }
@@ -91,10 +91,10 @@ extension Parser {
     /// `1e5` and `0x10` read as a number and a name, `.5` and `5.` as a number and a point.
     private func numberHint(_ value: Expression, _ alias: Reference?) -> String? {
         guard case .literal(.integer) = value.kind else { return nil }
-        if current.kind == .symbol(.dot) { return "a number with a point has digits on both sides: 5.0" }
+        if current.kind == .symbol(.dot) { return "a decimal point needs digits on both sides: 5.0" }
         guard let alias, alias.span.lowerBound == value.span.upperBound else { return nil }
         return alias.name.lowercased().hasPrefix("e")
-            ? "a number with an exponent has a point: 1.0e5" : "numbers are decimal digits"
+            ? "a number with an exponent needs a decimal point: 1.0e5" : "numbers are decimal digits"
     }
 
     // MARK: clauses of other languages
@@ -183,13 +183,13 @@ extension Parser {
 
 /// Words that mean something in other SQL dialects.
 enum ForeignWords {
-    private static let oneMessage = "sort and limit the rows where they end up"
+    private static let oneMessage = "sort and limit the rows at their destination"
     private static let join = "lookup('table', key) reads a row of a table, and lag(value) an earlier message"
 
     static let clauses: [String: (what: String, hint: String)] = [
         "ORDER": ("ORDER BY", oneMessage), "LIMIT": ("LIMIT", oneMessage), "OFFSET": ("OFFSET", oneMessage),
-        "GROUP": ("GROUP at this place", Parser.groupingOrder),
-        "HAVING": ("HAVING at this place", Parser.groupingOrder),
+        "GROUP": ("GROUP in this position", Parser.groupingOrder),
+        "HAVING": ("HAVING in this position", Parser.groupingOrder),
         "WINDOW": ("WINDOW", "write GROUP BY clientid, tumblingwindow(mi, 1)"),
         "UNION": ("UNION", "write one rule for each statement"),
         "JOIN": ("JOIN", join),
@@ -216,7 +216,7 @@ enum ForeignWords {
         "INSERT": "a rule selects; its actions say where the rows go",
         "UPDATE": "a rule selects; its actions say where the rows go",
         "DELETE": "a rule selects; its actions say where the rows go",
-        "CREATE": "a rule is only the SELECT; its name stands in the rule file",
+        "CREATE": "a rule is only the SELECT; its name belongs in the rule file",
         "WITH": "there are no subqueries; give a value an alias and use it in a later field",
         "EXPLAIN": "`sluice rules explain` shows a rule's compiled form",
     ]

@@ -10,7 +10,7 @@ extension Parser {
         while let step = try parseStep() {
             steps.append(step)
             guard steps.count <= Self.maximumDepth else {
-                try giveUp(start.lowerBound..<previousEnd, "a path has at most \(Self.maximumDepth) steps")
+                try giveUp(start.lowerBound..<previousEnd, "a path can have at most \(Self.maximumDepth) steps")
             }
         }
         return Reference(
@@ -34,7 +34,7 @@ extension Parser {
         do {
             step = try parseIndex()
             if takeSymbol(.closeBracket) { return step }
-            expected(["]"], hint: "an index is a number or a name; compute it in a field before")
+            expected(["]"], hint: "an index must be a number or a name; compute it in an earlier field")
         } catch {
             if hasGivenUp { throw error }
         }
@@ -49,7 +49,7 @@ extension Parser {
 
     private mutating func reportUnclosed(_ open: Token) {
         diagnostics.append(
-            Diagnostic(.unclosedBracket, open.span, "this `[` is not closed", hint: "write `]` behind the index"))
+            Diagnostic(.unclosedBracket, open.span, "this `[` is not closed", hint: "write `]` after the index"))
     }
 
     /// Leaves the key's token current.
@@ -68,7 +68,8 @@ extension Parser {
         case .symbol(.times):
             expected(["a name", "a string", "a number"], hint: "without `.*` it is the whole value")
             return "*"
-        case .symbol(.dot): try fail(expected: ["a name", "a string", "a number"], hint: "one dot between two names")
+        case .symbol(.dot):
+            try fail(expected: ["a name", "a string", "a number"], hint: "write one dot between two names")
         default: try fail(expected: ["a name", "a string", "a number"])
         }
     }
@@ -76,7 +77,7 @@ extension Parser {
     private mutating func parseIndex() throws -> Reference.Step {
         depth += 1
         defer { depth -= 1 }
-        guard depth <= Self.maximumDepth else { try giveUp(current.span, "indexes are nested too deep") }
+        guard depth <= Self.maximumDepth else { try giveUp(current.span, "indexes are nested too deeply") }
         switch current.kind {
         case .name: return .variable(try parseReference())
         case .string(let bytes):
@@ -85,14 +86,14 @@ extension Parser {
             advance()
             return .key(key)
         case .symbol(.times):
-            try fail(expected: ["a number", "a name"], hint: "FOREACH takes all elements of an array")
+            try fail(expected: ["a number", "a name"], hint: "FOREACH iterates over all elements of an array")
         default: break
         }
         let isNegative = current.kind == .symbol(.minus)
         if isNegative || current.kind == .symbol(.plus) { advance() }
         guard case .integer(let digits) = current.kind else { try fail(expected: ["a number", "a name"]) }
         guard let index = Int(digits) else {
-            report(.badNumber, "an index must fit 64 bits")
+            report(.badNumber, "an index must fit in 64 bits")
             throw Recover()
         }
         advance()

@@ -29,7 +29,7 @@ extension Parser {
             expected(["a topic in quotes"], hint: "there are no subqueries; a rule can republish to another one")
             toldSubquery = true
         case _ where previous == .symbol(.comma):
-            expected(["a topic in quotes"], hint: "leave the comma before it out")
+            expected(["a topic in quotes"], hint: "remove the comma before it")
         default: expected(["a topic in quotes"], hint: "FROM \"t/#\"")
         }
     }
@@ -58,12 +58,12 @@ extension Parser {
             return
         }
         if isAt(.as) {
-            expected([",", "WHERE", "the end"], hint: "topics have no other names")
+            expected([",", "WHERE", "the end"], hint: "topics cannot have aliases")
         } else if isJoined {
-            expected([",", "WHERE", "the end"], hint: "conditions stand behind WHERE")
+            expected([",", "WHERE", "the end"], hint: "conditions go after WHERE")
         } else {
             let isName = if case .name(_, false) = current.kind { true } else { false }
-            expected([",", "WHERE", "the end"], hint: isName ? "topics have no other names" : nil)
+            expected([",", "WHERE", "the end"], hint: isName ? "topics cannot have aliases" : nil)
         }
         skip { $0.isAtClause || $0.current.kind == .symbol(.comma) || $0.isAtForeignClause }
         if isAtForeignClause { _ = reportForeignClause() }

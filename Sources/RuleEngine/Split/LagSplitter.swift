@@ -78,7 +78,7 @@ struct LagSplitter {
         if let keys, keys.map(hasher.hash) != partition.map(hasher.hash) {
             problems.append(
                 Diagnostic(
-                    .misplacedState, span, "this lag has another partition than the first one",
+                    .misplacedState, span, "this lag has a different partition from the first one",
                     hint: "write the same OVER (PARTITION BY …) after each"))
         }
         keys = keys ?? partition
@@ -86,7 +86,7 @@ struct LagSplitter {
         if !(1...LagShape.maxOffset).contains(offset) {
             problems.append(
                 Diagnostic(
-                    .misplacedState, operands[1].span, "the offset is a number from 1 to \(LagShape.maxOffset)",
+                    .misplacedState, operands[1].span, "the offset must be a number from 1 to \(LagShape.maxOffset)",
                     hint: "lag(value, 1, default) is the previous value"))
         }
         let earlier = column(.earlier(argument: arguments.index(of: operands[0], hasher), offset: offset), at: span)

@@ -72,21 +72,21 @@ struct WindowSplitter {
             ])
         }
         guard windows.count == 1 else {
-            throw refusal(windows[1].span, "a rule has one window", "write one rule for each")
+            throw refusal(windows[1].span, "a rule can have only one window", "write one rule for each")
         }
         let arguments = window.operands
         var name = arguments[0].reference.flatMap { $0.steps.isEmpty ? $0.name : nil }
         if case .literal(.string(let bytes)) = arguments[0].kind { name = String(decoding: bytes, as: UTF8.self) }
         guard let unit = name.flatMap({ units[$0.lowercased()] }) else {
             throw refusal(
-                arguments[0].span, "this is not a window's unit",
+                arguments[0].span, "this is not a valid window unit",
                 "the units are ss, mi, hh and dd: tumblingwindow(mi, 1)")
         }
         var lengths: [Int64] = []
         for argument in arguments.dropFirst() {
             guard let count = argument.integerLiteral, (1...maxLength / unit).contains(Int64(count)) else {
                 throw refusal(
-                    argument.span, "a window's length is a whole number of units", "write 1 second to 366 days")
+                    argument.span, "a window's length must be a whole number of units", "write 1 second to 366 days")
             }
             lengths.append(Int64(count) * unit)
         }
@@ -94,7 +94,7 @@ struct WindowSplitter {
         let hop = lengths[lengths.count - 1]
         guard length % hop == 0, length / hop <= WindowShape.maxHops else {
             throw refusal(
-                window.span, "a window spans 1 to \(WindowShape.maxHops) whole hops",
+                window.span, "a window must span 1 to \(WindowShape.maxHops) whole hops",
                 "the length comes first: hoppingwindow(mi, 5, 1) reports five minutes every minute")
         }
         return (length, hop)
@@ -176,7 +176,7 @@ struct WindowSplitter {
         case .lag:
             problems.append(
                 Diagnostic(
-                    .misplacedState, call.span, "a rule has a window or lag, not both",
+                    .misplacedState, call.span, "a rule can have a window or lag, not both",
                     hint: "republish its rows to a second rule"))
             return call
         default: break

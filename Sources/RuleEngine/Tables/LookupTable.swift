@@ -98,7 +98,7 @@ package struct LookupTables: Sendable {
     func problem(calling arguments: [Expression]) -> Diagnostic? {
         guard let first = arguments.first else { return nil }
         guard let name = Self.text(first) else {
-            let problem = "a table is named by a text in single quotes"
+            let problem = "a table name must be a string in single quotes"
             return Diagnostic(.unknownTable, first.span, problem, hint: "write lookup('devices', clientid)")
         }
         guard let table = byName[name] else {

@@ -145,7 +145,7 @@ extension RepublishAction {
         if let other = event.republishedBy, other == ruleID { return nil }
         let topic = try self.topic.bytes(row: row, context: context)
         guard TopicSyntax.isName(topic) else {
-            throw .badArgument(function: "republish", reason: "the rendered topic is no topic name")
+            throw .badArgument(function: "republish", reason: "the rendered topic is not a valid topic name")
         }
         var message = RepublishedMessage(
             topic: topic,

@@ -32,7 +32,7 @@ extension Arena {
     package func integer(digits text: Bytes) throws(EvaluationError) -> Value {
         guard text.count <= BigIntegerLimits.digits else { throw .memoryLimit }
         guard let (isNegative, words) = BigIntegerText.words(text) else {
-            throw .badArgument(function: "int", reason: "is no decimal number")
+            throw .badArgument(function: "int", reason: "the text is not a decimal number")
         }
         return try integer(BigInteger(isNegative: isNegative, words: words))
     }

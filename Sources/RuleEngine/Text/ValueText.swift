@@ -25,7 +25,7 @@ extension Value {
         case .float: FloatText.append(float, to: output)
         case .string, .atom: output.append(bytes)
         case .bitString:
-            throw .badArgument(function: "str", reason: "a bit string of \(count) bits is no text")
+            throw .badArgument(function: "str", reason: "a bit string of \(count) bits is not text")
         case .array where isCharlist(charlists): appendCharacters(to: output)
         case .array, .object: try JSON.append(self, to: output)
         }

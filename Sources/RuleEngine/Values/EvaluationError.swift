@@ -56,16 +56,16 @@ package enum EvaluationError: Error, Equatable {
         case .decodeJSON(let offset): "the payload is not JSON, at byte \(offset)"
         case .badArgument(let function, let reason): "\(function): \(reason)"
         case .arithmetic(let reason): reason
-        case .unknownFunction(let name, let arity): "there is no function \(name) of \(arity) arguments"
+        case .unknownFunction(let name, let arity): "there is no function \(name) with \(arity) arguments"
         case .badCondition(let reason): reason
-        case .memoryLimit: "the evaluation takes more than the 8 MiB of text or 64 MiB in all that are allowed"
-        case .stepLimit: "the evaluation takes more than the \(EvaluationLimits.steps) steps that are allowed"
-        case .rowLimit: "the evaluation makes more than the \(EvaluationLimits.rows) rows that are allowed"
-        case .depthLimit: "values are nested deeper than the 128 levels that are allowed"
-        case .timeLimit: "the evaluation takes more than the 50 ms of processor time that are allowed"
+        case .memoryLimit: "the evaluation exceeds the limit of 8 MiB of text or 64 MiB in total"
+        case .stepLimit: "the evaluation exceeds the limit of \(EvaluationLimits.steps) steps"
+        case .rowLimit: "the evaluation exceeds the limit of \(EvaluationLimits.rows) rows"
+        case .depthLimit: "values are nested deeper than the limit of 128 levels"
+        case .timeLimit: "the evaluation exceeds the limit of 50 ms of CPU time"
         case .storeFull(let bound): "the table of kv_store_put or proc_dict_put is full: \(bound)"
         case .rejected(_, let reason): reason
-        case .regexLimit: "matching the regular expression takes more steps than allowed"
+        case .regexLimit: "matching the regular expression exceeds the step limit"
         }
     }
 }

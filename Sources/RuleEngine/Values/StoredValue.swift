@@ -124,12 +124,12 @@ package struct StoredDictionary: Sendable {
     package mutating func put(_ key: StoredValue, _ value: StoredValue) throws(EvaluationError) -> StoredValue? {
         let before = entries[key]
         guard before != nil || entries.count < Self.limit else {
-            throw .storeFull("\(Self.limit) keys are kept, which is the most")
+            throw .storeFull("the limit of \(Self.limit) keys is reached")
         }
         let added = key.byteCount + value.byteCount
         let sum = byteCount - (before?.byteCount ?? 0) + added
         guard sum <= byteLimit else {
-            throw .storeFull("all keys and values together would take more than \(byteLimit >> 20) MiB")
+            throw .storeFull("all keys and values together would exceed \(byteLimit >> 20) MiB")
         }
         byteCount = sum
         entries[key] = Entry(value: value, byteCount: added)

@@ -253,12 +253,12 @@ rules:
 
 
 @pytest.mark.parametrize("topic, message", [
-    ("$events/schema_validation_failed", "SQL103: `$events/schema_validation_failed` never happens: there is no schema validation"),
+    ("$events/schema_validation_failed", "SQL103: `$events/schema_validation_failed` never occurs: there is no schema validation"),
     ("$events/message_transformation/failed",
-     "SQL103: `$events/message_transformation/failed` never happens: there is no message transformation"),
-    ("$events/message_publish", "SQL103: `$events/message_publish`: a publish is chosen by its topic"),
+     "SQL103: `$events/message_transformation/failed` never occurs: there is no message transformation"),
+    ("$events/message_publish", "SQL103: `$events/message_publish`: published messages are selected by topic"),
     ("$events/nothing/#", "SQL103: no event matches `$events/nothing/#`"),
-    ("$bridges/kafka:a", "SQL104: `$bridges/kafka:a` names no MQTT source"),
+    ("$bridges/kafka:a", "SQL104: `$bridges/kafka:a` does not name an MQTT source"),
 ])
 def test_names_that_are_no_events_are_refused_and_say_why(tmp_path, topic, message):
     file = tmp_path / "r.yaml"

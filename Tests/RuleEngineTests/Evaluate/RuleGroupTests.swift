@@ -73,9 +73,9 @@ private final class CountingEvent: EventColumns {
                   reads columns: clientid, payload
                   reads JSON paths: payload.temp
                   order of evaluation:
-                    1. the payload as JSON, in one pass over the paths above   -- where it is no JSON the rule fails, whatever WHERE says
+                    1. the payload as JSON, in one pass over the paths above   -- if it is not JSON, the rule fails regardless of WHERE
                     2. payload.temp as t   -- WHERE or such a field needs it
-                    3. t * 2 as u   -- it can fail, and then does whatever WHERE says
+                    3. t * 2 as u   -- it can fail, and then the rule fails regardless of WHERE
                     4. WHERE u > 30   -- false ends the rule here
                     5. clientid
 

@@ -57,19 +57,19 @@ import Testing
     @Test(arguments: [
         (
             "$events/schema_validation_failed",
-            "SQL103 `$events/schema_validation_failed` never happens: there is no schema validation ()"
+            "SQL103 `$events/schema_validation_failed` never occurs: there is no schema validation ()"
         ),
         (
             "$events/schema_validation/+",
-            "SQL103 `$events/schema_validation/+` never happens: there is no schema validation ()"
+            "SQL103 `$events/schema_validation/+` never occurs: there is no schema validation ()"
         ),
         (
             "$events/message_transformation/failed",
-            "SQL103 `$events/message_transformation/failed` never happens: there is no message transformation ()"
+            "SQL103 `$events/message_transformation/failed` never occurs: there is no message transformation ()"
         ),
         (
             "$events/message_publish",
-            "SQL103 `$events/message_publish`: a publish is chosen by its topic (FROM \"t/#\")"
+            "SQL103 `$events/message_publish`: published messages are selected by topic (FROM \"t/#\")"
         ),
         (
             "$events/client/conected",
@@ -79,25 +79,25 @@ import Testing
         (
             "$events/nothing/+",
             "SQL103 no event matches `$events/nothing/+` "
-                + "(events stand below `$events/client/`, `message/`, `session/`, `auth/` and `sys/`)"
+                + "(events are under `$events/client/`, `message/`, `session/`, `auth/` and `sys/`)"
         ),
         (
             "$events/#/connected",
-            "SQL103 `$events/#/connected` is no valid topic filter "
-                + "(`#` stands alone at the end, `+` stands for a whole level)"
+            "SQL103 `$events/#/connected` is not a valid topic filter "
+                + "(`#` must be the whole last level, and `+` must be a whole level)"
         ),
         (
             "$events/client_+",
-            "SQL103 `$events/client_+` is no valid topic filter "
-                + "(`#` stands alone at the end, `+` stands for a whole level)"
+            "SQL103 `$events/client_+` is not a valid topic filter "
+                + "(`#` must be the whole last level, and `+` must be a whole level)"
         ),
         (
             "$bridges/kafka:a",
-            "SQL104 `$bridges/kafka:a` names no MQTT source (write $bridges/mqtt:<name>)"
+            "SQL104 `$bridges/kafka:a` does not name an MQTT source (write $bridges/mqtt:<name>)"
         ),
         (
             "$bridges/#",
-            "SQL104 `$bridges/#` names no MQTT source (write $bridges/mqtt:<name>)"
+            "SQL104 `$bridges/#` does not name an MQTT source (write $bridges/mqtt:<name>)"
         ),
     ])
     func `what names no event is refused and says why`(topic: String, finding: String) {
