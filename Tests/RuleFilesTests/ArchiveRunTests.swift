@@ -85,7 +85,7 @@ import Testing
         #expect(result.rows == [#"{"payload":"1"}"#, #"{"payload":"2"}"#])
         #expect(
             result.bad == [
-                "2: it is not JSON, at byte 13", "3: it is no JSON object", "4: it has no topic",
+                "2: it is not JSON, at byte 13", "3: it is not a JSON object", "4: it has no topic",
                 "5: there is no event \"client.exploded\"", "6: it is too long",
             ])
         #expect(result.summary?.messages == 2 && result.summary?.badLines == 5)
@@ -128,7 +128,7 @@ import Testing
         let cut = try run("SELECT payload FROM \"t\"", zipped.path)
         let rows = try #require(cut.summary?.rows)
         #expect(rows > 1000 && rows < 20_000)
-        #expect(cut.error?.hasSuffix("cannot be read further: the compressed file ends too early") == true)
+        #expect(cut.error?.hasSuffix("cannot be read further: the compressed file is truncated") == true)
         #expect(try run("SELECT payload FROM \"t\"", try path(line)).error == nil)
     }
 

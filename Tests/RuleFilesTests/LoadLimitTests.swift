@@ -26,7 +26,7 @@ struct LoadLimitTests {
             }
             return load("rules:\n" + rules.joined()).problems
         }
-        #expect(ring(4) { "t/\($0)" }.map(\.message) == ["republished messages go in a circle: r0 → r1 → r2 → r3 → r0"])
+        #expect(ring(4) { "t/\($0)" }.map(\.message) == ["republished messages form a cycle: r0 → r1 → r2 → r3 → r0"])
         #expect(ring(550) { _ in "t" }.contains { $0.code == .republishCycle && $0.severity == .info })
     }
 }

@@ -55,7 +55,7 @@ struct LoaderTests {
             "rules: {a: {sql: SELECT * FROM \"x\"}}")
         #expect(loaded.definition.rules.map(\.id) == ["a", "b"])
         #expect(
-            problems(loaded) == ["r2.yaml:1:9: error KEY005: the rule \"a\" is defined already; first at r1.yaml:2:3"])
+            problems(loaded) == ["r2.yaml:1:9: error KEY005: the rule \"a\" is already defined; first at r1.yaml:2:3"])
     }
 
     @Test func `what EMQX writes into its objects besides their settings is read`() {
@@ -86,7 +86,7 @@ struct LoaderTests {
             return problems(load("rules:\n  a: \(text)\n  b: \(text)\n"))
         }
         #expect(warnings("x.jsonl").count == 1)
-        #expect(warnings("x.jsonl").first?.contains("file:a~1 writes \"x.jsonl\" already") == true)
+        #expect(warnings("x.jsonl").first?.contains("file:a~1 already writes \"x.jsonl\"") == true)
         #expect(warnings("\"%Y.jsonl\"") == [])
     }
 

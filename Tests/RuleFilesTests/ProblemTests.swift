@@ -63,18 +63,18 @@ struct RuleFileProblemTests {
                 "r1.yaml:11:21: error REF001: the connector \"http:c9\" is not defined; did you mean \"c1\"?",
                 "r1.yaml:11:25: error KEY002: unknown key \"max_retry\" in actions.http.a1; did you mean \"parameters.max_retries\"?",
                 "r1.yaml:11:54: error KEY003: actions.http.a1.buffer.mode takes one of disk, memory, not \"disc\"; did you mean \"disk\"?",
-                "r1.yaml:11:69: error KEY006: actions.http.a1.format is not supported yet; leave it out, or write plain",
-                "r1.yaml:13:5: error KEY003: \"-bad\" is no name; letters, digits, - and _, a letter or digit first",
+                "r1.yaml:11:69: error KEY006: actions.http.a1.format is not supported yet; remove it, or write plain",
+                "r1.yaml:13:5: error KEY003: \"-bad\" is not a valid name; use letters, digits, - and _, and begin with a letter or digit",
                 "r1.yaml:17:15: error KEY001: rules.r.suppress needs the key \"for\"; it takes a duration such as 500ms, 15s, 10m, 2h or 7d",
                 "r1.yaml:18:19: error KEY003: rules.r.undefined_as takes one of undefined, null, not \"nil\"",
                 "r1.yaml:19:15: error REF001: the action \"http:a3\" is not defined; did you mean \"http:a1\"?",
                 "r1.yaml:19:26: error REF001: there is no action type \"htpp\"; did you mean \"http:a1\"?",
-                "r1.yaml:19:37: error KEY003: an action is named as \"type:name\", such as \"http:name\"",
+                "r1.yaml:19:37: error KEY003: an action reference has the form \"type:name\", such as \"http:name\"",
                 "r1.yaml:19:46: error KEY002: an action needs one of the keys use, function, webhook, http, timescale, pgsql, kafka, kafka_producer, mqtt, file, archive, republish, console; did you mean \"function\"?",
                 "r1.yaml:19:77: error KEY003: the functions are republish and console; did you mean \"console\"?",
-                "r1.yaml:19:98: error KEY001: rules.r.actions needs the key \"topic\"; it takes a text",
+                "r1.yaml:19:98: error KEY001: rules.r.actions needs the key \"topic\"; it takes a string",
                 "r1.yaml:19:99: error KEY002: unknown key \"topics\" in rules.r.actions; did you mean \"topic\"?",
-                "r1.yaml:19:112: error KEY003: an action is named as \"type:name\", such as \"http:name\"",
+                "r1.yaml:19:112: error KEY003: an action reference has the form \"type:name\", such as \"http:name\"",
             ])
         #expect(loaded.definition.actions.isEmpty && loaded.definition.rules.isEmpty)
     }
@@ -91,10 +91,11 @@ struct RuleFileProblemTests {
             """)
         #expect(
             problems(loaded) == [
-                "r1.yaml:3:3: error KEY003: \"-b\" is no name; letters, digits, - and _, a letter or digit first",
+                "r1.yaml:3:3: error KEY003: \"-b\" is not a valid name; "
+                    + "use letters, digits, - and _, and begin with a letter or digit",
                 "r1.yaml:3:20: error SQL101: there is no function `uper`; did you mean `upper`?",
                 "r1.yaml:3:52: error REF001: the action \"http:none\" is not defined",
-                "r1.yaml:6:3: error KEY005: the rule \"a\" is defined already; first at r1.yaml:2:3",
+                "r1.yaml:6:3: error KEY005: the rule \"a\" is already defined; first at r1.yaml:2:3",
                 "r1.yaml:6:31: error KEY002: unknown key \"enabel\" in rules.a; did you mean \"enable\"?",
             ])
         #expect(loaded.definition.rules.map(\.id) == ["a"])

@@ -37,17 +37,17 @@ import Testing
                   listens to the event client.connected
                   reads columns: clientid, payload
                   reads JSON paths: payload.temp
-                  known beforehand: upper('c') is "C"
-                  known beforehand: (2 + 3) is 5
+                  constant: upper('c') is "C"
+                  constant: (2 + 3) is 5
                   order of evaluation:
-                    1. the payload as JSON, in one pass over the paths above   -- where it is no JSON the rule fails, whatever WHERE says
+                    1. the payload as JSON, in one pass over the paths above   -- if it is not JSON, the rule fails regardless of WHERE
                     2. payload.temp AS temp   -- WHERE or such a field needs it
-                    3. payload.temp * (2 + 3) AS five   -- it can fail, and then does whatever WHERE says
+                    3. payload.temp * (2 + 3) AS five   -- it can fail, and then the rule fails regardless of WHERE
                     4. WHERE temp > 30 AND kv_store_get('limit', 0) < 5   -- false ends the rule here
                     5. clientid
-                    6. upper('c') AS unit   -- known beforehand
+                    6. upper('c') AS unit   -- constant
                   depends on more than the event: kv_store_get
-                  keeps from one event to the next: kv_store_*: one table for the node, in memory
+                  state between events: kv_store_*: one table for the node, in memory
                   actions, in order, for each row:
                     1. http to POST http://h  (hot~1)
                        path: ${clientid}
@@ -95,7 +95,7 @@ import Testing
         }
         let other = try cost("{topic: x, payload: {a: {b: 0}}}")
         #expect(!other.isListenedTo && other.outcome == "no_result" && other.rows == 0)
-        #expect(other.text.contains("FROM does not take this event"))
+        #expect(other.text.contains("FROM does not match this event"))
         #expect(try cost("{topic: t/1, payload: nonsense}").outcome.hasPrefix("failed: "))
     }
 

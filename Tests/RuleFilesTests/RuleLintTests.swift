@@ -20,7 +20,7 @@ struct RuleLintTests {
             """)
         #expect(
             problems(loaded) == [
-                "r1.yaml:9:24: warning TPL004: ${clientid} is text and stands outside of quotes, so this is not JSON; its content-type is application/json; write \"${clientid}\" in quotes, or ${json:clientid}"
+                "r1.yaml:9:24: warning TPL004: ${clientid} is a string outside quotes, so this is not JSON; its content-type is application/json; write \"${clientid}\" in quotes, or ${json:clientid}"
             ])
     }
 
@@ -82,9 +82,9 @@ struct RuleLintTests {
             """)
         #expect(
             problems(loaded) == [
-                "r1.yaml:3:43: warning TPL004: ${c} is text and stands outside of quotes, so this is not JSON; it begins like JSON; write \"${c}\" in quotes",
-                "r1.yaml:12:65: warning TPL004: ${c} is text and stands outside of quotes, so this is not JSON; it begins like JSON; write \"${c}\" in quotes",
-                "r1.yaml:14:41: warning TPL004: this is not JSON, whatever the values are; its Content-Type is application/json; look at commas, quotes and brackets; on trial it came to temp 1",
+                "r1.yaml:3:43: warning TPL004: ${c} is a string outside quotes, so this is not JSON; it begins like JSON; write \"${c}\" in quotes",
+                "r1.yaml:12:65: warning TPL004: ${c} is a string outside quotes, so this is not JSON; it begins like JSON; write \"${c}\" in quotes",
+                "r1.yaml:14:41: warning TPL004: this is not JSON, whatever the values are; its Content-Type is application/json; check the commas, quotes and brackets; a trial rendering gave temp 1",
             ])
     }
 
@@ -128,7 +128,7 @@ struct RuleLintTests {
             "r: {sql: 'SELECT * FROM \"t/#\"', actions: [{republish: {topic: \"t/${clientid}/out\"}}]}")
         #expect(
             warnings == [
-                "r1.yaml:2:65: warning REF004: the rule takes what it republishes: \"t/${clientid}/out\" can match its own FROM \"t/#\"; publish to a topic outside of \"t/#\", or leave it out with WHERE; the rule does not republish its own messages again, other actions run"
+                "r1.yaml:2:65: warning REF004: the rule matches its own republished messages: \"t/${clientid}/out\" can match its own FROM \"t/#\"; publish to a topic outside \"t/#\", or exclude it with WHERE; the rule does not republish its own messages again, but its other actions run"
             ])
     }
 
@@ -140,7 +140,7 @@ struct RuleLintTests {
             "d: {sql: 'SELECT * FROM \"c/#\"', actions: [{republish: {topic: d}}]}")
         #expect(
             warnings == [
-                "r1.yaml:2:65: warning REF004: republished messages go in a circle: a → b → c → a; publish to a topic outside of \"b/+\", or leave it out with WHERE; it goes on at r1.yaml:3:65, r1.yaml:4:65, and max_hops ends it"
+                "r1.yaml:2:65: warning REF004: republished messages form a cycle: a → b → c → a; publish to a topic outside \"b/+\", or exclude it with WHERE; it continues at r1.yaml:3:65, r1.yaml:4:65, and max_hops stops it"
             ])
     }
 

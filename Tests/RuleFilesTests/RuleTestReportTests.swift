@@ -43,7 +43,7 @@ struct RuleTestReportTests {
 
     @Test func `TAP escapes descriptions, keeps them on a line, and tells failures in YAML`() {
         let lines = report(problems: [problem]).rendered(as: .tap).split(separator: "\n").map(String.init)
-        #expect(lines.prefix(3) == ["TAP version 14", "1..3", "not ok 1 - the rule files are right"])
+        #expect(lines.prefix(3) == ["TAP version 14", "1..3", "not ok 1 - the rule files are valid"])
         #expect(lines.contains("ok 2 - r: good <1> \\#tag \\\\ & \"q\""))
         #expect(lines.contains("not ok 3 - r: bad line"))
         #expect(lines.contains("    - message: \"output.a is 5, expected \\\"x\\\\u0001]]>\\\"\""))

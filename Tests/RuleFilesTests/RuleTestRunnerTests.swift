@@ -71,23 +71,23 @@ struct RuleTestRunnerTests {
             "{output: [{}, {}]}", "payload: {a: 5}",
             "1 rows were selected, expected 2: [{\"a\":5,\"clientid\":\"test\"}]"
         ),
-        ("{error: decode_json}", "payload: {a: 5}", "nothing raised, expected \"decode_json\""),
+        ("{error: decode_json}", "payload: {a: 5}", "no error was raised, expected \"decode_json\""),
         ("{matched: false}", "payload: no", "it raised decode_json: the payload is not JSON, at byte 0"),
         ("{passes: [false]}", "payload: {a: 5}", "the inputs passed as [true], expected [false]"),
-        ("{published: []}", "payload: {a: 5}", "1 messages were made, expected 0"),
+        ("{published: []}", "payload: {a: 5}", "1 messages were produced, expected 0"),
         ("{published: [{topic: y}]}", "payload: {a: 5}", "message 1.topic is \"x/5\", expected \"y\""),
         ("{published: [{payload: {b: 1}}]}", "payload: {a: 5}", "message 1.payload is not JSON: \"p\""),
         ("{published: [{topci: y}]}", "payload: {a: 5}", "message 1 has no \"topci\""),
         (
             "{requests: [{method: POST}]}", "payload: {a: 5}",
-            "0 requests were made, expected 1; r~1: the environment variable NO_SUCH is not set"
+            "0 requests were produced, expected 1; r~1: the environment variable NO_SUCH is not set"
         ),
         ("{lines: [{text: x}]}", "payload: {a: 5}", "line 1.text is \"l 5\", expected \"x\""),
         ("{}", "payload: {a: 5}", "a test that expects nothing can never fail"),
         ("{mached: true}", "payload: {a: 5}", "unknown key \"mached\" in rules.r.tests.1"),
         ("{matched: true}", "topik: x", "message.publish has no column \"topik\""),
         ("{matched: true}", "event: client_conected", "there is no event \"client_conected\""),
-        ("{matched: true}", "payload: {hex: zz}", "this is not hex"),
+        ("{matched: true}", "payload: {hex: zz}", "this is not valid hex"),
     ])
     func `a test that is wrong fails and says how`(_ expect: String, _ input: String, _ expected: String) {
         let text = """

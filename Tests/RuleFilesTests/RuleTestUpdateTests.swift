@@ -123,10 +123,10 @@ struct RuleTestUpdateTests {
     }
 
     static let refused: [(name: String, value: String, expect: String, reason: String)] = [
-        ("a matcher", "5", "expect: {output: {v: {$gt: 7}}}", "a matcher is yours to change"),
+        ("a matcher", "5", "expect: {output: {v: {$gt: 7}}}", "matchers must be updated manually"),
         ("an alias", "5", "x-a: &a {v: 4}\n        expect: {output: *a}", "an unknown key"),
         ("an error that is new", "x", "expect: {output: {v: 1}}", "it raised bad_argument"),
-        ("an error that is gone", "1", "expect: {error: bad_argument}", "nothing raised"),
+        ("an error that is gone", "1", "expect: {error: bad_argument}", "no error was raised"),
         ("a tag", "1", "expect: {output: {v: !!str 4}}", "its tag would not fit"),
         (
             "a comment in what goes", "1",

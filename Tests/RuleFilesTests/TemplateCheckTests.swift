@@ -115,8 +115,8 @@ struct TemplateCheckTests {
                     let column =
                         rest.distance(
                             from: rest.startIndex, to: rest.firstRange(of: text)?.lowerBound ?? rest.startIndex) + 1
-                    return "r1.yaml:5:\(column): warning TPL003: \(text) is no placeholder and stays as it is; "
-                        + "names are made of letters, digits, \"_\" and \".\"; let SELECT give it such a name"
+                    return "r1.yaml:5:\(column): warning TPL003: \(text) is not a placeholder and is left unchanged; "
+                        + "names consist of letters, digits, \"_\" and \".\"; give it such an alias in SELECT"
                 })
     }
 
@@ -125,7 +125,7 @@ struct TemplateCheckTests {
         #expect(found(Self.sql, rest) == [])
         #expect(
             found(Self.sql, rest, version: false) == [
-                "r1.yaml:4:48: warning TPL003: ${json:temp} is no placeholder and stays as it is; it becomes one in a file that says \"version: 1\""
+                "r1.yaml:4:48: warning TPL003: ${json:temp} is not a placeholder and is left unchanged; it is a placeholder only in a file with \"version: 1\""
             ])
     }
 
@@ -133,7 +133,7 @@ struct TemplateCheckTests {
         let rest = "    actions: [{republish: {topic: a}}]"
         #expect(
             found(Self.sql, rest).map {
-                $0.hasPrefix("r1.yaml:5:15: warning TPL001: the republished payload is ${payload}")
+                $0.hasPrefix("r1.yaml:5:15: warning TPL001: the republished payload defaults to ${payload}")
             }
                 == [true])
         #expect(found("SELECT payload FROM \"t\"", rest) == [])

@@ -76,7 +76,7 @@ struct TryTests {
 
     @Test func `no row says why`() throws {
         #expect(
-            try reason("SELECT * FROM \"t/#\"") { $0.topic = "x" } == "from: FROM takes \"t/#\", not the topic \"x\"")
+            try reason("SELECT * FROM \"t/#\"") { $0.topic = "x" } == "from: FROM matches \"t/#\", not the topic \"x\"")
         #expect(try reason("SELECT * FROM \"t\" WHERE qos > 0") == "where: WHERE is false: qos > 0")
         #expect(
             try reason("FOREACH payload.a AS e INCASE e > 9 FROM \"t\"") { $0.payload = Array("{\"a\":[1]}".utf8) }
@@ -104,8 +104,8 @@ struct TryTests {
         ("column", "--set: message.publish has no column \"peerhots\"; did you mean \"peerhost\"?"),
         ("payload", "--payload: client.connected has no column \"payload\""),
         ("qos", "--set: qos is an integer, not \"high\""),
-        ("clean_start", "--set: clean_start is true or false, not \"1\""),
-        ("topic", "--topic: a message's topic is not empty and has no wildcards"),
+        ("clean_start", "--set: clean_start must be true or false, not \"1\""),
+        ("topic", "--topic: a message's topic must not be empty or have wildcards"),
     ])
     func `a command line that makes no sense is refused`(what: String, message: String) throws {
         #expect {

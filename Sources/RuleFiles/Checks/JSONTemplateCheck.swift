@@ -65,7 +65,7 @@ enum JSONTemplateCheck {
             if isText, !isEncoded, !scanner.isInString {
                 let place = node.place(of: placeholder.span)
                 return ConfigProblem(
-                    .templateNotJSON, "\(written) is text and stands outside of quotes, so this is not JSON; \(why)",
+                    .templateNotJSON, "\(written) is a string outside quotes, so this is not JSON; \(why)",
                     severity: .warning,
                     hint: extensions
                         ? "write \"\(written)\" in quotes, or ${json:\(placeholder.path[0])}"
@@ -89,8 +89,8 @@ enum JSONTemplateCheck {
         guard !isValid(trial) else { return bare }
         return ConfigProblem(
             .templateNotJSON, "this is not JSON, whatever the values are; \(why)", severity: .warning,
-            hint: "look at commas, quotes and brackets"
-                + (node.holdsSecret ? "" : "; on trial it came to \(shown(trial))"), in: node.source,
+            hint: "check the commas, quotes and brackets"
+                + (node.holdsSecret ? "" : "; a trial rendering gave \(shown(trial))"), in: node.source,
             at: node.start, length: node.markedLength)
     }
 
@@ -108,7 +108,7 @@ enum JSONTemplateCheck {
             severity: .warning,
             hint: isAll
                 ? "write \(encoded) in place of \"\(written)\""
-                : "let SELECT put the whole text together, and write ${json:…} of it without quotes",
+                : "build the whole string in SELECT, and write it as ${json:…} without quotes",
             in: node.source, at: place.start, length: place.length)
     }
 

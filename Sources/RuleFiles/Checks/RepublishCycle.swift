@@ -133,7 +133,7 @@ struct RepublishCycle {
             if steps <= 0, let action = rules[start].actions.first {
                 let message = "too many rules feed each other to search them all for cycles"
                 return problems + [
-                    action.node.problem(.republishCycle, message, severity: .info, hint: "max_hops ends any cycle")
+                    action.node.problem(.republishCycle, message, severity: .info, hint: "max_hops stops any cycle")
                 ]
             }
         }
@@ -161,18 +161,19 @@ struct RepublishCycle {
         let first = cycle[0]
         let topic = first.topic.text ?? ""
         let names = ([start] + cycle.map(\.to)).map { rules[$0].id }.joined(separator: " → ")
-        var hint = "publish to a topic outside of \"\(first.filter)\", or leave it out with WHERE"
+        var hint = "publish to a topic outside \"\(first.filter)\", or exclude it with WHERE"
         let message: String
         if let source = cycle.compactMap(\.source).first {
-            message = "bridged messages can come back through the source \(source), and go in a loop: \(names)"
-            hint += "; neither max_hops nor no_local ends it"
+            message = "bridged messages can come back through the source \(source) and loop: \(names)"
+            hint += "; neither max_hops nor no_local stops it"
         } else if cycle.count == 1 {
-            message = "the rule takes what it republishes: \"\(topic)\" can match its own FROM \"\(first.filter)\""
-            hint += "; the rule does not republish its own messages again, other actions run"
+            message =
+                "the rule matches its own republished messages: \"\(topic)\" can match its own FROM \"\(first.filter)\""
+            hint += "; the rule does not republish its own messages again, but its other actions run"
         } else {
             let places = cycle.dropFirst().map { "\($0.topic.source.name):\($0.topic.start)" }.joined(separator: ", ")
-            message = "republished messages go in a circle: \(names)"
-            hint += "; it goes on at \(places), and max_hops ends it"
+            message = "republished messages form a cycle: \(names)"
+            hint += "; it continues at \(places), and max_hops stops it"
         }
         return ConfigProblem(
             .republishCycle, message, severity: .warning, hint: hint, in: first.topic.source, at: first.topic.start,

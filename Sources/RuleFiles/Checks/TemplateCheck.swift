@@ -71,7 +71,7 @@ private struct Check {
         problems.append(
             node.problem(
                 .templateUnknownField,
-                "the republished payload is ${payload} unless it is given, and the rule's SELECT list (\(names)) does not produce it",
+                "the republished payload defaults to ${payload}, but the rule's SELECT list (\(names)) does not produce it",
                 severity: .warning, hint: "payload: \"${.}\" is the whole row"))
     }
 
@@ -96,7 +96,7 @@ private struct Check {
                 let made = known.sorted().map { "\(name).\($0)" }.joined(separator: ", ")
                 report(
                     .templateUnknownField,
-                    "${\(placeholder.path.joined(separator: "."))} is not produced by the rule's SELECT list, which makes \(made)",
+                    "${\(placeholder.path.joined(separator: "."))} is not produced by the rule's SELECT list, which produces \(made)",
                     near, node, placeholder.span)
             }
             guard !outputs.contains(name) else { continue }
@@ -116,13 +116,14 @@ private struct Check {
         let bytes = Array(text.utf8)
         if node.style == .plain, text.first == "“" && text.last == "”" || text.first == "‘" && text.last == "’" {
             report(
-                .templateSyntax, "typographic quotes are no quotes in YAML and become part of the text",
-                "write \"…\", around them if they are meant", node, 0..<bytes.count)
+                .templateSyntax, "typographic quotes are not quotes in YAML and become part of the string",
+                "use \"…\" instead, or around them if they are intended", node, 0..<bytes.count)
         }
         for lookalike in LookalikePlaceholder.all(in: bytes, outputs: outputs) where !isFull {
             let written = String(decoding: bytes[lookalike.span], as: UTF8.self)
             report(
-                .templateSyntax, "\(written) is no placeholder and stays as it is", "write ${\(lookalike.path)}", node,
+                .templateSyntax, "\(written) is not a placeholder and is left unchanged", "write ${\(lookalike.path)}",
+                node,
                 lookalike.span)
         }
     }
@@ -150,9 +151,9 @@ private struct Check {
         let isExtension = !Template.compile("${\(inside)}", extensions: true).placeholders.isEmpty
         let hint =
             isExtension
-            ? "it becomes one in a file that says \"version: 1\""
-            : "names are made of letters, digits, \"_\" and \".\"; let SELECT give it such a name"
-        report(.templateSyntax, "${\(inside)} is no placeholder and stays as it is", hint, node, span)
+            ? "it is a placeholder only in a file with \"version: 1\""
+            : "names consist of letters, digits, \"_\" and \".\"; give it such an alias in SELECT"
+        report(.templateSyntax, "${\(inside)} is not a placeholder and is left unchanged", hint, node, span)
     }
 
     private mutating func report(

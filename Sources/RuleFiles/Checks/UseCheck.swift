@@ -16,10 +16,10 @@ enum UseCheck {
             problems.append(
                 node.problem(
                     .conflict,
-                    "\(first) writes \"\(path)\" already, and a file has one writer: this action's lines wait",
+                    "\(first) already writes \"\(path)\", and a file has one writer: this action's rows stay queued",
                     severity: .warning,
                     hint:
-                        "define the action once, below actions.file, and name it in both rules; or give it another path"
+                        "define the action once, under actions.file, and use it in both rules; or give it another path"
                 ))
         }
         return problems
@@ -35,7 +35,8 @@ enum UseCheck {
         return (sources + actions.map { ($0.broker, $0.clientID) }).compactMap { broker, node in
             guard let node, !used.insert([broker, node.text ?? ""]).inserted else { return nil }
             return node.problem(
-                .conflict, "another action or source has this client id at the same broker", hint: "give each its own")
+                .conflict, "another action or source has this client id on the same broker",
+                hint: "give each its own client id")
         }
     }
 

@@ -77,14 +77,14 @@ extension RuleCost {
             outcome == "passed" && rows == 0
             ? "an input for the rule's state" : "\(rows) \(rows == 1 ? "row" : "rows") of \(rowBytes) bytes as JSON"
         var text = "  cost on \(sample):\n"
-        if !isListenedTo { text += "    note: FROM does not take this event; it is evaluated all the same\n" }
+        if !isListenedTo { text += "    note: FROM does not match this event; it is evaluated anyway\n" }
         text +=
             "    \(Self.nanoseconds(nanoseconds)) per evaluation (\(Self.nanoseconds(fastest)) to \(Self.nanoseconds(slowest)))"
         if rows > 0 { text += ", \(Self.nanoseconds(nanosecondsWithJSON)) with the rows as JSON" }
         text +=
             "\n    outcome: \(outcome); \(rowsText); payload \(payloadBytes) bytes; \(arenaBytes) bytes of scratch memory\n"
         text +=
-            "    measured: median of \(rounds) rounds of \(evaluationsPerRound) evaluations, one thread, columns at hand\n"
+            "    measured: median of \(rounds) rounds of \(evaluationsPerRound) evaluations, one thread, columns precomputed\n"
         if isDebugBuild { text += "    note: a debug build; a release build is many times faster\n" }
         return text
     }

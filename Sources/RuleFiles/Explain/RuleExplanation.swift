@@ -87,7 +87,7 @@ package struct RuleExplanation: Sendable, Encodable {
         isEnabled = rule.isEnabled
         plan = rule.compiled.plan
         state =
-            (rule.state?.lines ?? []) + (rule.gate?.lines ?? []).map { "holds back by \($0)" }
+            (rule.state?.lines ?? []) + (rule.gate?.lines ?? []).map { "rows held back by \($0)" }
             + Self.state(rule.compiled.plan)
         actions = rule.actions.map { use in
             var action = Self.action(use, definition)
@@ -154,7 +154,7 @@ extension RuleExplanation {
         var text = "rule \(id)\(isEnabled ? "" : " (disabled)")\n"
         if let definedAt { text += "  defined at \(definedAt)\n" }
         text += plan.text
-        text += "  keeps from one event to the next: \(state.isEmpty ? "nothing" : state.joined(separator: "; "))\n"
+        text += "  state between events: \(state.isEmpty ? "nothing" : state.joined(separator: "; "))\n"
         if definedAt != nil {
             text += actions.isEmpty ? "  actions: none, the rule only counts\n" : "  actions, in order, for each row:\n"
         }

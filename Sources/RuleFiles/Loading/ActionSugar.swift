@@ -49,7 +49,8 @@ enum ActionSugar {
             return nil
         }
         for other in named.dropFirst() {
-            context.report(other.key.problem(.conflict, "\"\(other.name)\" and \"\(form.name)\" exclude each other"))
+            context.report(
+                other.key.problem(.conflict, "\"\(other.name)\" and \"\(form.name)\" are mutually exclusive"))
         }
         let known = [form.name, "when", "on_error", "templates"] + (form.name == "function" ? ["args"] : [])
         for entry in entries
@@ -66,7 +67,9 @@ enum ActionSugar {
         case "use":
             if let entry = node.entry("templates") {
                 context.report(
-                    entry.key.problem(.notSupported, "templates of a named action are its own", hint: "set them there"))
+                    entry.key.problem(
+                        .notSupported, "a named action's templates cannot be overridden here",
+                        hint: "set them in the action's definition"))
             }
             guard let text = form.value.text else {
                 context.reportWrongType(form.value, "a name such as \"http:name\"")
@@ -110,7 +113,8 @@ enum ActionSugar {
     private static func reference(_ text: String, _ node: YAMLNode, _ context: inout ReadContext) -> ActionItem? {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts[1].isEmpty else {
-            context.report(node.problem(.badValue, "an action is named as \"type:name\", such as \"http:name\""))
+            context.report(
+                node.problem(.badValue, "an action reference has the form \"type:name\", such as \"http:name\""))
             return nil
         }
         guard let type = SinkRegistry.type(named: parts[0]) else {

@@ -32,7 +32,7 @@ enum DeadLetterReader {
                     context.report(
                         node.problem(
                             .badValue, "dead letters go to a named action or to a republish",
-                            hint: "define the action under `actions`, and name it here, such as \"file:failed\""))
+                            hint: "define the action under `actions`, and refer to it here, such as \"file:failed\""))
                     return nil
                 }
             }

@@ -24,10 +24,10 @@ enum FoldedComments {
         }
         // A YAML formatter may have wrapped a long comment.
         if isValid, diagnose(unfolded).contains(where: { $0.severity == .error }) {
-            context.report(warning(node, "the lines after it are no valid SQL, so they count as part of the comment"))
+            context.report(warning(node, "the lines after it are not valid SQL, so they count as part of the comment"))
             return node
         }
-        context.report(warning(node, "Sluice ends the comment with its line, but other tools do not"))
+        context.report(warning(node, "Sluice ends the comment at the end of its line, but other tools do not"))
         var result = node
         result.content = .scalar(unfolded)
         return result

@@ -17,7 +17,7 @@ enum HostAccess {
         {
             return [
                 node.problem(
-                    .badValue, "through the API, \(key) must be below certs/",
+                    .badValue, "through the API, \(key) must be under certs/",
                     hint:
                         "that is a folder beside the configuration file; for another place, use a rule file on the node"
                 )

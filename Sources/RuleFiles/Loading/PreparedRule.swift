@@ -86,7 +86,7 @@ struct PreparedRule {
             !name.unicodeScalars.contains(where: { $0.value <= 0x20 || $0.value == 0x7F || $0 == ":" || $0 == "~" })
         else {
             context.report(
-                node.problem(.badValue, "an action's name has 1 to 255 bytes, without a space, \":\" or \"~\""))
+                node.problem(.badValue, "an action's name must be 1 to 255 bytes, without a space, \":\" or \"~\""))
             return nil
         }
         guard !actions.contains(where: { $0.inlineName == name }) else {

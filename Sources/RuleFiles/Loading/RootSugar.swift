@@ -5,7 +5,7 @@ enum RootSugar {
     static let trigger = Field(
         "trigger", .list(.nonEmptyString), default: ["#"], aliases: ["topics"],
         doc: "Topic filters and `$events/…`; `all` is every message.")
-    static let enable = Field("enable", .bool, default: true, doc: "Whether it works.")
+    static let enable = Field("enable", .bool, default: true, doc: "Whether it is enabled.")
     static let description = Field("description", .string, default: "", doc: "Shown in the UI.")
     static let events = Field(
         "events", .bool, default: true, doc: "Whether connections, subscriptions, denials and drops are recorded.")

@@ -104,7 +104,7 @@ struct RuleDocuments {
         case "tables": addTables(entry.value)
         case TableData.root: tableData[entry.value["table"]?.text ?? "", default: []].append(entry.value)
         case "compat":
-            problems.append(entry.key.problem(.notSupported, "compat is not supported yet", hint: "leave it out"))
+            problems.append(entry.key.problem(.notSupported, "compat is not supported yet", hint: "remove it"))
         case "bridges":
             problems.append(
                 entry.key.problem(.unknownKey, "rule files have no \"bridges\"", hint: EMQXFormat.importHint))
@@ -135,7 +135,7 @@ struct RuleDocuments {
         if let first = taken[id] {
             problems.append(
                 key.problem(
-                    .conflict, "\(what) is defined already", hint: "first at \(first.source.name):\(first.start)"))
+                    .conflict, "\(what) is already defined", hint: "first at \(first.source.name):\(first.start)"))
             return false
         }
         taken[id] = key
@@ -151,7 +151,8 @@ struct RuleDocuments {
                 variables.append(entry)
             } else {
                 problems.append(
-                    entry.value.problem(.wrongType, "a variable is a text or a number, not \(entry.value.kindInWords)"))
+                    entry.value.problem(
+                        .wrongType, "a variable must be a string or a number, not \(entry.value.kindInWords)"))
             }
         }
     }
@@ -170,7 +171,7 @@ struct RuleDocuments {
                 if let actions = entry.value["actions"] {
                     problems.append(
                         actions.problem(
-                            .notSupported, "defaults.rules has no actions", hint: "name them in each rule"))
+                            .notSupported, "defaults.rules cannot have actions", hint: "list them in each rule"))
                 }
                 addDefault("rules", entry)
             case "connectors", "actions", "sinks":
@@ -210,9 +211,9 @@ struct RuleDocuments {
             } else {
                 let isNodes = ["ignore_sys_message", "jq_function_default_timeout"].contains(entry.name)
                 guard !isNodes else {
-                    let hint = "it stands in the node's configuration, `sluice.yaml`"
+                    let hint = "it belongs in the node's configuration, `sluice.yaml`"
                     problems.append(
-                        entry.key.problem(.unknownKey, "\"\(entry.name)\" is no key of rule files", hint: hint))
+                        entry.key.problem(.unknownKey, "\"\(entry.name)\" is not a rule file key", hint: hint))
                     continue
                 }
                 unknown(entry.key, entry.name, "rule_engine", ["rules"])
@@ -254,7 +255,8 @@ struct RuleDocuments {
         if Self.isName(entry.name) { return true }
         problems.append(
             entry.key.problem(
-                .badValue, "\"\(entry.name)\" is no name", hint: "letters, digits, - and _, a letter or digit first"))
+                .badValue, "\"\(entry.name)\" is not a valid name",
+                hint: "use letters, digits, - and _, and begin with a letter or digit"))
         return false
     }
 

@@ -133,7 +133,7 @@ package struct RuleFileLoader {
             if object.kind != .rule, let taken = keys[rule.name] {
                 context.report(
                     object.key.problem(
-                        .conflict, "it makes the rule \"\(rule.name)\", which is defined already",
+                        .conflict, "it creates the rule \"\(rule.name)\", which is already defined",
                         hint: "at \(taken.source.name):\(taken.start)"))
             } else {
                 keys[rule.name] = rule.key

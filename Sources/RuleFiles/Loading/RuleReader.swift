@@ -83,7 +83,7 @@ struct RuleReader {
             context.report(
                 node.problem(
                     .unknownReference, "the source \"\(id)\" is not defined",
-                    hint: sources.nearest(toID: id).map { "did you mean \"\($0)\"?" } ?? "define it below sources.mqtt")
+                    hint: sources.nearest(toID: id).map { "did you mean \"\($0)\"?" } ?? "define it under sources.mqtt")
             )
         }
         return compiled
@@ -92,7 +92,7 @@ struct RuleReader {
     private mutating func tests(_ node: YAMLNode?, of compiled: CompiledRule?) -> [YAMLNode] {
         guard let node, !node.isNull else { return [] }
         guard let items = node.items else {
-            context.report(node.problem(.wrongType, "tests is a list, not \(node.kindInWords)"))
+            context.report(node.problem(.wrongType, "tests must be a list, not \(node.kindInWords)"))
             return []
         }
         // What they say is looked at when they run.
@@ -147,7 +147,9 @@ struct RuleReader {
     }
 
     private mutating func reportUndefined(_ id: String, _ node: YAMLNode) {
-        let other = elsewhere[id].map { "\($0) has one, and its files stand on their own: define it in these as well" }
+        let other = elsewhere[id].map {
+            "\($0) defines it, but its files are self-contained: define it in these files too"
+        }
         context.report(
             node.problem(
                 .unknownReference, "the action \"\(id)\" is not defined",

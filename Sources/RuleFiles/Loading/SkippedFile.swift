@@ -31,7 +31,7 @@ enum SkippedFile {
     static func folder(_ path: String) -> ConfigProblem {
         problem(
             path, "the rule files in this subfolder are skipped", .info,
-            "move them up, or name the subfolder as a rule path too")
+            "move them up, or add the subfolder as a rule path too")
     }
 
     private static func problem(

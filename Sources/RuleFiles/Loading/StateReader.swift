@@ -87,7 +87,7 @@ struct StateReader {
         if alarms.count > 1 || compiled.hasWindow || compiled.hasLag {
             context.report(
                 alarm.node.problem(
-                    .conflict, "a rule has one of a window, lag, silent and sustained",
+                    .conflict, "a rule can have only one of a window, lag, silent and sustained",
                     hint: "republish its rows to a second rule"))
         }
         if let key = alarm.node(StatefulFields.key), let text = key.text, !text.hasSubstring("${"),
@@ -95,7 +95,7 @@ struct StateReader {
         {
             context.report(
                 key.problem(
-                    .conflict, "this key is the same text for all rows", severity: .warning,
+                    .conflict, "this key is the same string for all rows", severity: .warning,
                     hint: "write \"${\(text)}\""))
         }
         return StateSettings.Alarm(

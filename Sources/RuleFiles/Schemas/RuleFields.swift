@@ -20,46 +20,49 @@ enum RuleFields {
         doc: "The statement; a literal block (|) makes error columns exact.")
     static let actions = Field("actions", .any, hotReload: true, doc: "Where the selected rows go.")
     static let enable = Field(
-        "enable", .bool, default: true, aliases: ["enabled"], hotReload: true, doc: "Whether it runs.")
+        "enable", .bool, default: true, aliases: ["enabled"], hotReload: true, doc: "Whether the rule is enabled.")
     static let name = Field("name", .string, default: "", hotReload: true, doc: "Shown in the UI.")
     static let description = Field("description", .string, default: "", hotReload: true, doc: "Shown in the UI.")
-    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "For searching.")
+    static let tags = Field("tags", .list(.string), default: [], hotReload: true, doc: "Tags for searching.")
     static let undefinedAs = Field(
         "undefined_as", FieldType<UndefinedAs>.choice, default: .undefined, hotReload: true,
-        doc: "Missing values in JSON: the text \"undefined\", as in EMQX, or null.")
+        doc: "Missing values in JSON: the string \"undefined\", as in EMQX, or null.")
     static let maximumHops = Field(
-        "max_hops", .int(1...64), default: 8, hotReload: true, doc: "How often rules may republish one message.")
+        "max_hops", .int(1...64), default: 8, hotReload: true, doc: "How many times rules may republish one message.")
     static let consume = Field(
         "consume", .bool, default: false, hotReload: true,
-        doc: "Whether a message that the rule listens to counts as received though nobody subscribes to its topic.")
+        doc: "Whether a message that the rule matches counts as received even if its topic has no subscribers.")
     static let onError = Field(
-        "on_error", .onError, default: .log, hotReload: true, doc: "What becomes of an event that the SQL raises on.")
+        "on_error", .onError, default: .log, hotReload: true,
+        doc: "What happens to an event for which the SQL raises an error.")
     static let payloadEncoding = Field(
         "payload_encoding", FieldType<PayloadEncoding>.choice, default: .utf8, hotReload: true,
-        doc: "How the payload enters JSON; auto writes what is not UTF-8 as base64 and says so.")
+        doc: "How the payload is encoded in JSON; auto uses base64 for a payload that is not UTF-8, and marks it.")
     static let sample = Field(
         "sample", .number(0...1), default: 1, hotReload: true, doc: "The fraction of matches that pass.")
     static let onChange = Field(
         "on_change", .either(.object(RuleStateFields.OnChange.all), whenKind: .mapping, or: .list(.nonEmptyString)),
-        hotReload: true, doc: "A row passes when one of these fields differs from what last passed for its key.")
+        hotReload: true, doc: "A row passes when one of these fields differs from the last row that passed for its key."
+    )
     static let suppress = Field(
         "suppress", .object(RuleStateFields.Suppress.all), hotReload: true,
-        doc: "After a row has passed, others of its key do not for a while.")
+        doc: "After a row passes, holds back other rows with its key for a period.")
     static let throttle = Field(
-        "throttle", .object(RuleStateFields.Throttle.all), hotReload: true, doc: "So many rows of a key in a time.")
+        "throttle", .object(RuleStateFields.Throttle.all), hotReload: true, doc: "Limits the rate of rows for each key."
+    )
     static let window = Field(
         "window", .object(StatefulFields.window), hotReload: true,
-        doc: "The time and the grace of the statement's window.")
+        doc: "The time source and the grace period of the statement's window.")
     static let silent = Field(
         "silent", .object(StatefulFields.silent), hotReload: true,
-        doc: "Gives a row when a key has had none for a while.")
+        doc: "Emits a row when a key has had no rows for a period.")
     static let sustained = Field(
         "sustained", .object(StatefulFields.sustained), hotReload: true,
-        doc: "Gives a row when WHERE has been true for a key for a while.")
+        doc: "Emits a row when WHERE has stayed true for a key for a period.")
     static let state = Field(
-        "state", .object(StatefulFields.state), hotReload: true, doc: "Where the rule's state is, and its bounds.")
+        "state", .object(StatefulFields.state), hotReload: true, doc: "The scope and the limits of the rule's state.")
     static let metadata = Field(
-        "metadata", .any, hotReload: true, doc: "Kept for EMQX's files; the dashboard writes it.")
+        "metadata", .any, hotReload: true, doc: "Accepted for EMQX compatibility; the dashboard writes it.")
 
     static let all = FieldSet(
         "rules",
@@ -131,13 +134,15 @@ enum RepublishFields {
     static let retain = Field(
         "retain", flag, default: .template("${retain}"), hotReload: true, doc: "false when missing.")
     static let directDispatch = Field(
-        "direct_dispatch", flag, default: .boolean(false), hotReload: true, doc: "Past rules and retained messages.")
+        "direct_dispatch", flag, default: .boolean(false), hotReload: true,
+        doc: "Whether to bypass rules and the retained message store.")
     static let userProperties = Field(
         "user_properties", .string, default: "${user_properties}", hotReload: true,
-        doc: "A template that gives an object; `${pub_props.'User-Property'}` copies the event's.")
+        doc: "A template that produces an object; `${pub_props.'User-Property'}` copies the event's.")
     static let properties = Field(
-        "mqtt_properties", .map(.string), default: [], hotReload: true, doc: "Templates by the properties' MQTT names.")
-    static let from = Field("from", .string, hotReload: true, doc: "Template: the sender's id; default the rule's.")
+        "mqtt_properties", .map(.string), default: [], hotReload: true, doc: "Templates, keyed by MQTT property name.")
+    static let from = Field(
+        "from", .string, hotReload: true, doc: "Template for the sender's client id; defaults to the rule's id.")
 
     static let propertyNames = [
         "Payload-Format-Indicator", "Message-Expiry-Interval", "Content-Type", "Response-Topic", "Correlation-Data",
@@ -154,7 +159,7 @@ enum RepublishFields {
         if !name.hasSubstring("${"), name.hasSubstring("#") || name.hasSubstring("+") {
             context.report(
                 values.problem(
-                    .badValue, "a message has one topic: \"\(name)\" is a filter",
+                    .badValue, "a message needs a topic name, but \"\(name)\" is a filter",
                     hint: "write the topic without # and +",
                     at: topic))
         }

@@ -15,13 +15,13 @@ package enum RuleFileSchema {
             [
                 key("version", .integer(1...1), "The format's version. With it, Sluice's extensions apply."),
                 key("vars", .map(.scalar), "Values for `${var:name}`."),
-                key("defaults", defaults, "Keys for every rule, connector or action that does not set them."),
+                key("defaults", defaults, "Default values for every rule, connector or action."),
                 key("test_defaults", .any, "`env` for every test, and columns for every input."),
-                key("rule_engine", .object(named: "rule_engine", [rules]), "EMQX's place for `rules`."),
+                key("rule_engine", .object(named: "rule_engine", [rules]), "EMQX's location for `rules`."),
                 key("webhooks", .map(rootWebhook), "The short form of a rule with one webhook."),
                 key("archive", .map(rootArchive), "The short form of a rule that archives messages."),
                 key("tables", .map(.object(TableFields.all)), "Tables for `lookup`, by name."),
-                key("sources", .object(named: "sources", [sources]), "Subscriptions at other brokers, by type."),
+                key("sources", .object(named: "sources", [sources]), "Subscriptions to other brokers, by type."),
                 rules,
             ] + sinks { .map($0) })
     }

@@ -5,29 +5,32 @@ import RuleEngine
 enum RuleStateFields {
     static let maximumKeys = Field(
         "max_keys", .int(1...10_000_000), default: RowGateSettings.defaultMaximumKeys, hotReload: true,
-        doc: "How many keys are remembered, about 60 bytes each; beyond it the one used longest ago is forgotten.")
+        doc: "The maximum number of keys, about 60 bytes each; beyond it, the least recently used key is evicted.")
 
     enum OnChange {
         static let fields = Field(
-            "fields", .list(.nonEmptyString), .required, hotReload: true, doc: "Members of the row, also a.b.")
+            "fields", .list(.nonEmptyString), .required, hotReload: true,
+            doc: "Fields of the row; paths such as a.b are allowed.")
         static let key = Field(
             "key", .nonEmptyString, hotReload: true,
-            doc: "Template over the row; default the event's topic, or its client where it has no topic.")
+            doc: "Template over the row; defaults to the event's topic, or to its client if it has no topic.")
         static let all = FieldSet("on_change", [fields, key, maximumKeys])
     }
 
     enum Suppress {
         static let key = Field(
-            "key", .nonEmptyString, hotReload: true, doc: "Template over the row; default all rows of the rule.")
+            "key", .nonEmptyString, hotReload: true,
+            doc: "Template over the row; by default all rows of the rule share one key.")
         static let window = Field(
             "for", .duration(.milliseconds(1) ... .seconds(366 * 86_400)), .required, hotReload: true,
-            doc: "How long after a row has passed no other of its key does.")
+            doc: "How long other rows with the same key are held back after a row passes.")
         static let all = FieldSet("suppress", [key, window, maximumKeys])
     }
 
     enum Throttle {
         static let key = Field(
-            "key", .nonEmptyString, hotReload: true, doc: "Template over the row; default all rows of the rule.")
+            "key", .nonEmptyString, hotReload: true,
+            doc: "Template over the row; by default all rows of the rule share one key.")
         static let rate = Field(
             "rate", .rate, .required, hotReload: true, doc: "Such as 10/s: up to 10 at once, 10 a second on average.")
         static let all = FieldSet("throttle", [key, rate, maximumKeys])

@@ -38,7 +38,7 @@ struct CSVTable {
                 $0.2.isEmpty ? nil : "line \($0.0.number) has \($0.2.joined(separator: ", ").prefix(200))"
             }
             throw TextFailure(
-                line: widest?.0.number ?? 1, "no header has the key's column \"\(key)\"; \(seen ?? "the file is empty")"
+                line: widest?.0.number ?? 1, "no header has the key column \"\(key)\"; \(seen ?? "the file is empty")"
             )
         }
         var seen: Set<String> = []

@@ -64,11 +64,11 @@ package enum TableData {
         func failure(_ reason: String) -> [SourceFile] { [part(1, "error: \(JSONValue.string(reason).text)")] }
         let bytes: [UInt8]
         do throws(FileReading.Failure) { bytes = try FileReading.contents(ofFile: path) } catch {
-            return failure(error.code == EFBIG ? "it has more than 32 MB" : error.description)
+            return failure(error.code == EFBIG ? "it is larger than 32 MB" : error.description)
         }
         var size = compressBound(uLong(bytes.count))
         var packed = [UInt8](repeating: 0, count: Int(size))
-        guard compress2(&packed, &size, bytes, uLong(bytes.count), 6) == Z_OK else { return failure("zlib has failed") }
+        guard compress2(&packed, &size, bytes, uLong(bytes.count), 6) == Z_OK else { return failure("zlib failed") }
         let head = "size: \(bytes.count), hash: \"\(String(bytes.withUnsafeBytes { stableHash($0) }, radix: 16))\""
         return stride(from: 0, to: Int(size), by: partBytes).enumerated().map { index, start in
             let data = ByteEncodings.base64(Array(packed[start..<min(start + partBytes, Int(size))]))
@@ -82,7 +82,8 @@ package enum TableData {
     /// The file's bytes.
     static func contents(_ parts: [YAMLNode]) throws(TextFailure) -> [UInt8] {
         guard let first = parts.first else {
-            throw TextFailure(line: 0, "it has not come with the rule file; use sluice rules apply, or write rows")
+            throw TextFailure(
+                line: 0, "it was not sent with the rule file; use sluice rules apply, or write the rows inline")
         }
         if let reason = first["error"]?.text { throw TextFailure(line: 0, reason) }
         func number(_ node: YAMLNode?) -> Int { node?.text.flatMap { Int($0) } ?? 0 }

@@ -17,16 +17,16 @@ enum TableFields {
         "key", .nonEmptyString, .required, hotReload: true, doc: "The column that `lookup` compares.")
     static let file = Field(
         "file", .nonEmptyString, hotReload: true, doc: "A CSV file, or a YAML or JSON list; relative to the rule file.")
-    static let rows = Field("rows", .any, hotReload: true, doc: "A list of mappings, in place of a file.")
+    static let rows = Field("rows", .any, hotReload: true, doc: "A list of mappings, instead of a file.")
     static let types = Field(
         "types", .map(FieldType<ColumnType>.choice), default: [], hotReload: true,
-        doc: "By column: string, int, float or bool. Other CSV columns are text.")
+        doc: "The type of each column: string, int, float or bool. Other CSV columns are strings.")
     static let encoding = Field(
         "encoding", FieldType<Encoding>.choice, default: .utf8, hotReload: true,
-        doc: "Of a CSV file without a byte order mark.")
+        doc: "The encoding of a CSV file without a byte order mark.")
 
     static let all = FieldSet("tables", [key, file, rows, types, encoding]) { values, context in
         guard values.isSet(file) == values.isSet(rows) else { return }
-        context.report(values.node.problem(.conflict, "a table has either \"file\" or \"rows\""))
+        context.report(values.node.problem(.conflict, "a table needs either \"file\" or \"rows\""))
     }
 }

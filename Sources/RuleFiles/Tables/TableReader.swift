@@ -63,7 +63,7 @@ struct TableReader {
                 problem: ConfigProblem(
                     .badTable, "table \(name): \(failure.reason)",
                     hint: failure.isEncoding
-                        ? "or name its encoding: `encoding: gbk` for a Chinese Windows, windows-1252 for a Western one"
+                        ? "or name its encoding: `encoding: gbk` for Chinese Windows, windows-1252 for Western Windows"
                         : nil,
                     in: SourceFile(name: path, bytes: text?.bytes ?? []),
                     at: SourcePosition(line: failure.line, column: 1),
@@ -104,10 +104,12 @@ struct TableReader {
     // MARK: YAML
 
     private func read(list: YAMLNode) throws(Refusal) -> LookupTable {
-        guard let rows = list.items else { throw refusal(list, "its rows are a list, not \(list.kindInWords)") }
+        guard let rows = list.items else { throw refusal(list, "its rows must be a list, not \(list.kindInWords)") }
         var names: Set = [key]
         for row in rows {
-            guard let entries = row.entries else { throw refusal(row, "a row is a mapping, not \(row.kindInWords)") }
+            guard let entries = row.entries else {
+                throw refusal(row, "a row must be a mapping, not \(row.kindInWords)")
+            }
             names.formUnion(entries.map(\.name))
             guard names.count <= 1024 else { throw refusal(row, "it has more than 1024 columns") }
         }
@@ -148,7 +150,7 @@ struct TableReader {
     }
 
     private func mismatch(_ text: String, _ column: String) -> String {
-        "\"\(column)\" has the type \(types[column]?.rawValue ?? "string"), and \"\(text.prefix(40))\" does not"
+        "\"\(column)\" has the type \(types[column]?.rawValue ?? "string"), but \"\(text.prefix(40))\" does not"
     }
 
     /// Nil if the text is not of that type.

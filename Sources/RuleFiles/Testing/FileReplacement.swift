@@ -20,7 +20,7 @@ package enum FileReplacement {
             let current = FileReading.bytes(ofFile: target) ?? []
             let hasMark = current.starts(with: byteOrderMark)
             guard (hasMark ? Array(current.dropFirst(3)) : current) == old else {
-                throw Failure(description: "\(path) changed meanwhile; nothing was written to it")
+                throw Failure(description: "\(path) was changed concurrently; nothing was written to it")
             }
             if hasMark { bytes = byteOrderMark + bytes }
         }

@@ -37,17 +37,17 @@ struct RuleExpectation {
 
 /// `tests` entries of a rule. [rule file §7]
 enum RuleTestFields {
-    static let name = Field("name", .nonEmptyString, doc: "Default: the number.")
+    static let name = Field("name", .nonEmptyString, doc: "Default: the test's number.")
     static let now = Field(
         "now", .timestamp, default: 1_767_225_600_000_000_000, doc: "Freezes the clock; default 2026-01-01T00:00:00Z.")
     static let env = Field(
-        "env", .map(.string), default: [], doc: "What `${env:…}` finds; the process's environment is not seen.")
+        "env", .map(.string), default: [], doc: "The variables for `${env:…}`; the process environment is not used.")
     static let input = Field("input", .any, doc: "The event's columns.")
     static let inputs = Field("inputs", .any, doc: "A sequence of events; `at` moves the clock.")
     static let until = Field(
         "until", .duration(.zero...RuleTestInput.longestOffset),
         doc: "Moves the clock after the last input, so that windows close and alarms fire.")
-    static let expect = Field("expect", .any, .required, doc: "What must come of it.")
+    static let expect = Field("expect", .any, .required, doc: "The expected result.")
     static let all = FieldSet("tests", [name, now, env, input, inputs, until, expect])
 
     private static let any: [any ConfigField] = [

@@ -46,7 +46,7 @@ struct RuleTestCheck {
                 fail(
                     node,
                     names.isEmpty
-                        ? "nothing raised, expected \(node.kindInWords)"
+                        ? "no error was raised, expected \(node.kindInWords)"
                         : "it raised \(names.joined(separator: ", ")), expected \(node.kindInWords)")
             }
         } else if let error = seen.errors.first {
@@ -70,7 +70,7 @@ struct RuleTestCheck {
     /// Nil after a failure.
     private mutating func boolean(_ node: YAMLNode, _ name: String) -> Bool? {
         if case .bool(let value) = node.text.map(YAMLScalar.init(plain:)) { return value }
-        fail(node, "\(name) is true or false, not \(node.kindInWords)")
+        fail(node, "\(name) must be true or false, not \(node.kindInWords)")
         return nil
     }
 
@@ -95,12 +95,12 @@ struct RuleTestCheck {
         guard wanted.count == effects.count else {
             let hidden = effects.count < wanted.count ? seen.unrendered : []
             var reasons = hidden.map { "; \($0.action): \($0.reason)" }.joined()
-            if effects.count < wanted.count, seen.needsUntil { reasons += "; `until` lets the clock run on" }
-            return fail(node, "\(effects.count) \(what)s were made, expected \(wanted.count)\(reasons)")
+            if effects.count < wanted.count, seen.needsUntil { reasons += "; `until` advances the clock" }
+            return fail(node, "\(effects.count) \(what)s were produced, expected \(wanted.count)\(reasons)")
         }
         for (index, pair) in zip(wanted, effects).enumerated() {
             guard let entries = pair.0.entries else {
-                fail(pair.0, "a \(what) is a mapping")
+                fail(pair.0, "a \(what) must be a mapping")
                 continue
             }
             for entry in entries where entry.name != "at" { check(entry, "\(what) \(index + 1)", pair.1) }
@@ -112,7 +112,7 @@ struct RuleTestCheck {
         guard let wanted = node.text.flatMap(Units.duration) else {
             return fail(node, "at takes a duration such as 60s, not \(node.kindInWords)")
         }
-        if wanted != actual { fail(node, "\(what) came at \(Units.show(actual)), expected \(Units.show(wanted))") }
+        if wanted != actual { fail(node, "\(what) occurred at \(Units.show(actual)), expected \(Units.show(wanted))") }
     }
 
     /// Values that are JSON text compare as JSON when the test wants a mapping or a list.

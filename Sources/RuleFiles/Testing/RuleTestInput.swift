@@ -14,7 +14,7 @@ enum RuleTestInput {
     ) -> RuleTestCase.Input? {
         let node = own.merged(over: defaults)
         guard let entries = node.entries else {
-            context.report(node.problem(.wrongType, "an input is a mapping of columns, not \(node.kindInWords)"))
+            context.report(node.problem(.wrongType, "an input must be a mapping of columns, not \(node.kindInWords)"))
             return nil
         }
         let source = rule?.sources.first
@@ -26,7 +26,8 @@ enum RuleTestInput {
             guard restart.scalar == .bool(true),
                 own.entries?.allSatisfy({ ["at", "restart"].contains($0.name) }) == true
             else {
-                context.report(restart.problem(.badTest, "a restart is an entry of its own: {at: 30s, restart: true}"))
+                context.report(
+                    restart.problem(.badTest, "a restart must be an entry of its own: {at: 30s, restart: true}"))
                 return nil
             }
             return RuleTestCase.Input(at: at, event: event, columns: [], isRestart: true)
@@ -167,7 +168,7 @@ enum RuleTestInput {
             default: return Self.text(node.json)
             }
             if let bytes { return .string(bytes) }
-            context.report(entries[0].value.problem(.badValue, "this is not \(entries[0].name)"))
+            context.report(entries[0].value.problem(.badValue, "this is not valid \(entries[0].name)"))
         }
         return text(node.json)
     }

@@ -100,7 +100,10 @@ package struct RuleTestRunner {
                 let start = ContinuousClock.now
                 let (failures, expect, seen) =
                     deadline.map { start > $0 } ?? false
-                    ? ([test.node.problem(.badTest, "the time for tests was over before this one began")], nil, nil)
+                    ? (
+                        [test.node.problem(.badTest, "the time limit for tests expired before this test began")], nil,
+                        nil
+                    )
                     : run(object.name, test.node, test.number, documents.testDefaults)
                 let result = RuleTestResult(
                     rule: object.name, name: test.name, origin: DefinitionOrigin(test.node), failures: failures,

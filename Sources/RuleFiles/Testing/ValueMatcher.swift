@@ -94,7 +94,7 @@ struct ValueMatcher {
         case "$regex":
             guard let text = Self.text(actual) else { return differs(entry.value, actual, path) }
             guard let regex = try? Regex(entry.value.text ?? "") else {
-                return (entry.value, "this is no regular expression")
+                return (entry.value, "this is not a valid regular expression")
             }
             fits = text.firstMatch(of: regex) != nil
         default:

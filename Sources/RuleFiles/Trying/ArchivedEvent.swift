@@ -49,7 +49,7 @@ final class ArchivedEvent: EventColumns {
             if case .decodeJSON(let offset) = error { throw BadLine(reason: "it is not JSON, at byte \(offset)") }
             throw BadLine(reason: error.explanation)
         }
-        guard root.kind == .object else { throw BadLine(reason: "it is no JSON object") }
+        guard root.kind == .object else { throw BadLine(reason: "it is not a JSON object") }
         present.removeAll(keepingCapacity: true)
         values.removeAll(keepingCapacity: true)
         (kind, timestamp, topic) = (.messagePublish, nil, Bytes(start: nil, count: 0))
@@ -123,7 +123,7 @@ final class ArchivedEvent: EventColumns {
         case "hex": bytes = ByteText.hex(text)
         default: return
         }
-        guard let bytes else { throw BadLine(reason: "its payload is not what payload_encoding says") }
+        guard let bytes else { throw BadLine(reason: "its payload does not match payload_encoding") }
         do throws(EvaluationError) { values[place] = try StoredValue.string(bytes).value(in: arena) } catch {
             throw BadLine(reason: error.explanation)
         }

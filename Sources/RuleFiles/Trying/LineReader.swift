@@ -45,7 +45,7 @@ package final class LineReader {
         let isKnown = fstat(descriptor, &status) == 0
         guard !isKnown || status.st_mode & S_IFMT != S_IFDIR, let file = gzdopen(descriptor, "rb") else {
             close(descriptor)
-            throw Failure(description: "\(path) is no file that can be read")
+            throw Failure(description: "\(path) is not a readable file")
         }
         gzbuffer(file, 128 * 1024)
         self.file = file
@@ -151,7 +151,7 @@ package final class LineReader {
         guard written == 0, input.isEmpty else { return }
         input.advance(read(into: input.writePointer, count: input.room))
         if isAtEnd, !decompressor.isAtFrameEnd {
-            failure = Failure(description: "\(name) cannot be read further: the compressed file ends too early")
+            failure = Failure(description: "\(name) cannot be read further: the compressed file is truncated")
         }
     }
 
@@ -164,7 +164,7 @@ package final class LineReader {
         let text = gzerror(file, &code).map { String(cString: $0) } ?? ""
         // A gzip file that ends too early gives what there was and then this.
         if count < 0 || code == Z_BUF_ERROR || code == Z_DATA_ERROR {
-            let reason = code == Z_BUF_ERROR ? "the compressed file ends too early" : text
+            let reason = code == Z_BUF_ERROR ? "the compressed file is truncated" : text
             failure = Failure(description: "\(name) cannot be read further: \(reason)")
         }
         return 0

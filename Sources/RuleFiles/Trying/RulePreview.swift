@@ -76,7 +76,7 @@ package struct RulePreview {
         if case .noRow(let why, let text) = try statement.run(requests[0]), requests.count == 1 || why == .from {
             (reason, message) = (why.rawValue, text)
         } else if requests.count > 1 {
-            (reason, message) = (TriedRule.Reason.state.rawValue, "none of the messages gives a row")
+            (reason, message) = (TriedRule.Reason.state.rawValue, "none of the messages produces a row")
         } else {
             // A condition that depends on chance.
             (reason, message) = (TriedRule.Reason.condition.rawValue, "WHERE is false")

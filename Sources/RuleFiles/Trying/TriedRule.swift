@@ -96,7 +96,8 @@ package struct TriedRule {
         if let failure { return failure }
         guard rows.isEmpty else { return .rows(rows) }
         return isSelected
-            ? .noRow(.state, "the rule's state has taken the message, and gives no row for it alone") : noRow(coverage)
+            ? .noRow(.state, "the rule's state accepted the message, but produces no row for this message alone")
+            : noRow(coverage)
     }
 
     /// - Parameter hasFilters: false leaves out those of a rule without state.
@@ -112,7 +113,7 @@ package struct TriedRule {
         return line.withUnsafeBytes { line in
             guard (try? event.read(line, in: context.arena)) != nil else { return nil }
             guard rule.listens(to: event.kind, topic: event.topic, source: event.source) else {
-                return .noRow(.from, "FROM does not take it")
+                return .noRow(.from, "FROM does not match it")
             }
             context.nowNanoseconds = Int64(event.timestamp ?? 0) * 1_000_000
             return switch rule.evaluate(event, in: context, rows: rows) {
@@ -169,7 +170,7 @@ package struct TriedRule {
         let given =
             input.event == .messagePublish
             ? "the topic \"\(String(decoding: input.topic, as: UTF8.self))\"" : "the event \(input.event.rawValue)"
-        return "FROM takes \(wanted), not \(given)"
+        return "FROM matches \(wanted), not \(given)"
     }
 
     private func noRow(_ coverage: RuleCoverage) -> Outcome {

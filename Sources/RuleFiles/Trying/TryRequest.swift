@@ -39,7 +39,7 @@ package struct TryRequest: Sendable {
         var columns = RuleTestInput.fixedColumns(of: event, nowNanoseconds, source: rule.sources.first)
         if event.columns.contains("topic"), let topic = Self.topic(rule) { columns["topic"] = Self.text(topic) }
         if let topic, topic.isEmpty || topic.contains(where: { $0 == "+" || $0 == "#" }) {
-            throw Mistake(description: "--topic: a message's topic is not empty and has no wildcards")
+            throw Mistake(description: "--topic: a message's topic must not be empty or have wildcards")
         }
         var given: [(column: String, option: String, value: StoredValue)] = []
         if let topic { given.append(("topic", "--topic", Self.text(topic))) }
@@ -113,7 +113,8 @@ package struct TryRequest: Sendable {
             fallthrough
         default:
             throw Mistake(
-                description: "--set: \(column) is \(kind == .boolean ? "true or false" : "an \(kind.rawValue)"), not "
+                description:
+                    "--set: \(column) must be \(kind == .boolean ? "true or false" : "an \(kind.rawValue)"), not "
                     + "\"\(String(decoding: value, as: UTF8.self))\"")
         }
     }

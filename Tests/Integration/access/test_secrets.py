@@ -23,7 +23,7 @@ CANARY = "canary-7f3a"
 def secret_keys() -> list[str]:
     """The keys that take a secret, as the program declares them: `listeners.ssl.<name>.ssl_options.password`."""
     shown = run_sluice("config", "reference").stdout.splitlines()
-    return [path for path, takes in zip(shown, shown[1:]) if takes.strip().startswith("a secret text")]
+    return [path for path, takes in zip(shown, shown[1:]) if takes.strip().startswith("a secret string")]
 
 
 def put(tree: dict, path: str, value) -> None:
@@ -252,13 +252,13 @@ def test_rules_are_shown_and_refused_without_what_a_variable_holds(sluice):
     shown = {"description": "about ${env:CANARY}", "sql": "SELECT '${env:CANARY}' AS a FROM \"t\"",
              "actions": [{"webhook": {"url": "http://127.0.0.1:1/", "body": '{"a": ${env:CANARY}'}}]}
     broker = sluice({"log": {"level": "debug"}}, {"a.yaml": rules(shown=shown)}, env={"CANARY": canary})
-    broker.wait_for_output("look at commas")
+    broker.wait_for_output("check the commas")
     for rule in (broker.ctl_json("rules", "list")[0], broker.ctl_json("rules", "show", "shown")):
         assert (rule["description"], rule["sql"]) == (shown["description"], shown["sql"])
     seen = [broker.ctl(*words).stdout for words in (["rules", "list"], ["rules", "show", "shown"], ["rules", "reload"])]
     for said, wrong in {
         "there is no function": {"sql": 'SELECT ${env:CANARY}(payload) AS a FROM "t"', "actions": []},
-        "a message has one topic": {
+        "a message needs a topic name": {
             "sql": 'SELECT * FROM "t"', "actions": [{"republish": {"topic": "hook/${env:CANARY}/+", "payload": "x"}}]},
     }.items():
         broker.write_rules("a.yaml", rules(shown=shown, wrong=wrong))

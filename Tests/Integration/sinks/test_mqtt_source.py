@@ -194,7 +194,7 @@ def test_a_loop_between_a_file_and_the_api_is_reported(sluice, remote):
     node = serve(sluice, rules=rules(remote, {"republish": {"topic": "${payload.topic}"}}))
     action = {"mqtt": {"server": f"127.0.0.1:{remote.port}", "topic": "down/${topic}"}}
     rule = node.api.post("rules", {"id": "out", "sql": 'SELECT * FROM "a/b"', "actions": [action]}, status=201)
-    assert "go in a loop: out → in → out" in rule["problems"][0]
+    assert "and loop: out → in → out" in rule["problems"][0]
     node.wait_for_output("part of a bridge loop")
 
 
@@ -264,7 +264,7 @@ rules:
   in: {{sql: 'SELECT * {FROM}', actions: [republish: {{topic: "${{topic}}"}}]}}
 """)
     result = run_sluice("rules", "check", tmp_path / "r.yaml")
-    assert ("through the source mqtt:down, and go in a loop: out → in → out" in result.stdout + result.stderr) == loops
+    assert ("through the source mqtt:down and loop: out → in → out" in result.stdout + result.stderr) == loops
 
 
 def test_a_misspelt_source_is_an_error(tmp_path, remote):

@@ -7,7 +7,7 @@ extension RuleTestReport {
         var number = 0
         for problem in problems {
             number += 1
-            text += "not ok \(number) - \(Self.escaped("the rule files are right"))\n" + Self.diagnostics([problem])
+            text += "not ok \(number) - \(Self.escaped("the rule files are valid"))\n" + Self.diagnostics([problem])
         }
         for result in results {
             number += 1

@@ -24,7 +24,7 @@ struct ExpectedValues {
         guard isInPlace(expect.node, "expect") else { return }
         if let node = expect.error {
             guard let name = seen.errors.first?.name else {
-                return refuse(node, "nothing raised; write what is expected now")
+                return refuse(node, "no error was raised; write the new expected result")
             }
             update(node, .string(Array(name.utf8)), "error")
         } else if let error = seen.errors.first {
@@ -138,7 +138,7 @@ struct ExpectedValues {
         let matcher = ValueMatcher(allowsMore: allowsMore)
         guard let difference = matcher.difference(node, actual, path) else { return }
         if ValueMatcher.matchers(node) != nil {
-            return refuse(node, "\(difference.text); a matcher is yours to change")
+            return refuse(node, "\(difference.text); matchers must be updated manually")
         }
         guard isInPlace(node, path) else { return }
         switch (node.content, actual) {
@@ -170,7 +170,7 @@ struct ExpectedValues {
             let name = String(decoding: member.key, as: UTF8.self)
             guard !entries.contains(where: { $0.name == name }) else { continue }
             guard let value = text.text(member.value) else {
-                return refuse(node, "\(path).\(name) holds what cannot be written here")
+                return refuse(node, "\(path).\(name) has a value that cannot be written here")
             }
             added.append(text.entry(name, value))
             words.append("\(name) added: \(Self.cut(value))")
@@ -188,7 +188,9 @@ struct ExpectedValues {
     private mutating func resize(_ node: YAMLNode, _ items: [YAMLNode], _ elements: [StoredValue], _ path: String) {
         guard items.count != elements.count else { return }
         let added = elements.dropFirst(items.count).map { text.text($0) }
-        guard let texts = added as? [String] else { return refuse(node, "\(path) holds what cannot be written here") }
+        guard let texts = added as? [String] else {
+            return refuse(node, "\(path) has a value that cannot be written here")
+        }
         let removed = Set(items.indices.dropFirst(elements.count))
         attempt(node, path, ": \(items.count) → \(elements.count) elements") { (edits) throws(YAMLEdits.Refusal) in
             var ranges: [Range<Int>] = []
@@ -206,14 +208,16 @@ struct ExpectedValues {
         var position = offset - 1
         while position >= 0, source.bytes[position] == 0x20 { position -= 1 }
         guard position >= 0, source.bytes[position] == UInt8(ascii: "-") else {
-            throw YAMLEdits.Refusal(reason: "the list is written in a way that is not changed")
+            throw YAMLEdits.Refusal(reason: "the list's layout cannot be updated automatically")
         }
         return position
     }
 
     private mutating func replace(_ node: YAMLNode, _ actual: StoredValue, _ path: String) {
         guard isInPlace(node, path) else { return }
-        guard var value = text.text(actual) else { return refuse(node, "\(path) holds what cannot be written here") }
+        guard var value = text.text(actual) else {
+            return refuse(node, "\(path) has a value that cannot be written here")
+        }
         let change = ": \(Self.cut(node.json)) → \(Self.cut(value))"
         if case .string(let bytes) = actual {
             let string = String(decoding: bytes, as: UTF8.self)

@@ -78,7 +78,7 @@ package struct RuleTestUpdate {
             guard
                 Self.withoutExpectations(SourceFile(name: source.name, bytes: bytes))
                     == Self.withoutExpectations(source)
-            else { throw YAMLEdits.Refusal(reason: "the changes would touch more than expected values") }
+            else { throw YAMLEdits.Refusal(reason: "the changes would affect more than the expected values") }
             files.append(File(source: source, bytes: bytes, changes: own.flatMap(\.changes)))
         } catch {
             refuse(source, error.reason)

@@ -25,7 +25,7 @@ struct YAMLEdits {
         var result: [UInt8] = []
         var position = 0
         for edit in sorted {
-            guard edit.range.lowerBound >= position else { throw Refusal(reason: "two changes meet in one place") }
+            guard edit.range.lowerBound >= position else { throw Refusal(reason: "two changes overlap") }
             result += source.bytes[position..<edit.range.lowerBound]
             result += Array(edit.text.utf8)
             position = edit.range.upperBound
@@ -180,7 +180,7 @@ struct YAMLEdits {
             }
             guard index + 1 < elements.count, !mayHoldComment(element.lowerBound..<elements[index + 1].lowerBound),
                 !removed.contains(index + 1)
-            else { throw Refusal(reason: "its first line cannot be taken out without touching others") }
+            else { throw Refusal(reason: "its first line cannot be removed without affecting other lines") }
             edits.append((element.lowerBound..<elements[index + 1].lowerBound, ""))
         }
     }
