@@ -26,14 +26,14 @@ package struct DiskLog {
     package mutating func next() throws -> ErlangTerm? {
         guard !rest.isEmpty else { return nil }
         let size = try integer(bytes: 4)
-        guard try take(4).elementsEqual("bWLA".utf8) else { throw failure("a row has no valid header") }
+        guard try take(4).elementsEqual("bWLA".utf8) else { throw failure("a record has no valid header") }
         if size >= Self.checksumThreshold { _ = try take(16) }
         let row = try take(size)
         let following = exchange(&rest, with: row)
         values = 0
-        guard try integer(bytes: 1) == 131 else { throw failure("a row is not an Erlang term") }
+        guard try integer(bytes: 1) == 131 else { throw failure("a record is not an Erlang term") }
         let term = try term(depth: 0)
-        guard rest.isEmpty else { throw failure("a row is longer than its term") }
+        guard rest.isEmpty else { throw failure("a record is longer than its term") }
         rest = following
         return term
     }
@@ -41,7 +41,7 @@ package struct DiskLog {
     private mutating func term(depth: Int) throws -> ErlangTerm {
         values += 1
         guard depth <= InputBudget.maxDepth, values <= Self.maxValues else {
-            throw failure("a row is nested too deeply, or has more than 1,000,000 values", .inputLimit)
+            throw failure("a record is nested too deeply, or has more than 1,000,000 values", .inputLimit)
         }
         switch try integer(bytes: 1) {
         case 97: return .atom("\(try integer(bytes: 1))")
@@ -63,7 +63,7 @@ package struct DiskLog {
         case 106: return .list([])
         case 108:
             let items = try terms(integer(bytes: 4) + 1, depth: depth)
-            guard items.last == .list([]) else { throw failure("a list has a tail") }
+            guard items.last == .list([]) else { throw failure("a list is improper") }
             return .list(items.dropLast())
         case 116:
             let items = try terms(integer(bytes: 4) * 2, depth: depth)
@@ -81,7 +81,7 @@ package struct DiskLog {
     private mutating func integer(bytes: Int) throws -> Int { try take(bytes).reduce(0) { $0 << 8 | Int($1) } }
 
     private mutating func take(_ count: Int) throws -> ArraySlice<UInt8> {
-        guard count <= rest.count else { throw failure("it ends too early") }
+        guard count <= rest.count else { throw failure("it is truncated") }
         defer { rest = rest.dropFirst(count) }
         return rest.prefix(count)
     }

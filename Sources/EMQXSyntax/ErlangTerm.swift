@@ -93,7 +93,7 @@ private struct Reader {
             if byte == quote { return try cursor.decode(content, from: start) }
             if byte == UInt8(ascii: "\\") { content += try escape() } else { content.append(byte) }
         }
-        throw cursor.failure("the string does not end", hint: "add the closing quote", at: start)
+        throw cursor.failure("the string is not terminated", hint: "add the closing quote", at: start)
     }
 
     /// After a backslash. [Erlang reference manual: escape sequences]
@@ -105,7 +105,7 @@ private struct Reader {
             guard code != nil, !isBraced || cursor.skip("}") else { throw cursor.expected("a hexadecimal number") }
         }
         if let code {
-            guard let scalar = Unicode.Scalar(code) else { throw cursor.failure("the escape is not a character") }
+            guard let scalar = Unicode.Scalar(code) else { throw cursor.failure("the escape is not a valid character") }
             return Array(String(scalar).utf8)
         }
         if cursor.skip("^") { return cursor.takeByte().map { [$0 & 0x1F] } ?? [] }

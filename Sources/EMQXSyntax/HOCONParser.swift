@@ -8,7 +8,7 @@ package struct HOCONParser {
     private let environment: Environment
     private let includeDepth: Int
 
-    private static let quoteHint = "put a value with other characters than letters, digits and _.-@%/ in double quotes"
+    private static let quoteHint = "put a value with characters other than letters, digits and _.-@%/ in double quotes"
 
     /// One document, or several JSON values that follow each other.
     package static func parse(_ source: SourceFile, budget: InputBudget, environment: Environment) throws -> [Setting] {
@@ -186,7 +186,7 @@ package struct HOCONParser {
             includeDepth: includeDepth + 1)
         let documents = try parser.documents(depth: depth)
         guard documents.count == 1, documents[0].kind == .map else {
-            throw cursor.failure("the included file \(name) is not one object", at: place.offset)
+            throw cursor.failure("the included file \(name) is not a single object", at: place.offset)
         }
         return documents[0]
     }

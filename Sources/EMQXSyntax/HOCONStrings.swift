@@ -22,7 +22,7 @@ extension TextCursor {
             if byte == UInt8(ascii: "\\") { content += try escape().utf8 } else { content.append(byte) }
         }
         throw failure(
-            "the string does not end on its line", hint: "close it, or use \"\"\" for several lines", at: start)
+            "the string is not terminated on its line", hint: "close it, or use \"\"\" for several lines", at: start)
     }
 
     /// After a backslash. An unknown escape, such as a regular expression's `\d`, keeps its backslash.
@@ -58,7 +58,7 @@ extension TextCursor {
         var content: [UInt8] = []
         while !isAt("\"\"\"") || isAt("\"\"\"\"") {
             guard let byte = takeByte() else {
-                throw failure("the string does not end", hint: "close it with \"\"\"", at: start)
+                throw failure("the string is not terminated", hint: "close it with \"\"\"", at: start)
             }
             content.append(byte)
         }

@@ -17,7 +17,7 @@ package struct InputFile {
         } catch {
             throw ImportFailure(
                 .missingInput, "the file cannot be read: \(error)",
-                hint: "name files such as emqx.conf, cluster.hocon and acl.conf, or an export of at most 256 MiB",
+                hint: "specify files such as emqx.conf, cluster.hocon and acl.conf, or an export of at most 256 MiB",
                 file: path)
         }
     }
@@ -36,7 +36,7 @@ package struct InputFile {
             return isLittleEndian ? unit.byteSwapped : unit
         }
         guard bytes.count.isMultiple(of: 2), let text = String(validating: units, as: UTF16.self) else {
-            throw ImportFailure(.malformedInput, "the file is damaged UTF-16", hint: "save it as UTF-8", file: path)
+            throw ImportFailure(.malformedInput, "the file is invalid UTF-16", hint: "save it as UTF-8", file: path)
         }
         return SourceFile(name: path, text: text)
     }

@@ -60,7 +60,7 @@ package struct Substitutions {
                 result.text += part.text
             } else {
                 throw failure(
-                    .malformedInput, "values of different kinds follow each other", "a comma or a key is missing", whole
+                    .malformedInput, "values of different types are concatenated", "a comma or a key is missing", whole
                 )
             }
         }

@@ -30,7 +30,7 @@ struct APIConverter {
                 }
                 dashboard["default_password"] = nil
                 draft.changes.append(
-                    "default_password is EMQX's public one or masked, and creates no administrator. Choose your own, or use the link that the start prints."
+                    "default_password is EMQX's public one or masked, and creates no administrator. Choose your own, or use the link that the node prints at startup."
                 )
             }.value ?? .map()
         let keys = apiKeys()
@@ -90,7 +90,7 @@ struct APIConverter {
         let names = draft.context.fileNames
         _ = check.convert(tls, by: ConfigurationFields.below("dashboard.listeners.https.ssl_options"), KeyPolicy())
         draft.context.fileNames = names
-        guard check.files.count == 2 else { return check.blockers.first ?? "It names no certfile and keyfile." }
+        guard check.files.count == 2 else { return check.blockers.first ?? "It has no certfile and keyfile." }
         draft.keysWithoutEffect += listener.keys.filter {
             !["bind", "ssl_options", "certfile", "keyfile"].contains($0)
         }

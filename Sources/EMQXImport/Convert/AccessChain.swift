@@ -21,7 +21,7 @@ struct AccessChain {
         }
         let position = (object: draft.object, index: entries.count)
         guard draft.blockers.isEmpty else {
-            draft.reject(source.isEnabled ? "What only it allowed is denied." : "It is disabled in EMQX.")
+            draft.reject(source.isEnabled ? "Anything that only it allowed is denied." : "It is disabled in EMQX.")
             if source.isEnabled { gap = gap ?? position }
             return skip()
         }

@@ -20,7 +20,8 @@ struct AccessListConverter {
                 rules.append(rule)
                 if rule["topics"]?.items.contains(where: { $0.text.contains("${$}{") }) == true {
                     draft.context.report.add(
-                        object, .changed, "EMQX does not fill in one of its placeholders, so that stays text.",
+                        object, .changed,
+                        "EMQX does not fill in one of its placeholders, so the placeholder stays literal text.",
                         at: place)
                 }
                 denials.add(rule, number: index + 1, at: place)

@@ -40,7 +40,7 @@ enum Alternatives {
 
     static func forSink(type: String) -> String {
         "Sluice has no integration of the type \(type). "
-            + "Send rows to a service that writes them with an http action, or to a file action."
+            + "Use an http action to send rows to a service that writes them, or use a file action."
     }
 
     static func forArchiveMember(_ name: String) -> String {

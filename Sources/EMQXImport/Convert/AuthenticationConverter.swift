@@ -56,8 +56,8 @@ struct AuthenticationConverter {
 
     /// By backend.
     private static let endsChain = [
-        "http": "An answer such as 401 or 404, or none, rejects the client; EMQX asks the next authenticator. "
-            + "Let the service answer 200 with {\"result\": \"ignore\"} for names it does not know, or put it last.",
+        "http": "A response such as 401 or 404, or no response, rejects the client; EMQX asks the next authenticator. "
+            + "Have the service return 200 with {\"result\": \"ignore\"} for names it does not know, or put it last.",
         "postgresql": "A failed query rejects the client; EMQX asks the next authenticator. "
             + "Put it last if other clients must connect while the database is down.",
     ]
@@ -71,7 +71,7 @@ struct AuthenticationConverter {
             mechanism == "password_based" || backend != "built_in_database" ? "\(mechanism), \(backend)" : mechanism
         guard backend != "file", let fields = ConfigurationFields.variant(kind, of: "authentication") else {
             draft.blockers.append(
-                "Sluice has no authenticator \"\(kind)\". Ask your user store through the http backend, "
+                "Sluice has no authenticator \"\(kind)\". Query your user store through the http backend, "
                     + "or import its users with `sluice ctl users import`.")
             return source
         }

@@ -18,9 +18,9 @@ final class AuthorizationConverter {
 
     /// By type.
     private static let endsChain = [
-        "http": "An answer such as 403 or 404, or none, denies; EMQX goes on to the next source and no_match. "
-            + "Let the service answer 200 with {\"result\": \"ignore\"} where it has no opinion.",
-        "postgresql": "A failed query or a malformed row denies; EMQX goes on to the next source and no_match.",
+        "http": "No response, or one such as 403 or 404, denies access; EMQX goes on to the next source and no_match. "
+            + "Have the service return 200 with {\"result\": \"ignore\"} to pass a request on.",
+        "postgresql": "A failed query or a malformed row denies access; EMQX goes on to the next source and no_match.",
     ]
 
     /// EMQX reads this file unless its configuration says otherwise.
@@ -158,7 +158,7 @@ final class AuthorizationConverter {
             return SourceFile(name: "default acl.conf", text: Self.defaultRules)
         }
         draft.blockers.append(
-            "The file \(path ?? "acl.conf") cannot be read. Name it as one more input and import again.")
+            "The file \(path ?? "acl.conf") cannot be read. Add it as an input and import again.")
         return nil
     }
 

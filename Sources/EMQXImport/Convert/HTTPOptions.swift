@@ -56,7 +56,7 @@ enum HTTPOptions {
             let name = String(match.1)
             // EMQX fills these in.
             guard !kind.takes(placeholder: name), !["cert_pem", "zone"].contains(name) else { return match.0 }
-            draft.changes.append("${\(name)} is not a placeholder. It is sent as it is written, as EMQX does.")
+            draft.changes.append("${\(name)} is not a placeholder. It is sent literally, as in EMQX.")
             return "${$}{\(name)}"
         }
         return result

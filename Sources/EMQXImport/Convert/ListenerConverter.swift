@@ -92,7 +92,7 @@ struct ListenerConverter {
         let address = BindAddress(host: defaults == .open ? "0.0.0.0" : "127.0.0.1", port: Self.defaultPorts[kind] ?? 0)
         var absence: String?
         if bound.contains(where: address.overlaps) {
-            absence = "Another listener has its port."
+            absence = "Another listener uses its port."
         } else if kind == "ssl" || kind == "wss", context.locator.find("${EMQX_ETC_DIR}/certs/key.pem") == nil {
             absence = "EMQX's example certificate is not in the input. Add a listener with your own."
         }
@@ -147,7 +147,7 @@ struct ListenerConverter {
         if address?.isLoopback == false, isAnonymous {
             value["allow_anonymous"] = .flag(true)
             draft.changes.append(
-                "It accepts every client without authentication, as the input does; allow_anonymous says so. "
+                "It accepts every client without authentication, as the input does; allow_anonymous is set. "
                     + "If another file has your authentication, import that file too.")
         }
         var alone = value
@@ -174,7 +174,8 @@ struct ListenerConverter {
             draft.blockers.append("Its zone \(zone) has its own settings. Move them to mqtt and import again.")
         }
         if source["proxy_protocol"]?.isTrue == true {
-            draft.changes.append("PROXY headers count only from loopback. Add your proxies to proxy_trusted_addresses.")
+            draft.changes.append(
+                "PROXY headers are accepted only from loopback. Add your proxies to proxy_trusted_addresses.")
         }
         // EMQX's default; Sluice's own finds clients that have vanished.
         if source["tcp_options"]?["keepalive"]?.text == "none" { source["tcp_options"]?["keepalive"] = nil }

@@ -107,7 +107,7 @@ struct SectionConverter {
     private static func checkRewrite(_ rule: Setting, _ draft: Draft) {
         var filter = rule["source_topic"]?.text ?? ""
         if !filter.withUTF8({ TopicSyntax.isFilter(Bytes($0)) }) {
-            draft.blockers.append("source_topic is not a topic filter.")
+            draft.blockers.append("source_topic is not a valid topic filter.")
         }
         do { _ = try TextPattern(rule["re"]?.text ?? "") } catch { draft.blockers.append("re: \(error)") }
     }
@@ -121,7 +121,7 @@ struct SectionConverter {
         let discovers = !["manual", "singleton"].contains(cluster["discovery_strategy"]?.text ?? "manual")
         context.report.add(
             "cluster", discovers || cluster["links"]?.isBlank == false ? .leftOut : .changed,
-            "The node starts alone, since it cannot join EMQX nodes. To form a cluster, see docs/guide/cluster.md.",
+            "The node starts standalone: it cannot join EMQX nodes. To form a cluster, see docs/guide/cluster.md.",
             at: cluster.place)
     }
 

@@ -27,7 +27,8 @@ struct SeedConverter {
             guard case .string(let name) = key[1], !name.isEmpty, case .string(let text) = fields[1],
                 case .string(let salt) = fields[2], let hash = owner.hashes.read(text, salt: salt)
             else {
-                return skipped["Their hashes are not of the authenticator's password_hash_algorithm.", default: 0] += 1
+                return skipped["Their hashes do not match the authenticator's password_hash_algorithm.", default: 0] +=
+                    1
             }
             changes.append(.put(name, UserRecord(hash: hash, isSuperuser: fields[3] == .atom("true"))))
         }

@@ -39,6 +39,6 @@ enum ServerOptions {
             return draft.changes.append(
                 "Its connector has clean_start, so messages are lost while it reconnects. Remove that key.")
         }
-        draft.changes.append("It has a persistent session at the other broker.")
+        draft.changes.append("It has a persistent session on the other broker.")
     }
 }

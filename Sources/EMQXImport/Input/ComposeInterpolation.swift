@@ -19,7 +19,7 @@ struct ComposeInterpolation {
                 guard variables[String(name)] != nil || result.isEmpty else {
                     // The name may be the end of a password.
                     throw ImportFailure(
-                        .missingInput, "a $ in this value names a variable that is not set",
+                        .missingInput, "a $ in this value refers to a variable that is not set",
                         hint: "set it for the import, or write $$ for a dollar sign", at: place)
                 }
                 result += try value(of: name, at: place, depth: depth)
@@ -50,7 +50,7 @@ struct ComposeInterpolation {
         default:
             throw ImportFailure(
                 .missingInput, "the variable \(name) is not set",
-                hint: "set it for the import, or name the .env file as one more input", at: place)
+                hint: "set it for the import, or add the .env file as an input", at: place)
         }
     }
 

@@ -54,7 +54,7 @@ struct ComposeService {
                 guard let node = service[key] else { continue }
                 report.add(
                     "services.\(name).\(key)", .changed,
-                    "It is not read. If it brings configuration files or variables, name them as inputs too.",
+                    "It is not read. If it provides configuration files or variables, add them as inputs.",
                     at: Place(node))
             }
         }
@@ -69,7 +69,7 @@ struct ComposeService {
             guard environment.readFile(override) != nil, !composeFiles.contains(where: { override.hasSuffix($0.name) })
             else { continue }
             report.add(
-                override, .leftOut, "Compose reads this file too. Name it as one more input and import again.", at: nil)
+                override, .leftOut, "Compose reads this file too. Add it as an input and import again.", at: nil)
         }
     }
 
@@ -81,13 +81,13 @@ struct ComposeService {
         if isUnreadable("/etc/emqx.conf"), !named.contains(where: { $0.name == "emqx.conf" }) {
             report.add(
                 "services.\(name).volumes, etc", .leftOut,
-                "The mount with emqx.conf and acl.conf cannot be read. Copy them from the container and name them as inputs too.",
+                "The mount with emqx.conf and acl.conf cannot be read. Copy them from the container and add them as inputs.",
                 at: nil)
         }
         if isUnreadable("/data/configs/cluster.hocon") {
             report.add(
                 "services.\(name).volumes", .changed,
-                "What was set through EMQX's dashboard or API is in its data volume. To import that too, add an `emqx ctl data export`.",
+                "Settings changed through EMQX's dashboard or API are in its data volume. To import them too, add an `emqx ctl data export`.",
                 at: nil)
         }
     }
@@ -100,7 +100,8 @@ struct ComposeService {
         }
         guard let root = parsed.documents.first, root["services"]?.entries != nil else {
             throw ImportFailure(
-                .malformedInput, "the file has no services", hint: "of YAML files, only Compose files are read",
+                .malformedInput, "the file has no services",
+                hint: "the only YAML files that can be imported are Compose files",
                 file: file.path)
         }
         return root

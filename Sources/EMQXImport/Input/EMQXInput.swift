@@ -94,7 +94,7 @@ struct EMQXInput {
         for found in layers.compactMap({ locator.find($0) })
         where !files.contains(where: { $0.name.hasSuffix(found.name) }) {
             report.add(
-                found.path, .leftOut, "EMQX reads this file too. Name it as one more input and import again.", at: nil)
+                found.path, .leftOut, "EMQX reads this file too. Add it as an input and import again.", at: nil)
         }
     }
 

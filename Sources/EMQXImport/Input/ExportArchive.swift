@@ -75,7 +75,7 @@ private final class GzipStream {
         self.file = file
         stream.initialize(to: z_stream())
         guard sluice_inflate_init(stream, 16 + MAX_WBITS) == Z_OK else {
-            throw failure(.inputLimit, "there is no memory to expand the archive")
+            throw failure(.inputLimit, "there is not enough memory to expand the archive")
         }
     }
 
@@ -86,7 +86,7 @@ private final class GzipStream {
 
     func read(_ count: Int) throws -> [UInt8] {
         let bytes = try expand(count)
-        guard bytes.count == count else { throw failure(.malformedInput, "the archive ends too early") }
+        guard bytes.count == count else { throw failure(.malformedInput, "the archive is truncated") }
         return bytes
     }
 
@@ -113,7 +113,9 @@ private final class GzipStream {
             }
         }
         isFinished = status == Z_STREAM_END
-        guard isFinished || status == Z_OK else { throw failure(.malformedInput, "the archive is damaged or cut off") }
+        guard isFinished || status == Z_OK else {
+            throw failure(.malformedInput, "the archive is damaged or truncated")
+        }
         guard stream.pointee.total_out <= Self.maxBytes else {
             throw failure(.inputLimit, "the archive expands to more than 4 GiB")
         }

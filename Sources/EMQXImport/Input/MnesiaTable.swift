@@ -27,7 +27,7 @@ struct MnesiaTable {
 
     var malformedRow: ImportFailure {
         ImportFailure(
-            .malformedInput, "a row does not have the fields of EMQX 5", hint: "run `emqx ctl data export` again",
+            .malformedInput, "a record does not have the fields of EMQX 5", hint: "run `emqx ctl data export` again",
             file: file.path)
     }
 }

@@ -70,7 +70,7 @@ enum VariableFile {
                 text.append(byte)
             }
         }
-        throw ImportFailure(.malformedInput, "the value does not end", hint: "add the closing quote", at: place)
+        throw ImportFailure(.malformedInput, "the value is not terminated", hint: "add the closing quote", at: place)
     }
 }
 
@@ -87,7 +87,8 @@ extension Variable {
         let isStructure = path.count == 1 || path.last == "sources" || Int(path.last ?? "") != nil
         if parsed == nil, isStructure, value.hasPrefix("[{") || value.hasPrefix("{") {
             throw ImportFailure(
-                .malformedInput, "the value of \(name) is not HOCON", hint: "check its brackets, commas and quotes",
+                .malformedInput, "the value of \(name) is not valid HOCON",
+                hint: "check its brackets, commas and quotes",
                 at: place)
         }
         return .nested(path, (parsed ?? .text(value)).placed(at: place))

@@ -81,7 +81,7 @@ package struct OutputFolder {
 
     private static func exists(_ path: String) -> ImportFailure {
         ImportFailure(
-            .unwritableOutput, "the file exists",
+            .unwritableOutput, "the file already exists",
             hint: "overwrite it with --force, or choose another folder with --out",
             file: path)
     }

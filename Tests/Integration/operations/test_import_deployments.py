@@ -155,7 +155,7 @@ def test_an_export_brings_its_users_and_rules_once(imported, sluice, client):
 def test_a_damaged_table_stops_the_import(imported):
     members = {"cluster.hocon": BUILT_IN, "mnesia/emqx_acl": table("emqx_acl", (0, [("deny", "all", b"#")]))[:-3]}
     (problem,) = imported({"export.tar.gz": archive(members)}, code=1).report
-    assert problem["file"].endswith("mnesia/emqx_acl") and "ends too early" in problem["message"]
+    assert problem["file"].endswith("mnesia/emqx_acl") and "is truncated" in problem["message"]
 
 
 def test_two_chains_do_not_share_the_built_in_users(imported, sluice):
@@ -232,7 +232,7 @@ def test_named_files_count_beside_a_compose_file(imported):
     [
         (compose("ports: [1883]", "emqx/emqx:4.4.19"), "older than EMQX 5"),
         (compose("volumes: ['~/missing.conf:/opt/emqx/etc/acl.conf']"), "is mounted at"),
-        (compose("environment: {EMQX_AUTHENTICATION: '[{secret = Secret9'}"), "not HOCON"),
+        (compose("environment: {EMQX_AUTHENTICATION: '[{secret = Secret9'}"), "not valid HOCON"),
         (compose("environment: {EMQX_DASHBOARD__DEFAULT_PASSWORD: pa$Secret9}"), "not set"),
     ],
 )
