@@ -46,7 +46,7 @@ final class AuditLog: Sendable {
             try lock.withLock { _ throws(ControlError) in try append(line) }
         } catch {
             logger.warning(
-                "An entry could not be written to the audit log.",
+                "Cannot write an entry to the audit log.",
                 metadata: [
                     "audit.operation": "\(operation)", "audit.target": "\(entry.target)",
                     "audit.caller": "\(entry.caller)",

@@ -54,7 +54,7 @@ package enum Permission: String, Sendable {
     package func check(_ caller: Caller) throws(ControlError) {
         guard self != .anyone, caller.kind != .local else { return }
         guard let role = caller.role else {
-            throw ControlError(.unauthenticated, "this needs an API key or a login token")
+            throw ControlError(.unauthenticated, "this operation needs an API key or a login token")
         }
         let refusal: String? =
             switch self {
@@ -65,7 +65,7 @@ package enum Permission: String, Sendable {
                 caller.kind == .apiKey ? "an API key may not manage accounts; log in as a user" : nil
             case .host where role == .administrator:
                 caller.hasHostAccess ? nil : "run this on the node itself, or set dashboard.allow_host_access"
-            case .local: "this is available only on the node itself"
+            case .local: "this operation is available only on the node itself"
             default: "the role \(role.rawValue) may not do this"
             }
         if let refusal { throw ControlError(.forbidden, refusal) }

@@ -71,6 +71,6 @@ package struct ControlError: Error, Sendable, Codable, CustomStringConvertible {
 
     package static let noCluster = ControlError(
         .rejected,
-        "the node runs without a cluster\nNext: write `cluster: {close_listeners: true}` into its configuration and start it again"
+        "the node runs without a cluster\nNext: add `cluster: {close_listeners: true}` to its configuration and restart it"
     )
 }

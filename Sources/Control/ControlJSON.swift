@@ -42,7 +42,7 @@ package enum ControlJSON {
         case .typeMismatch(let type, let context): return "\(path(context.codingPath)) must be \(noun(type))"
         case .dataCorrupted(let context) where !context.codingPath.isEmpty:
             return "\(path(context.codingPath)) has a value that is not allowed"
-        default: return "the JSON is invalid, or has a number that does not fit its member"
+        default: return "the JSON is invalid, or has a number that is out of range"
         }
     }
 

@@ -94,7 +94,7 @@ package final class ControlPlane: Sendable {
     package func tail(_ filter: String, as caller: Caller) throws -> MessageTail {
         try Permission.administer.check(caller)
         guard MessageTail.isValid(filter: filter) else {
-            throw ControlError(.invalid, "\"\(filter)\" is not a topic filter")
+            throw ControlError(.invalid, "\"\(filter)\" is not a valid topic filter")
         }
         defer { audit.record("tail", filter, by: caller, failure: nil) }
         return try MessageTail(node, filter: filter)

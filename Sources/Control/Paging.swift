@@ -27,7 +27,8 @@ package struct Window: ControlMessage {
 
     func validate() throws(ControlError) {
         guard (0...Self.maxLimit).contains(limit), (0...1 << 40).contains(offset), countLimit ?? 0 >= 0 else {
-            throw ControlError(.invalid, "a page has at most \(Self.maxLimit) items, and its offset is not negative")
+            throw ControlError(
+                .invalid, "a page has at most \(Self.maxLimit) items, and its offset must not be negative")
         }
     }
 }

@@ -58,7 +58,7 @@ package enum PastTime {
         // A program that polls may ask for no time at all.
         let isExact = [since, until].allSatisfy { $0.flatMap(Timestamp.nanoseconds) != nil }
         guard !mayBeEmpty, let start, let end, start > end || start == end && !isExact else { return (start, end) }
-        let next = start == end ? "until is not included; for one day, give the next day as until" : "swap them"
+        let next = start == end ? "until is exclusive; for one day, give the next day as until" : "swap them"
         throw ControlError(
             .invalid,
             "the period is empty: since is \(zone.text(max(0, start))), and until is \(zone.text(max(0, end)))\nNext: \(next)"
@@ -82,16 +82,16 @@ package enum PastTime {
         guard let (shown, offset) = parts(of: dated) else {
             throw ControlError(
                 .invalid,
-                "\(name) is a duration such as 2h, a time such as \"2026-01-02 09:00\" or 2026-01-02T09:00:00Z, a date, or a row's timestamp, not \"\(text)\""
+                "\(name) must be a duration such as 2h, a time such as \"2026-01-02 09:00\" or 2026-01-02T09:00:00Z, a date, or a row's timestamp, not \"\(text)\""
             )
         }
         guard let nanoseconds = Timestamp.nanoseconds(shown) else {
-            throw ControlError(.invalid, "\(name) is \"\(text)\", and there is no such date or time from 1970 to 2199")
+            throw ControlError(.invalid, "\(name) is \"\(text)\", which is not a valid date or time from 1970 to 2199")
         }
         guard let time = (offset ?? (isUTCDate(trimmed) ? .fixed(0) : zone)).time(showing: nanoseconds / 1_000_000)
         else {
             throw ControlError(
-                .invalid, "\(name) is \"\(text)\", which the change to summer time skips\nNext: add an offset")
+                .invalid, "\(name) is \"\(text)\", which the change to daylight saving time skips\nNext: add an offset")
         }
         return time
     }

@@ -30,7 +30,7 @@ package struct Readiness {
             found[.isolated] = cluster.refusal ?? (isStarting ? Self.phrase(for: .isolated) : nil)
         }
         if let failure = discovery?.failure {
-            found[.isolated] = "it is on its own and can't join the others: \(failure)"
+            found[.isolated] = "it is standalone and cannot join the others: \(failure)"
         }
         if let exclusion = cluster?.exclusion {
             found[.excluded] = "\(Self.phrase(for: .excluded)): \(exclusion.explanation)"
@@ -41,19 +41,19 @@ package struct Readiness {
 
     static func phrase(for state: NodeState) -> String {
         switch state {
-        case .starting: "it is starting, and waits for other nodes"
+        case .starting: "it is starting and waiting for other nodes"
         case .discovering: "its data directory is new, and it has not joined or founded its cluster yet"
         case .joining: "it is joining its cluster"
         case .cutOff: "it is cut off from the session log's leader"
         case .syncing: "it is receiving the retained messages"
-        case .diskFailed: "its disk has failed: it answers nothing that has to be stored until it starts again"
+        case .diskFailed: "its disk has failed: it acknowledges nothing that must be stored until it is restarted"
         case .excluded: "its cluster refuses it"
         case .left: "the node has left its cluster"
-        case .draining: "the node's clients are sent to other nodes"
-        case .invalidRules: "its rule files have been wrong since its start, and rules.require_valid is set"
-        case .isolated: "it has not reached any other node of its cluster since its start"
+        case .draining: "the node's clients are being moved to other nodes"
+        case .invalidRules: "its rule files have been invalid since it started, and rules.require_valid is set"
+        case .isolated: "it has not reached any other node of its cluster since it started"
         case .importing: "the sessions of the previous version are being imported"
-        case .catchingUp: "its session store is catching up with the other cores'"
+        case .catchingUp: "its session store is catching up with the other cores"
         case .noQuorum: "the session log is unavailable"
         case .serving: "it is serving"
         }

@@ -35,7 +35,7 @@ package final class WorkerPool: Sendable {
                 throw ControlError(.busy, "too many requests are waiting\nNext: try again in a second")
             }
             if current.queued + current.running >= current.threads, current.threads < maxThreads {
-                try NamedThread(name, orThrow: { _ in ControlError(.busy, "no thread could be started") }) {
+                try NamedThread(name, orThrow: { _ in ControlError(.busy, "cannot start a thread") }) {
                     self.work()
                 }.detach()
                 state.withLock { $0.threads += 1 }

@@ -169,7 +169,7 @@ package final class APIAuthenticator: Sendable {
             }
             if let first = keys.first(where: { $0.account.key == parts[0] }) {
                 throw ControlError(
-                    .rejected, "\(origin): this key is defined at \(first.origin) already; remove one of them")
+                    .rejected, "\(origin): this key is already defined at \(first.origin); remove one of them")
             }
             guard keys.count < AccountTable.maxAccounts else {
                 throw ControlError(.rejected, "\(origin): the file has more than \(AccountTable.maxAccounts) keys")

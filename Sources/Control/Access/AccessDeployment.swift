@@ -101,7 +101,7 @@ package final class AccessDeployment: Sendable {
             usleep(20_000)
         } while ContinuousClock.now < deadline
         throw AccessFailure(
-            "the \(name) are being changed by others, or have not come from the cluster yet\nNext: try again in a moment",
+            "the \(name) are being changed concurrently, or have not been received from the cluster yet\nNext: try again in a moment",
             .unavailable)
     }
 }

@@ -64,7 +64,7 @@ final class AccessReplica: @unchecked Sendable {
             return "users, access rules or bans"
         }
         if initial.isExtended(access.accounts) { return "administrators or API keys" }
-        return access.chainTable.isEmpty ? nil : "authenticators or authorization sources of the API"
+        return access.chainTable.isEmpty ? nil : "authenticators or authorization sources created through the API"
     }
 
     private var digest: [UInt8] {
@@ -131,7 +131,7 @@ final class AccessReplica: @unchecked Sendable {
         }
         if seeded > 0, access.initialData.seededCount(access.users, access.rules) < seeded {
             logger.warning(
-                "The cluster lacks entries of this node's seed files. Add those that it should have with sluice ctl.",
+                "The cluster lacks entries from this node's seed files. Add the ones you need with sluice ctl.",
                 metadata: ["table": "\(name)"])
         }
         tables[name] = table
@@ -151,7 +151,7 @@ final class AccessReplica: @unchecked Sendable {
         for name in unsaved {
             do throws(AccessFailure) { try table(name).save() } catch {
                 logger.warning(
-                    "A file of access control cannot be written; the cluster's committed tables are active.",
+                    "Cannot write an access control file; the cluster's committed tables are active.",
                     metadata: ["error": "\(error)"])
             }
         }
@@ -192,7 +192,7 @@ final class AccessReplica: @unchecked Sendable {
                 if refusal != error.description {
                     refusal = error.description
                     logger.warning(
-                        "The cluster has not taken this node's users, access lists and bans yet.",
+                        "The cluster has not accepted this node's users, access lists and bans yet.",
                         metadata: ["error": "\(error)"])
                 }
                 follower.retry()
@@ -224,7 +224,7 @@ final class AccessReplica: @unchecked Sendable {
             do throws(AccessFailure) {
                 if try propose(table, name, missing(), store) != nil { return }
             } catch {
-                logger.info("The configuration's \(name) are not added yet.", metadata: ["error": "\(error)"])
+                logger.info("The configuration's \(name) have not been added yet.", metadata: ["error": "\(error)"])
             }
             completed.remove(name)
             follower.retry()

@@ -35,7 +35,7 @@ struct ArchiveHandover {
             do throws(SinkFailure) { _ = try archive.finishOpenFile() } catch {
                 // An unfinished file is copied too.
                 plane.logger.warning(
-                    "An archive's open file cannot be finished.", metadata: ["error": "\(error.reason)"])
+                    "Cannot finish an archive's open file.", metadata: ["error": "\(error.reason)"])
             }
         }
         return isComplete

@@ -21,8 +21,8 @@ struct ClusterLeave {
         let isFirst = evacuation.beginLeaving()
         guard isFirst || isImmediate else {
             throw refusal(
-                "is leaving already",
-                next: "wait until sluice ctl cluster status shows it on its own; or leave with --now")
+                "is already leaving",
+                next: "wait until sluice ctl cluster status shows it as standalone, or leave with --now")
         }
         defer { if isFirst { evacuation.endLeaving() } }
         let sessions = SessionLogMembership(node: plane.node, cluster: cluster)
@@ -57,7 +57,7 @@ struct ClusterLeave {
             plane.listenerGate.update(plane)
         } else {
             notes.append(
-                "warning: it still accepts clients, who reach nobody on other nodes; a load balancer without health checks,"
+                "warning: it still accepts clients, which cannot reach clients on other nodes; a load balancer without health checks,"
                     + " such as nginx, keeps sending them: stop it, or set cluster.close_listeners")
         }
         plane.access.awaitContribution()
@@ -72,7 +72,7 @@ struct ClusterLeave {
             )
         }
         if case let count = plane.rules.active.runtime.queues.deadLetters.ownCount, count > 0 {
-            notes.append("\(count) dead letters are on this node alone: sluice ctl dlq list")
+            notes.append("\(count) dead letters exist only on this node: sluice ctl dlq list")
         }
         return notes + (handsOverArchive ? [] : archiveNotes)
     }
@@ -81,11 +81,11 @@ struct ClusterLeave {
         if case let lacking = sessions.coresLackingRetained(), !lacking.isEmpty {
             throw refusal(
                 "is still sending its retained messages to \(lacking.joined(separator: ", "))",
-                next: "try again later; if it lasts, check their disks and logs")
+                next: "try again later; if it persists, check their disks and logs")
         }
         if case let missing = sessions.missingVoters(), !missing.isEmpty {
             throw refusal(
-                "may have sessions that other cores lack; these are copying, or do not vote in the session log: \(missing.joined(separator: ", "))",
+                "may have sessions that other cores lack; these cores are still copying, or do not vote in the session log: \(missing.joined(separator: ", "))",
                 next:
                     "start them, and wait until sluice ctl cluster status shows them as voting followers; for one that is lost: sluice ctl cluster force-leave <Node>"
             )
@@ -96,13 +96,13 @@ struct ClusterLeave {
         guard let left = ArchiveHandover(plane: plane).beforeLeaving(until: .now + .seconds(20)) else {
             throw refusal(
                 "has rows that its archive has not written yet",
-                next: "try again later; if it lasts, see sluice ctl sinks list")
+                next: "try again later; if it persists, see sluice ctl sinks list")
         }
         guard left > 0 else { return }
         throw refusal(
             "has \(left) archive files that no other core has yet",
             next:
-                "try again later, since copying goes on; if it lasts, check the other cores' disks and sluice ctl alarms"
+                "try again later, since copying continues; if it persists, check the other cores' disks and sluice ctl alarms"
         )
     }
 
@@ -112,9 +112,9 @@ struct ClusterLeave {
             return bytes == 0
                 ? []
                 : [
-                    "its archive of \(bytes) bytes stays behind: sluice archive query --dir \(plane.archive.store.own.root)"
+                    "its archive of \(bytes) bytes stays on this node: sluice archive query --dir \(plane.archive.store.own.root)"
                 ]
-        } catch { return ["its archive stays behind, and cannot be read: \(error)"] }
+        } catch { return ["its archive stays on this node and cannot be read: \(error)"] }
     }
 
     private func prepare(wasDiscovering: Bool) -> [String] {
@@ -127,7 +127,8 @@ struct ClusterLeave {
             notes.append("automatic discovery is off on this node until sluice ctl cluster discovery enable")
         }
         if cluster.options.role == .replicant {
-            notes.append("a replicant has the cluster's rules until it stops; on its own it starts without any")
+            notes.append(
+                "a replicant keeps the cluster's rules until it stops; it restarts standalone without any rules")
         }
         return notes
     }

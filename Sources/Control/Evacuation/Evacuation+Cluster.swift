@@ -20,7 +20,7 @@ extension Evacuation {
             order.grace = 0
         }
         order.rate = max(order.rate, before.clients * 3 / Self.leaveSeconds)
-        do throws(ControlError) { try begin(order) } catch { return (before.clients, "no other node takes them") }
+        do throws(ControlError) { try begin(order) } catch { return (before.clients, "no other node accepts them") }
         let deadline = ContinuousClock.now + .seconds(Self.leaveSeconds)
         // Sinks go on where the node does. Somebody else may have it leave, or take clients again, meanwhile.
         while ![.none, .drained, .emptyingSinks].contains(status.phase), ContinuousClock.now < deadline {
@@ -47,7 +47,8 @@ extension Evacuation {
             guard let load = node.load else { continue }
             guard load.availability != .rebalancing else {
                 throw ControlError(
-                    .conflict, "\(node.member.name) is giving clients away already\nNext: sluice ctl cluster status")
+                    .conflict,
+                    "\(node.member.name) is already moving clients to other nodes\nNext: sluice ctl cluster status")
             }
             if load.availability == .available { clients[node.member.name] = load.clients }
         }

@@ -42,7 +42,7 @@ extension Evacuation {
             blockingSleep(seconds: 0.01)
         }
         logger.notice(
-            "Clients were sent to other nodes.",
+            "Clients were moved to other nodes.",
             metadata: [
                 "drain.clients": "\(clients)", "drain.left": "\(node.connectedClients)",
                 "drain.milliseconds": "\(Self.now - began)", "drain.targets": "\(found.names.joined(separator: ","))",

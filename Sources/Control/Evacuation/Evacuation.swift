@@ -86,11 +86,11 @@ package final class Evacuation: Sendable {
         }
         do {
             guard let order = try file.read() else { return }
-            logger.warning("The node is drained and takes no clients: sluice ctl node undrain ends that.")
+            logger.warning("The node is drained and accepts no clients. To accept them again: sluice ctl node undrain")
             carryOut(order)
         } catch {
             logger.error(
-                "The stored drain order cannot be read; the node accepts clients.",
+                "Cannot read the stored drain request; the node accepts clients.",
                 metadata: ["error": "\(error)"])
         }
     }
@@ -138,22 +138,23 @@ package final class Evacuation: Sendable {
         guard missing.isEmpty else {
             throw ControlError(
                 .notFound,
-                "\(missing.joined(separator: ", ")): no such node that takes clients\nNext: sluice ctl cluster status")
+                "\(missing.joined(separator: ", ")): no such node that accepts clients\nNext: sluice ctl cluster status"
+            )
         }
         guard found.isSomewhere else {
             throw ControlError(
                 .conflict,
-                "no other node takes clients, so those of \(node.name) would have nowhere to go\n"
-                    + "Next: start another node, or name a server that takes them: --redirect-to host:port")
+                "no other node accepts clients, so the clients of \(node.name) would have nowhere to go\n"
+                    + "Next: start another node, or specify a server that accepts them: --redirect-to host:port")
         }
         if order.keeps == nil {
             do { try file.write(order) } catch {
-                throw ControlError(.failed, "\(file.path) can't be written: \(error)")
+                throw ControlError(.failed, "cannot write \(file.path): \(error)")
             }
         }
         carryOut(order, to: found.names)
         logger.notice(
-            "Clients are sent to other nodes.",
+            "Moving clients to other nodes.",
             metadata: ["drain.rate": "\(order.rate)", "drain.targets": "\(found.names.joined(separator: ","))"])
     }
 
@@ -162,7 +163,7 @@ package final class Evacuation: Sendable {
     /// - Returns: false when it took them already.
     @discardableResult
     package func end(hasLeft: Bool = false) throws(ControlError) -> Bool {
-        do { try file.remove() } catch { throw ControlError(.failed, "\(file.path) can't be removed: \(error)") }
+        do { try file.remove() } catch { throw ControlError(.failed, "cannot remove \(file.path): \(error)") }
         if !hasLeft { try removeLeftMarker() }
         let was = state.withLock { state in
             defer {
@@ -175,7 +176,7 @@ package final class Evacuation: Sendable {
             }
             return state.order != nil || state.hasLeft
         }
-        if was { logger.notice("The node takes clients.") }
+        if was { logger.notice("The node accepts clients.") }
         return was
     }
 
@@ -197,7 +198,8 @@ package final class Evacuation: Sendable {
         }
         guard !FileManager.default.createFile(atPath: leftMarker, contents: nil) else { return }
         logger.error(
-            "Cannot store that the node has left; a restart opens its listeners.", metadata: ["file": "\(leftMarker)"])
+            "Cannot record that the node has left; a restart will open its listeners.",
+            metadata: ["file": "\(leftMarker)"])
     }
 
     /// The node is in a cluster again.
@@ -209,7 +211,7 @@ package final class Evacuation: Sendable {
     private func removeLeftMarker() throws(ControlError) {
         guard state.withLock({ exchange(&$0.hasLeftClosed, with: false) }) else { return }
         do { try FileManager.default.removeItem(atPath: leftMarker) } catch {
-            throw ControlError(.failed, "\(leftMarker) can't be removed: \(error)")
+            throw ControlError(.failed, "cannot remove \(leftMarker): \(error)")
         }
     }
 
@@ -300,7 +302,7 @@ package final class Evacuation: Sendable {
         guard isDone else { return }
         guard order.keeps != nil else { return awaitSinks(number) }
         do throws(ControlError) { try end() } catch {
-            logger.error("The node could not take clients again.", metadata: ["error": "\(error)"])
+            logger.error("The node could not resume accepting clients.", metadata: ["error": "\(error)"])
         }
     }
 

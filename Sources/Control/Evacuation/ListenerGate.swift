@@ -40,7 +40,7 @@ final class ListenerGate: Sendable {
         if isClosed.exchange(reason != nil, ordering: .relaxed) != (reason != nil) {
             plane.node.setListening(reason == nil, for: .outsideCluster)
             plane.logger.notice(
-                reason == nil ? "The node is in a cluster, and listens." : "The listeners are closed.",
+                reason == nil ? "The node is in a cluster; its listeners are open." : "The listeners are closed.",
                 metadata: reason.map { ["node.state": "\($0.rawValue)"] })
         }
         // A node that is cut off disconnects its clients itself, without their wills.

@@ -129,8 +129,8 @@ package enum AccessOperations {
             guard !changed.isEmpty else { return Done() }
             throw ControlError(
                 .rejected,
-                "the files were read, but the configuration file has changed in \(changed.joined(separator: " and ")), too\n"
-                    + "Next: restart the node; that file is read only at the start")
+                "the files were read, but the configuration file has also changed in \(changed.joined(separator: " and "))\n"
+                    + "Next: restart the node; that file is read only at startup")
         }
     }
 
@@ -174,7 +174,7 @@ package enum AccessOperations {
     package static let importUsers = ControlOperation<ImportRequest, Imported>.change("users.import") {
         plane, _, request in
         guard let bytes = Data(base64Encoded: request.content).map(Array.init) else {
-            throw ControlError(.invalid, "the content is not base64")
+            throw ControlError(.invalid, "the content is not valid base64")
         }
         let access = plane.access.access
         let algorithm = request.scram == true ? access.scramAlgorithm : access.passwordAlgorithm
@@ -203,7 +203,7 @@ package enum AccessOperations {
             let hash = (request.scram == true ? access.scramAlgorithm : access.passwordAlgorithm).hash(
                 Array(password.utf8))
         else {
-            throw ControlError(.rejected, "the configured algorithm can't take this password")
+            throw ControlError(.rejected, "the configured algorithm cannot hash this password")
         }
         return hash
     }
@@ -219,7 +219,7 @@ package enum AccessOperations {
     ) { plane, _, request in
         let changes = try request.lists.flatMap { list -> [BuiltInRules.Change] in
             guard let subject = BuiltInRules.subject(list.kind, list.name) else {
-                throw ControlError(.invalid, "rules are for a clientid or a username, each with a name, or for all")
+                throw ControlError(.invalid, "rules apply to a named clientid or username, or to all")
             }
             let rules = try list.rules.enumerated().map { index, rule throws -> SubmittedRule in
                 do { return try SubmittedRule(rule) } catch {
@@ -253,7 +253,7 @@ package enum AccessOperations {
         let (given, now) = (request.ban, Int64(time(nil)))
         // The table removes the bans that have ended by a new ban's `at`.
         guard (0...now + 60).contains(given.at ?? now), (now..<1 << 37).contains(given.until ?? now) else {
-            throw ControlError(.rejected, "until must be in the future, and at must not")
+            throw ControlError(.rejected, "until must be in the future, and at must not be")
         }
         let ban = Ban(
             kind: given.kind, who: given.who, by: given.by ?? caller.signature(local: "sluice ctl"),

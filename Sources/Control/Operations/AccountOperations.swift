@@ -210,10 +210,10 @@ package enum AccountOperations {
         guard (1...128).contains(name.utf8.count),
             name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.@".contains($0) })
         else {
-            throw ControlError(.rejected, "a name has up to 128 bytes of letters, digits, and - _ . @")
+            throw ControlError(.rejected, "a name must be at most 128 bytes of letters, digits, and - _ . @")
         }
         guard description?.utf8.count ?? 0 <= 1024 else {
-            throw ControlError(.rejected, "a description has at most 1024 bytes")
+            throw ControlError(.rejected, "a description must be at most 1024 bytes")
         }
     }
 
@@ -226,7 +226,7 @@ package enum AccountOperations {
     private static func expiry(_ text: String) throws(ControlError) -> Int64? {
         guard text != "infinity" else { return nil }
         guard let nanoseconds = Timestamp.nanoseconds(text) else {
-            throw ControlError(.rejected, "the expiry is a time such as 2030-01-01T00:00:00Z, or infinity")
+            throw ControlError(.rejected, "the expiry must be a time such as 2030-01-01T00:00:00Z, or infinity")
         }
         return nanoseconds / 1_000_000_000
     }

@@ -44,7 +44,7 @@ package enum AlarmOperations {
         plane, _, alarm in
         guard plane.node.alarms.deactivate(alarm.id) else {
             throw ControlError(
-                .notFound, "no alarm \"\(alarm.id)\" is active; sluice ctl alarms activated lists those that are")
+                .notFound, "no alarm \"\(alarm.id)\" is active; sluice ctl alarms activated lists the active alarms")
         }
         if alarm.id == RuleDeployment.driftAlarm { try plane.rules.acceptRemovals() }
         return Done()

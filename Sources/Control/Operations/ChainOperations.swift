@@ -132,7 +132,7 @@ package enum ChainOperations {
         case ("rear", 1): return .rear
         case ("before", 2): return .before(parts[1])
         case ("after", 2): return .after(parts[1])
-        default: throw ControlError(.invalid, "the position is front, rear, before:ID or after:ID")
+        default: throw ControlError(.invalid, "the position must be front, rear, before:ID or after:ID")
         }
     }
 }

@@ -214,7 +214,7 @@ package enum ClientOperations {
         let wanted = try request.subscriptions.map { entry in
             let (qos, nl, rap, rh) = (entry.qos ?? 0, entry.nl ?? 0, entry.rap ?? 0, entry.rh ?? 0)
             guard [qos, rh].allSatisfy((0...2).contains), [nl, rap].allSatisfy((0...1).contains) else {
-                throw ControlError(.invalid, "qos and rh are 0, 1 or 2; nl and rap are 0 or 1")
+                throw ControlError(.invalid, "qos and rh must be 0, 1 or 2; nl and rap must be 0 or 1")
             }
             return SubscriptionStatus(
                 filter: entry.topic, qos: qos, noLocal: nl == 1, retainAsPublished: rap == 1, retainHandling: rh)
@@ -227,7 +227,7 @@ package enum ClientOperations {
             let made = wanted.count - refused.count
             throw ControlError(
                 .rejected,
-                "\(made) of \(wanted.count) subscriptions were made; refused: \(refused.prefix(10).joined(separator: ", "))"
+                "\(made) of \(wanted.count) subscriptions were created; refused: \(refused.prefix(10).joined(separator: ", "))"
             )
         }
         return wanted.map { SubscriptionRecord($0, of: request.id, node: plane.node.name) }
@@ -243,7 +243,7 @@ package enum ClientOperations {
         return Done()
     }
 
-    private static let tooMany = ControlError(.tooLarge, "one request changes at most \(maxBulk) subscriptions")
+    private static let tooMany = ControlError(.tooLarge, "one request can change at most \(maxBulk) subscriptions")
 
     private static func status(of clientID: String, _ plane: ControlPlane) throws -> ClientStatus {
         guard let client = try ClientAdministration(plane.node).statuses(of: [clientID]).first else {

@@ -142,7 +142,7 @@ package enum ClusterOperations {
         guard let running = plane.discovery else {
             throw ControlError(
                 .rejected,
-                "cluster.discovery_strategy is manual\nNext: set it to static or dns, and start the node again")
+                "cluster.discovery_strategy is manual\nNext: set it to static or dns, and restart the node")
         }
         running.setEnabled(request.enable)
         return try discovery.body(plane, caller, Empty())

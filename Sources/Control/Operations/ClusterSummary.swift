@@ -130,16 +130,16 @@ extension ClusterSummary {
         if let problem = status.problem { return "\(problem).\nNext: \(status.remedy ?? "read its log")" }
         guard member.options.role == .core else {
             return
-                "Next: start the cores that are down; if more than half of them are lost for good, sluice ctl cluster recover on one that is left"
+                "Next: start the cores that are down; if more than half of them are permanently lost, run sluice ctl cluster recover on a surviving core"
         }
         return
-            "\(startOthers); if they are lost for good, stop this one and: sluice ctl cluster recover --keep \(member.options.name)"
+            "\(startOthers); if they are permanently lost, stop this one and run: sluice ctl cluster recover --keep \(member.options.name)"
     }
 
     private static func adviceWhileDiscovering(_ plane: ControlPlane) -> String? {
         guard plane.node.conditions.all.contains(.discovering) else { return nil }
         guard let discovery = plane.discovery, plane.cluster?.isPending == true else {
-            return "The node's data directory is new, and a cluster lists it as a member. It accepts no clients.\n"
+            return "The node's data directory is new, but a cluster lists it as a member. It accepts no clients.\n"
                 + "Next: sluice ctl cluster join <Node>; or there: sluice ctl cluster force-leave \(plane.node.name)"
         }
         return "The node accepts no clients until it is in a cluster. Discovery: \(discovery.lastResult)\n"
@@ -148,18 +148,18 @@ extension ClusterSummary {
 
     private static func adviceWithoutState(_ member: ClusterNode) -> String {
         if let seed = member.identity.joining.first {
-            return "The node joins the cluster at \(seed), and has not heard yet that it is in.\n"
-                + "Next: see that a core there can be reached; sluice ctl cluster leave abandons the join"
+            return "The node is joining the cluster at \(seed) and is waiting for confirmation.\n"
+                + "Next: check that a core there is reachable; sluice ctl cluster leave abandons the join"
         }
         if let exclusion = member.exclusion { return advice(exclusion) }
-        guard member.hasOthers else { return "The node is in no cluster.\nNext: sluice ctl cluster join <Node>" }
+        guard member.hasOthers else { return "The node is not in a cluster.\nNext: sluice ctl cluster join <Node>" }
         let others = member.others.sorted().joined(separator: ", ")
         return
-            "The node is in a cluster with \(others), and waits for a majority of the cores to get its state.\n\(startOthers)"
+            "The node is in a cluster with \(others), and needs a majority of the cores to receive the cluster's state.\n\(startOthers)"
     }
 
     private static func advice(_ exclusion: MeshRefusal) -> String {
-        "The others refuse this node: \(exclusion.explanation).\nNext: sluice ctl cluster join <Node>"
+        "The other nodes refuse this node: \(exclusion.explanation).\nNext: sluice ctl cluster join <Node>"
     }
 
     private static let startOthers =

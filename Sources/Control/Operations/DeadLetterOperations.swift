@@ -159,7 +159,9 @@ package enum DeadLetterOperations {
 
     private static func latest(_ plane: ControlPlane, _ query: DeadLetterQuery) throws -> Page<DeadLetterRecord> {
         let limit = query.limit ?? 10
-        guard (1...1000).contains(limit) else { throw ControlError(.invalid, "the limit is a number from 1 to 1000") }
+        guard (1...1000).contains(limit) else {
+            throw ControlError(.invalid, "the limit must be a number from 1 to 1000")
+        }
         var (latest, count): ([DeadLetter], Int) = ([], 0)
         try forEachPage(query, plane) { page in
             let page = page.filter { $0.number < query.before?[plane.node.name] ?? .max }
@@ -192,7 +194,7 @@ package enum DeadLetterOperations {
 
     private static func replayLocally(_ plane: ControlPlane, _ query: DeadLetterQuery) throws -> Replayed {
         guard (1...maxReplayLimit).contains(query.limit ?? 1) else {
-            throw ControlError(.invalid, "the limit is a number from 1 to \(maxReplayLimit)")
+            throw ControlError(.invalid, "the limit must be a number from 1 to \(maxReplayLimit)")
         }
         let replay = try plane.rules.active.runtime.replay(
             filter(query, plane), to: query.to.map { try SinkOperations.sink($0, plane).id },

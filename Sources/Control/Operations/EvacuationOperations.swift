@@ -91,13 +91,15 @@ package enum EvacuationOperations {
         (order.targets, order.addresses) = (request.to ?? [], request.redirectTo ?? [])
         (order.grace, order.closesListeners) = (request.grace ?? 0, request.closeListeners == true)
         guard (0...86_400).contains(order.grace) else {
-            throw ControlError(.invalid, "--grace is a number from 0 to 86400")
+            throw ControlError(.invalid, "--grace must be a number from 0 to 86400")
         }
         guard order.targets.isEmpty || order.addresses.isEmpty else {
-            throw ControlError(.invalid, "--to names nodes, --redirect-to addresses: one of them says where clients go")
+            throw ControlError(
+                .invalid, "--to (nodes) and --redirect-to (addresses) cannot be combined: specify one of them")
         }
         if let wrong = order.addresses.first(where: { !isServerReference($0) }) {
-            throw ControlError(.invalid, "\"\(wrong)\" is no address: write host:port, and [address]:port for IPv6")
+            throw ControlError(
+                .invalid, "\"\(wrong)\" is not a valid address: write host:port, and [address]:port for IPv6")
         }
         try plane.evacuation.begin(order)
         var result = try status.body(plane, caller, Empty())
@@ -111,14 +113,15 @@ package enum EvacuationOperations {
 
     package static let undrain = ControlOperation<Empty, Done>.change("node.undrain") { plane, _, _ in
         defer { plane.listenerGate.update(plane) }
-        return Done(note: try plane.evacuation.end() ? nil : "it takes clients already")
+        return Done(note: try plane.evacuation.end() ? nil : "it already accepts clients")
     }
 
     package static let rebalance = ControlOperation<RebalanceRequest, Plan>.change(
         "cluster.rebalance", audit: { $0.dryRun == true ? "dry run" : "" }
     ) { plane, _, request in
         guard (1...1000).contains(request.threshold ?? 1.1) else {
-            throw ControlError(.invalid, "--threshold says how many times the average a node may have, such as 1.1")
+            throw ControlError(
+                .invalid, "--threshold must be a multiple of the average number of clients per node, such as 1.1")
         }
         let result = try plane.evacuation.rebalance(
             threshold: request.threshold ?? 1.1, rate: rate(request.rate), isDryRun: request.dryRun == true)
@@ -140,7 +143,7 @@ package enum EvacuationOperations {
     private static func rate(_ rate: Int?) throws(ControlError) -> Int {
         guard let rate else { return EvacuationOrder().rate }
         guard (1...1_000_000).contains(rate) else {
-            throw ControlError(.invalid, "--rate is clients per second, from 1/s to 1000000/s")
+            throw ControlError(.invalid, "--rate must be clients per second, from 1/s to 1000000/s")
         }
         return rate
     }

@@ -135,7 +135,7 @@ package enum MessageOperations {
     package static let publish = ControlOperation<[PublishRequest], [PublishResult]>.query("publish", .publish) {
         plane, _, requests in
         guard requests.count <= maxBulk else {
-            throw ControlError(.tooLarge, "one request has at most \(maxBulk) messages")
+            throw ControlError(.tooLarge, "one request can have at most \(maxBulk) messages")
         }
         let injector = MessageInjector(plane.node)
         let drafts = try requests.enumerated().map { index, request in
@@ -164,9 +164,9 @@ package enum MessageOperations {
                 // Encoders wrap their lines.
                 ? Data(base64Encoded: Data(request.payload.utf8.filter { $0 > UInt8(ascii: " ") })).map(Array.init)
                 : Array(request.payload.utf8)
-        else { throw ControlError(.rejected, "the payload is not base64") }
+        else { throw ControlError(.rejected, "the payload is not valid base64") }
         guard (0...2).contains(request.qos ?? 0), request.properties?.payloadFormatIndicator ?? 0 <= 1 else {
-            throw ControlError(.rejected, "qos is 0, 1 or 2, and payload_format_indicator is 0 or 1")
+            throw ControlError(.rejected, "qos must be 0, 1 or 2, and payload_format_indicator must be 0 or 1")
         }
         var draft = MessageInjector.Draft(topic: request.topic, payload: payload)
         draft.qos = UInt8(request.qos ?? 0)
@@ -238,7 +238,7 @@ package enum MessageOperations {
 
     private static func checked(_ filter: String) throws(ControlError) -> String {
         guard withBytes(filter, TopicSyntax.isFilter) else {
-            throw ControlError(.invalid, "\"\(filter)\" is not a topic filter")
+            throw ControlError(.invalid, "\"\(filter)\" is not a valid topic filter")
         }
         return filter
     }

@@ -151,7 +151,7 @@ package enum NodeOperations {
     package static let audit = ControlOperation<AuditRequest, [AuditEntry]>.query("audit.list", .administer) {
         plane, _, request in
         guard (1...Window.maxLimit).contains(request.limit) else {
-            throw ControlError(.invalid, "the limit is from 1 to \(Window.maxLimit)")
+            throw ControlError(.invalid, "the limit must be from 1 to \(Window.maxLimit)")
         }
         return try plane.audit.latest(request.limit)
     }

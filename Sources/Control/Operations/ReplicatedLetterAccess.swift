@@ -20,7 +20,7 @@ enum ReplicatedLetterAccess {
             throw ControlError(
                 .unavailable,
                 "the cores have no leader, so the dead letters of replicated rows cannot be read\n"
-                    + "Next: sluice ctl cluster status; --all-nodes reaches the letters that the nodes hold themselves")
+                    + "Next: sluice ctl cluster status; --all-nodes reaches each node's local dead letters")
         }
         var forwarded = query
         forwarded.replicated = .only

@@ -38,7 +38,7 @@ package enum RetainerSettings {
             guard liveKeys.contains(name), !value.text.contains("${"), value.members == nil else {
                 throw ControlError(
                     .rejected,
-                    "the API changes only \(liveKeys.joined(separator: " and ")), not \(name)\nNext: set it in the node's configuration"
+                    "the API can change only \(liveKeys.joined(separator: " and ")), not \(name)\nNext: set it in the node's configuration"
                 )
             }
             changes["retainer.\(name)"] = value.text

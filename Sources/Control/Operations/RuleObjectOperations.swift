@@ -142,7 +142,7 @@ package enum RuleObjectOperations {
             let exists = set.catalog.entries[document.id] != nil
             guard !exists || request.mode != .create else {
                 _ = try set.editable(document.id)
-                throw ControlError(.alreadyExists, "\(document.label) exists already")
+                throw ControlError(.alreadyExists, "\(document.label) already exists")
             }
             guard exists || request.mode != .update else { throw notFound(request.key) }
             if let previous = try set.editable(document.id), previous.kind != document.kind {
@@ -215,7 +215,7 @@ package enum RuleObjectOperations {
         guard current != revision else { return }
         throw ControlError(
             .conflict,
-            "the \(key.kind.rawValue) \"\(key.name)\" has been \(current == nil ? "deleted" : "changed") meanwhile\nNext: read it again"
+            "the \(key.kind.rawValue) \"\(key.name)\" was \(current == nil ? "deleted" : "changed") concurrently\nNext: read it again"
         )
     }
 

@@ -182,7 +182,7 @@ package enum RuleOperations {
         -> Change
     {
         guard request.files.allSatisfy({ (1...1024).contains($0.path.utf8.count) && !$0.path.hasPrefix("<") }) else {
-            throw ControlError(.invalid, "a file's name has 1 to 1024 bytes and does not begin with <")
+            throw ControlError(.invalid, "a file name must be 1 to 1024 bytes and must not begin with <")
         }
         var options = RuleEditor.ApplyOptions()
         options.prunes = request.prune == true
@@ -196,7 +196,7 @@ package enum RuleOperations {
         change.committed = !isDryRun
         change.returned = applied.returned.map(\.object.id)
         change.notes = applied.returned.map {
-            "\($0.object.id) is in the files of \($0.owner), too, and runs as it is written there (\($0.object.origin)); remove it there to delete it"
+            "\($0.object.id) is also in the files of \($0.owner), and runs as defined there (\($0.object.origin)); remove it there to delete it"
         }
         change.warnings = applied.warnings
         return change

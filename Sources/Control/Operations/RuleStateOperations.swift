@@ -84,7 +84,7 @@ package enum RuleStateOperations {
         if let state = try here.body(plane, caller, query).state { return state }
         guard let state = try plane.gather(here, query, as: caller).values.compactMap(\.state).first else {
             throw ControlError(
-                .unavailable, "no leader of the session log runs the rule at present\nNext: sluice ctl cluster status")
+                .unavailable, "no leader of the session log is running the rule\nNext: sluice ctl cluster status")
         }
         return state
     }

@@ -81,7 +81,7 @@ package enum SQLOperations {
         rule: TriedRule?, findings: [TriedRule.Finding]
     ) {
         guard sql.utf8.count <= maxStatementBytes else {
-            throw ControlError(.tooLarge, "a statement has at most \(maxStatementBytes) bytes")
+            throw ControlError(.tooLarge, "a statement must be at most \(maxStatementBytes) bytes")
         }
         return TriedRule.compile(sql, tables: rules.definitions.lookupTables)
     }

@@ -80,7 +80,7 @@ package enum SettingsOperations {
         let keys = plane.settings.shared.keys(under: key.id)
         guard !keys.isEmpty else {
             throw ControlError(
-                .notFound, "\"\(key.id)\" is not set for all nodes; sluice ctl conf shared lists what is")
+                .notFound, "\"\(key.id)\" is not set for all nodes; sluice ctl conf shared lists the keys that are")
         }
         return try change(Dictionary(uniqueKeysWithValues: keys.map { ($0, nil) }), plane)
     }
@@ -105,7 +105,7 @@ package enum SettingsOperations {
             }
             throw ControlError(
                 .rejected,
-                "\(request.name) has no keys, and what is set for all nodes stays\nNext: sluice ctl conf unset <Key> takes a key back"
+                "\(request.name) has no keys, so the settings for all nodes are unchanged\nNext: sluice ctl conf unset <Key> removes a key"
             )
         }
         for key in shared.values.keys where request.replace == true && changes[key] == nil {
@@ -121,7 +121,7 @@ package enum SettingsOperations {
         }
         guard parsed.documents.count == 1, parsed.documents[0].kind == .mapping else {
             let hint = SourceFile(name: request.name, text: "").formatHint.map { "\nNext: \($0)" } ?? ""
-            throw ControlError(.rejected, "\(request.name) is not one mapping of keys, as a configuration is\(hint)")
+            throw ControlError(.rejected, "\(request.name) is not a single mapping of configuration keys\(hint)")
         }
         return parsed.documents[0]
     }
@@ -132,7 +132,7 @@ package enum SettingsOperations {
     {
         if let key = changes.keys.sorted().first(where: SharedSettings.isOfOneNode) {
             throw ControlError(
-                .rejected, "\(key) belongs to one node\nNext: write it into that node's configuration file")
+                .rejected, "\(key) is a per-node setting\nNext: set it in that node's configuration file")
         }
         let waiting: [String]
         do throws(SettingsDeployment.Failure) { waiting = try plane.settings.change(changes) } catch {
@@ -164,6 +164,6 @@ package enum SettingsOperations {
     }
 
     private static func notAKey(_ text: String) -> String {
-        "\"\(text)\" is no key; they are written like mqtt.max_packet_size"
+        "\"\(text)\" is not a valid key; keys are written like mqtt.max_packet_size"
     }
 }

@@ -20,7 +20,7 @@ enum SinkNames {
         guard found.count == 1 || candidates(for: name).contains(first.name) else {
             throw ControlError(
                 .conflict,
-                "\"\(name)\" stands for several sinks: \(found.map(\.id).joined(separator: ", "))\nNext: name one of them"
+                "\"\(name)\" matches several sinks: \(found.map(\.id).joined(separator: ", "))\nNext: name one of them"
             )
         }
         return first

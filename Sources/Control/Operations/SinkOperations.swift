@@ -121,7 +121,7 @@ package enum SinkOperations {
             throw ControlError(
                 .unavailable,
                 "\(id) is \(request.paused ? "paused" : "resumed") on this node, but a majority of the cores has not confirmed it\n"
-                    + "Next: sluice ctl cluster status; the other nodes follow when there is one")
+                    + "Next: sluice ctl cluster status; the other nodes follow when there is a quorum")
         }
         return PauseRequest(id: id, paused: request.paused)
     }

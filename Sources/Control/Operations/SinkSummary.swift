@@ -90,7 +90,7 @@ extension SinkSummary {
         -> [SinkDescription]
     {
         guard [query.id, query.type, query.search].allSatisfy({ $0?.utf8.count ?? 0 <= maxQueryBytes }) else {
-            throw ControlError(.invalid, "an id, a type and a search have at most \(maxQueryBytes) bytes")
+            throw ControlError(.invalid, "an id, a type and a search must each be at most \(maxQueryBytes) bytes")
         }
         var sinks = try query.id.map { id throws(ControlError) in [try SinkNames.one(id, among: all)] } ?? all
         if let type = query.type, !type.isEmpty {

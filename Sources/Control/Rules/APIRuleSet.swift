@@ -38,7 +38,7 @@ struct APIRuleSet {
         guard document.hasValidName, !document.name.hasPrefix("x-") else {
             throw ControlError(
                 .rejected,
-                "a name has up to 255 letters, digits, - and _, and begins with a letter or digit but not with x-")
+                "a name must be at most 255 letters, digits, - and _, and start with a letter or digit, but not x-")
         }
     }
 
@@ -49,7 +49,7 @@ struct APIRuleSet {
             let names = types.isEmpty ? SinkRegistry.names : types
             throw ControlError(
                 .rejected,
-                "actions, connectors and sources, and nothing else, have a type: \(names.joined(separator: ", "))")
+                "only actions, connectors and sources have a type, one of: \(names.joined(separator: ", "))")
         }
         let previous = try editable(document.id)
         var document = document

@@ -181,7 +181,8 @@ final class ClusterRules: RuleSource {
             guard let self, setRetryScheduled(false), case let report = submitFiles(again: false), report.isActive
             else { return }
             logger.notice(
-                "The cluster has taken this node's rule files.", metadata: ["rules.generation": "\(report.generation)"])
+                "The cluster has accepted this node's rule files.",
+                metadata: ["rules.generation": "\(report.generation)"])
         }
         return report
     }

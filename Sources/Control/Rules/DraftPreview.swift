@@ -101,7 +101,7 @@ struct DraftPreview {
         for statement: TriedRule
     ) throws(ControlError) -> [TryRequest] {
         guard later.count < RulePreview.maxItems else {
-            throw ControlError(.rejected, "a sequence has up to \(RulePreview.maxItems) messages")
+            throw ControlError(.rejected, "a sequence can have at most \(RulePreview.maxItems) messages")
         }
         var events: [TryRequest] = []
         var previous = Duration.zero
@@ -111,7 +111,8 @@ struct DraftPreview {
             else {
                 throw ControlError(
                     .rejected,
-                    "message \(events.count + 2) needs `at`, a time since the first one such as 30s, in rising order")
+                    "message \(events.count + 2) needs `at`, a time since the first one such as 30s, in ascending order"
+                )
             }
             previous = at
             let inherited = context.filter { $0.key != "payload_base64" || columns["payload"] == nil }
@@ -134,7 +135,7 @@ struct DraftPreview {
         request.nowNanoseconds -= request.nowNanoseconds % 1_000_000_000
         guard let encoded else { return request }
         guard let bytes = encoded.string.flatMap({ Data(base64Encoded: $0) }) else {
-            throw ControlError(.rejected, "payload_base64 is not Base64")
+            throw ControlError(.rejected, "payload_base64 is not valid base64")
         }
         request.payload = Array(bytes)
         request.settings.removeAll { $0.hasPrefix("payload=") }

@@ -68,7 +68,7 @@ struct RuleApplication {
             + found.filter { !given.contains($0.file) }
         for index in problems.indices where sources.count > given.count && problems[index].code == .conflict {
             let hint = problems[index].hint.map { "\($0); " } ?? ""
-            problems[index].hint = hint + "--prune removes what was applied earlier and is not in these files"
+            problems[index].hint = hint + "--prune removes previously applied objects that are not in these files"
         }
         // An earlier file that needs a variable or file which this node lacks does not block other files. A duplicate name does.
         let unreadable = Set(problems.filter { [.notSet, .unreadableFile].contains($0.code) }.map(\.file)).subtracting(

@@ -33,7 +33,7 @@ struct RuleDrift {
         case .inactive: "\(subject) is not active: the cluster has no object of that name"
         case .rolledBack(let generation): "\(subject) is not active: generation \(generation) has an earlier version"
         case .ownedByCluster: "\(subject) differs from the active version, which the cluster owns"
-        case .ownedByAPI: "\(subject) differs from the active version, which was made through the API"
+        case .ownedByAPI: "\(subject) differs from the active version, which was created through the API"
         case .ownedByMember(let active), .ownedByFormerMember(let active):
             "\(subject) differs from the active version in the files of \(active.owner) (\(active.object.origin))"
         case .removedHere(let owner, _):

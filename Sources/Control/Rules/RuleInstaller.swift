@@ -101,7 +101,7 @@ final class RuleInstaller: Sendable {
             return state.incomplete != incomplete
         }
         guard isNew else { return }
-        let groups = [("cannot run", incomplete.failures), ("use the earlier content of files", incomplete.outdated)]
+        let groups = [("cannot run", incomplete.failures), ("use the previous content of files", incomplete.outdated)]
             .filter { !$0.1.isEmpty }
             .map { (what: $0.0, lines: $0.1.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }) }
         guard !groups.isEmpty else {

@@ -91,6 +91,6 @@ final class RuleLoadStatus: Sendable {
         state.withLock { $0.lastFailure = failure.description }
         alarms.activate(
             RuleDeployment.refusedAlarm, details: ["generation": .integer(generation)],
-            message: "the cluster has not taken this node's rule files; the committed rules stay active: \(failure)")
+            message: "the cluster has not accepted this node's rule files; the committed rules stay active: \(failure)")
     }
 }

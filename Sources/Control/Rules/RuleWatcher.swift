@@ -41,7 +41,7 @@ package final class RuleWatcher: @unchecked Sendable {
         stopEvent = eventfd(0, Int32(EFD_CLOEXEC))
         guard notify >= 0, stopEvent >= 0 else {
             logger.warning(
-                "Rule files cannot be watched; use SIGHUP.",
+                "Cannot watch the rule files; use SIGHUP to reload them.",
                 metadata: ["error": "inotify: \(String(cString: strerror(errno)))"])
             return nil
         }
@@ -59,7 +59,7 @@ package final class RuleWatcher: @unchecked Sendable {
         watch()
         thread = try NamedThread(
             "rule-watcher",
-            orThrow: { _ in ControlError(.failed, "no thread could be started for watching the rule files") }
+            orThrow: { _ in ControlError(.failed, "cannot start a thread to watch the rule files") }
         ) { [self] in run() }
     }
 
@@ -86,7 +86,7 @@ package final class RuleWatcher: @unchecked Sendable {
             if isFile { _ = inotify_add_watch(notify, path, changes) }
             if watch < 0 { watch = inotify_add_watch(notify, parent(directory), mask) }
             if watch < 0, warns {
-                logger.warning("A rule directory cannot be watched.", metadata: ["path": "\(directory)"])
+                logger.warning("Cannot watch a rule directory.", metadata: ["path": "\(directory)"])
             }
             directories.insert(watch)
         }
@@ -96,7 +96,7 @@ package final class RuleWatcher: @unchecked Sendable {
             let watch = target.map { inotify_add_watch(notify, parent($0), mask) } ?? -1
             directories.insert(watch)
             guard watch < 0, warns else { continue }
-            logger.warning("What a rule file links to cannot be watched.", metadata: ["path": "\(link)"])
+            logger.warning("Cannot watch the target of a rule file's symbolic link.", metadata: ["path": "\(link)"])
         }
         watchLinks(in: paths, UInt32(names | IN_MASK_ADD), except: directories)
     }

@@ -114,7 +114,8 @@ package final class SettingsDeployment: Sendable {
             guard follower.isOldest(in: store.state) else {
                 throw .other(
                     ControlError(
-                        .unavailable, "the cluster's settings are not here yet\nNext: try again in some seconds"))
+                        .unavailable,
+                        "the cluster's settings have not been received yet\nNext: try again in a few seconds"))
             }
             try contribute(store)
         }
@@ -181,7 +182,7 @@ package final class SettingsDeployment: Sendable {
             .filter { shared.values[$0] != before.values[$0] && !BrokerConfiguration.liveKeys.contains($0) }
         guard !keys.isEmpty else { return }
         logger.warning(
-            "Settings of the cluster have changed; these take effect when the node starts again.",
+            "Cluster settings have changed; these take effect when the node restarts.",
             metadata: ["config.keys": "\(keys.sorted().joined(separator: ","))"])
     }
 
@@ -197,9 +198,9 @@ package final class SettingsDeployment: Sendable {
         }
         node.alarms.activate(
             Self.alarm, details: ["problems": .text(refusal)],
-            message: "settings of the cluster conflict with this node's configuration file")
+            message: "cluster settings conflict with this node's configuration file")
         logger.error(
-            "Settings of the cluster conflict with this node's configuration file, and are not applied here.",
+            "Cluster settings conflict with this node's configuration file, and are not applied here.",
             metadata: ["error": "\(refusal)"])
     }
 

@@ -84,8 +84,8 @@ def test_the_time_zone_applies_to_tables(node):
 @pytest.mark.parametrize(
     ("words", "code", "message"),
     [
-        (("--since", "2026/02/29"), 2, "no such date"),
-        (("--since", "2026-03-29 02:30", "--timezone", "Europe/Berlin"), 2, "summer time"),
+        (("--since", "2026/02/29"), 2, "not a valid date"),
+        (("--since", "2026-03-29 02:30", "--timezone", "Europe/Berlin"), 2, "daylight saving time"),
         (("--since", "1h", "--until", "2h"), 2, "swap them"),
         (("--since", "2026/01/02", "--until", "2026/01/02"), 2, "the next day"),
         (("--timezone", "Mars/Olympus"), 2, "no time zone"),

@@ -83,7 +83,7 @@ def test_a_replicant_that_stops_and_a_core_that_leaves_hand_over_all_rows(cluste
     assert numbers(query(nodes[0])) == list(range(10))
     with client(nodes[2]) as publisher:
         publish(publisher, range(10, 20))
-    assert "stays behind" not in nodes[2].ctl("cluster", "leave").stdout
+    assert "stays on this node" not in nodes[2].ctl("cluster", "leave").stdout
     result = command(nodes[0], "archive", "query")
     assert (numbers(parse(result.stdout)), "lost" in result.stderr) == (list(range(20)), False)
     wait_for(lambda: [len(found) for found in holders(nodes[0])] == [2, 2])
@@ -171,5 +171,5 @@ def test_a_core_that_lost_its_disk_finds_its_old_rows_beside_its_new_ones(cluste
     publish(client(nodes[2]), range(10, 15))
     result = command(nodes[2], "archive", "query")
     assert numbers(parse(result.stdout)) == list(range(15))
-    assert f"{name(nodes[2])} is gone, and did not hand over its last rows" in result.stderr
+    assert f"{name(nodes[2])} has left without handing over its last rows" in result.stderr
     wait_for(lambda: [len(found) for found in holders(nodes[0])] == [2, 2])

@@ -52,7 +52,7 @@ def test_a_core_does_not_leave_while_a_voter_cannot_copy_its_store(cluster, clie
         other.start()
         wait_for(lambda: session_log(other).get("part") == "copying" and session_log(other)["leader"], what="the copy")
         refused = leader.ctl("cluster", "leave", check=False)
-        assert refused.returncode == 5 and "are copying" in refused.stderr, refused.stdout + refused.stderr
+        assert refused.returncode == 5 and "are still copying" in refused.stderr, refused.stdout + refused.stderr
     wait_for_equal_stores(nodes)
     leader.ctl("cluster", "leave")
     assert [message.payload for message in client(other, name, **PERSISTENT).receive(100)] == PAYLOADS

@@ -51,7 +51,7 @@ final class ArchiveCopier: Sendable {
     func start() throws(ControlError) {
         link.serve(report: { [self] in try listing().report }, receive: { [self] in try receive($0) })
         let thread = try NamedThread(
-            "archive-copier", orThrow: { _ in ControlError(.failed, "no thread could be started") }
+            "archive-copier", orThrow: { _ in ControlError(.failed, "cannot start a thread") }
         ) {
             [self] in
             while !state.withLock({ $0.isStopped }) {
@@ -160,7 +160,7 @@ final class ArchiveCopier: Sendable {
             return outcome
         } catch {
             if state.withLock({ exchange(&$0.lastFailure, with: "\(error)") }) != "\(error)" {
-                logger.warning("Archive files cannot be copied.", metadata: ["error": "\(error)"])
+                logger.warning("Cannot copy archive files.", metadata: ["error": "\(error)"])
             }
             return nil
         }

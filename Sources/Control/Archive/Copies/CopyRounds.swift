@@ -116,7 +116,9 @@ struct CopyRounds {
             let since = lacking[name].flatMap { count >= $0.files ? $0.since : nil } ?? .now
             lacking[name] = (since, count)
             guard .now - since > Self.alarmDelay else { continue }
-            let reason = sender.refusals.min { $0.key < $1.key }.map { "\($0.key) takes none: \($0.value.reason)" }
+            let reason = sender.refusals.min { $0.key < $1.key }.map {
+                "\($0.key) accepts no copies: \($0.value.reason)"
+            }
             alarms.activate(
                 "archive_copies:\(name)", details: ["files": .integer(count)],
                 message: "\(count) files of the archive \(name) have fewer copies than configured; "

@@ -52,7 +52,7 @@ final class ReportBook: Sendable {
 
     private func warn(_ error: any Error) {
         logger.warning(
-            "Another node's list of archive files cannot be read or stored.", metadata: ["error": "\(error)"])
+            "Cannot read or store another node's list of archive files.", metadata: ["error": "\(error)"])
     }
 
     /// Of the nodes that are down or gone.

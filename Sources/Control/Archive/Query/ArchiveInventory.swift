@@ -78,7 +78,7 @@ struct ArchiveInventory {
             didYouMean(archive, known.sorted()).map { "did you mean \"\($0)\"?" }
             ?? (known.isEmpty
                 ? "write `archive: {flow: {}}` into a rule file"
-                : "there are \(known.sorted().joined(separator: ", "))")
+                : "the archives are \(known.sorted().joined(separator: ", "))")
         throw ControlError(.notFound, "there is no archive \"\(archive)\"\nNext: \(next)")
     }
 

@@ -42,7 +42,7 @@ package struct ArchiveQuery: ControlMessage {
             let names = EventName.allCases.map { $0 == .bridgeMessage ? $0.declaration.selector : $0.rawValue }
             guard let event = names.first(where: { $0 == name || $0.replacing(".", with: "_") == name }) else {
                 throw ControlError(
-                    .invalid, "there is no event \"\(name)\"; there are \(names.joined(separator: ", "))")
+                    .invalid, "there is no event \"\(name)\"; the events are \(names.joined(separator: ", "))")
             }
             return event
         }
@@ -53,7 +53,7 @@ package struct ArchiveQuery: ControlMessage {
     func zone() throws(ControlError) -> LocalZone {
         guard let timezone else { return .system }
         guard let zone = LocalZone(offset: timezone) else {
-            throw ControlError(.invalid, "timezone is UTC or an offset such as +08:00, not \"\(timezone)\"")
+            throw ControlError(.invalid, "timezone must be UTC or an offset such as +08:00, not \"\(timezone)\"")
         }
         return zone
     }
@@ -88,10 +88,10 @@ package struct ArchiveQuery: ControlMessage {
     private func checkedOrder(_ position: Cursor) throws(ControlError) -> ArchiveOrder {
         let active = position.order ?? .oldest
         guard order ?? active == active else {
-            throw ControlError(.invalid, "the cursor is of a query that lists the \(active.rawValue) row first")
+            throw ControlError(.invalid, "the cursor belongs to a query that lists the \(active.rawValue) row first")
         }
         guard follow != true || active == .oldest else {
-            throw ControlError(.invalid, "follow lists rows as they are written, so not the newest first")
+            throw ControlError(.invalid, "follow lists rows as they are written, so it cannot list the newest first")
         }
         return active
     }
@@ -122,7 +122,7 @@ package struct ArchiveQuery: ControlMessage {
 extension ArchiveQuery.Cursor {
     init(_ text: String) throws(ControlError) {
         guard let cursor = CursorText.decode(Self.self, from: text) else {
-            throw ControlError(.invalid, "the cursor is not one of an archive query")
+            throw ControlError(.invalid, "the cursor does not belong to an archive query")
         }
         self = cursor
     }

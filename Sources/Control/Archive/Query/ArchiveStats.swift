@@ -48,7 +48,7 @@ package struct ArchiveStatsRequest: ControlMessage {
         guard query.select == nil, query.follow != true, query.cursor == nil, query.order == nil, query.limit == nil
         else {
             throw ControlError(
-                .invalid, "statistics take a query's filters, so no select, follow, cursor, order or limit")
+                .invalid, "statistics accept only a query's filters, not select, follow, cursor, order or limit")
         }
         var filter = try query.filter()
         if by != .event, by != .reason { filter.events = filter.events ?? ["message.publish"] }
@@ -67,7 +67,7 @@ package struct ArchiveStatsRequest: ControlMessage {
     private static func duration(_ text: String?, of name: String) throws(ControlError) -> Duration? {
         guard let text else { return nil }
         guard let duration = Units.duration(text), (.seconds(1) ... .seconds(366 * 86_400)).contains(duration) else {
-            throw ControlError(.invalid, "\(name) is a duration from 1s to 366d, such as 1h, not \"\(text)\"")
+            throw ControlError(.invalid, "\(name) must be a duration from 1s to 366d, such as 1h, not \"\(text)\"")
         }
         return duration
     }
@@ -167,7 +167,7 @@ package enum ArchiveStatsOperations {
                 if !isLate { page.statistics.files = page.statistics.filesDone }
                 if isLate, !answer.value.unread.isEmpty {
                     page.damage.append(
-                        "the time ran out before \(answer.node) had counted its \(answer.value.unread.count) oldest files; count a shorter period"
+                        "the request timed out before \(answer.node) had counted its \(answer.value.unread.count) oldest files; count a shorter period"
                     )
                 }
                 attempt.pages.append((answer.node, page))

@@ -27,7 +27,7 @@ extension ArchiveGap {
                 case (.notHandedOver, nil):
                     "\(gap.node) did not answer: its rows since \(time(gap.since)) may be missing"
                 case (.notHandedOver, let until?):
-                    "\(gap.node) is gone, and did not hand over its last rows: any from \(time(gap.since)) to \(time(until)) are lost"
+                    "\(gap.node) has left without handing over its last rows: any rows from \(time(gap.since)) to \(time(until)) are lost"
                 }
             }
     }
@@ -72,7 +72,7 @@ struct ClusterSearch {
             }
             if isFollowing, plan.scopes.contains(where: { node, scope in scope.files.contains { $0.node != node } }) {
                 var page = ArchivePage()
-                page.warnings = ["following leaves out the rows of nodes that have stopped; a query finds them"]
+                page.warnings = ["follow omits the rows of stopped nodes; a query finds them"]
                 attempt.pages.append((plane.nodeName, page))
             }
             return attempt

@@ -21,11 +21,12 @@ final class ReplayJob: Sendable {
         guard request.query.select == nil, request.query.follow != true,
             request.query.events.map({ $0 == ["message.publish"] }) ?? true
         else {
-            throw ControlError(.invalid, "a replay takes whole published messages, so no select, follow or events")
+            throw ControlError(
+                .invalid, "a replay sends whole published messages, so it does not accept select, follow or events")
         }
         guard [request.speed, request.rate].allSatisfy({ (0.001...1e9).contains($0 ?? 1) }), request.limit ?? 1 > 0
         else {
-            throw ControlError(.invalid, "speed, rate and limit are greater than 0")
+            throw ControlError(.invalid, "speed, rate and limit must be greater than 0")
         }
         var filter = try request.query.filter()
         let cursor = try request.query.cursor.map { text throws(ControlError) in try ArchiveQuery.Cursor(text) }
@@ -54,7 +55,9 @@ final class ReplayJob: Sendable {
         if request.toTopic != nil, request.dryRun != true {
             // The last messages are on their way to the queues.
             usleep(200_000)
-            do { try pacer.finish() } catch { add(notes: ["the drops of the last messages are unknown: \(error)"]) }
+            do { try pacer.finish() } catch {
+                add(notes: ["cannot tell whether the last messages were dropped: \(error)"])
+            }
         }
         state.withLock { record in
             record.dropped = pacer.dropped.values.reduce(0, +)
@@ -94,7 +97,7 @@ final class ReplayJob: Sendable {
                 }
                 if outcome.handled > 0 { try note(outcome, last: batch[outcome.handled - 1].position) }
                 if let failure = outcome.failure {
-                    throw ControlError(.unavailable, "the next message has failed: \(failure)")
+                    throw ControlError(.unavailable, "the next message failed: \(failure)")
                 }
                 if outcome.handled == 0 { try wait(atLeast: 20_000) { true } }
                 (rest, count) = (rest.dropFirst(outcome.handled), count + outcome.handled)

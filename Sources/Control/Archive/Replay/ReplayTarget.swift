@@ -47,7 +47,7 @@ struct ReplayTarget: Sendable {
             request.keepRetain == true, request.throughRules == true, plane.node, plane.rules.active.runtime
         )
         guard request.toTopic != nil || !keepsRetain && !passesRules else {
-            throw ControlError(.invalid, "keep_retain and through_rules are for a topic")
+            throw ControlError(.invalid, "keep_retain and through_rules apply only to a topic target")
         }
         _ = try destination()
     }
@@ -68,7 +68,7 @@ struct ReplayTarget: Sendable {
         case .action(let id): target = runtime.sink(id).map { .sink($0) }
         }
         guard let target, MessageReplayer(node).isValid(target) else {
-            throw ControlError(.rejected, "the target is disabled, was removed, is an archive, or is a rule with state")
+            throw ControlError(.rejected, "the target is disabled, was removed, is an archive, or is a stateful rule")
         }
         return target
     }

@@ -47,7 +47,8 @@ struct RecordedSteps {
             guard let rules, let result = TraceResult(rawValue: step.result) else { continue }
             if result == .omitted {
                 notes.append(
-                    "From the rule \(step.rule) on, only rows that have an outcome are listed: there were too many.")
+                    "From the rule \(step.rule) on, there were too many rows, so only those with an outcome are listed."
+                )
             } else if step.action.isEmpty {
                 steps.append(Self.rule(step, of: rules, version: versions[step.rule]))
             } else if result != .queued {
@@ -78,7 +79,9 @@ struct RecordedSteps {
     }
 
     private static func rule(_ recorded: ArchivedRecord.Step, of record: ArchivedRecord, version: String?) -> Step {
-        let change = version == nil ? "removed since" : version != recorded.ref ? "its SQL has changed since" : ""
+        let change =
+            version == nil
+            ? "the rule has since been removed" : version != recorded.ref ? "its SQL has since changed" : ""
         let detail = [recorded.detail, "generation \(record.generation)", change].filter { !$0.isEmpty }
         return Step(
             stage: .rule, time: record.timestamp, node: record.node, subject: recorded.rule, outcome: recorded.result,

@@ -45,13 +45,13 @@ enum ReevaluatedSteps {
                         stage: stage, node: plane.nodeName, subject: subject, outcome: outcome,
                         detail: detail.filter { !$0.isEmpty }.joined(separator: "; ")))
             }
-            let again = "evaluated again, and the rule may have changed since"
+            let again = "re-evaluated; the rule may have changed since"
             switch outcome {
             case .noRow(.from, _): continue
             case .noRow(_, let reason): add(.rule, rule.id, "selected nothing", [reason, again])
             case .failed(let name, _, _): add(.rule, rule.id, "failed", [name, again])
             case .rows where rule.stateKind != nil:
-                add(.rule, rule.id, "passed", ["it went into the rule's state", again])
+                add(.rule, rule.id, "passed", ["it was queued for the rule's state", again])
             case .rows:
                 let options = rule.options.isEmpty ? "" : "unless held back by \(rule.options.joined(separator: ", "))"
                 add(.rule, rule.id, "passed", [options, again])

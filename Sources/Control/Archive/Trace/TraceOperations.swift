@@ -66,7 +66,7 @@ package enum TraceOperations {
         trace.missingNodes = Set(trace.missingNodes + live.missingNodes.filter { !stopped.contains($0) }).sorted()
         trace.notes += recorded.notes + live.values.flatMap(\.notes) + gaps(rows.map(\.message), plane)
         guard !trace.steps.isEmpty || !trace.missingNodes.isEmpty else {
-            throw ControlError(.notFound, "nothing is known of this message\n" + trace.notes.joined(separator: "\n"))
+            throw ControlError(.notFound, "nothing is known about this message\n" + trace.notes.joined(separator: "\n"))
         }
         return trace
     }
@@ -135,7 +135,7 @@ package enum TraceOperations {
                 step.message = parent
             } else if step.detail == "no_subscribers", recorded.isForwarded {
                 step.outcome = "none"
-                step.detail = "no client subscribed, and the rules forwarded it"
+                step.detail = "no subscribers, but the rules forwarded it"
             }
             return step
         }
@@ -199,7 +199,7 @@ package enum TraceOperations {
         }
         guard let published = rows.first(where: \.isArrival) else {
             return [
-                "Its publishing is not in the archive: no archive's `trigger` took its topic, or retention has deleted it."
+                "Its publishing is not in the archive: no archive's `trigger` matched its topic, or retention has deleted it."
             ]
         }
         guard published.event == "message.publish", !rows.contains(where: { $0.event == "message.dropped" }),
