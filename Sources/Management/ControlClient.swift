@@ -50,7 +50,7 @@ package struct ControlClient {
             throw ControlError(ControlError.Kind(rawValue: code) ?? .failed, message)
         }
         do { return try ControlJSON.decode(Response.self, from: response.body) } catch {
-            throw ControlError(.failed, "the node's response can't be read: \(error)")
+            throw ControlError(.failed, "cannot read the node's response: \(error)")
         }
     }
 
@@ -89,10 +89,10 @@ package struct ControlClient {
                 "the node runs an older version\nNext: use that version's sluice (/proc/PID/exe), or restart the node")
         case _ where failure.wasConnected:
             let what =
-                failure.isTimeout ? "the node did not answer in \(seconds) s" : "the node ended before it answered"
+                failure.isTimeout ? "the node did not answer in \(seconds) s" : "the node exited before it answered"
             return ControlError(
                 .unreachable,
-                "\(what); what it was asked for may be done\nNext: sluice ctl status, then check whether it was")
+                "\(what); the request may have been carried out\nNext: sluice ctl status, then check whether it was")
         case .socket(let path):
             let reason = access(path, W_OK) == 0 ? "Connection refused" : String(cString: strerror(errno))
             return ControlError(

@@ -49,7 +49,7 @@ package final class ManagementServer: Sendable {
         let listener = apiListener(isLocal: true)
         socket.withLock { $0 = listener }
         do { try AdminSocket.bind(socketPath) { try listener.start(.unixDomainSocket(path: $0)) } } catch {
-            throw ControlError(.failed, "the admin socket \(socketPath) can't be made: \(error)")
+            throw ControlError(.failed, "cannot create the admin socket \(socketPath): \(error)")
         }
     }
 

@@ -8,7 +8,9 @@ struct ProbePages {
     let kinds: Set<Kind>
 
     func admit(_ head: RequestHead) -> Admission {
-        guard ["GET", "HEAD"].contains(head.method) else { return .reply(.text("only GET and HEAD\n", status: 405)) }
+        guard ["GET", "HEAD"].contains(head.method) else {
+            return .reply(.text("only GET and HEAD are allowed\n", status: 405))
+        }
         let path = "/" + head.path.joined(separator: "/")
         // Not on a worker, so that a slow scrape delays no probe.
         if kinds.contains(.health), let reply = health(path) { return .reply(reply) }
@@ -22,7 +24,7 @@ struct ProbePages {
         let paths =
             (kinds.contains(.health) ? ["/healthz", "/readyz", "/status"] : [])
             + (kinds.contains(.metrics) ? PrometheusPage.allCases.map(\.path) : [])
-        return .reply(.text("there are \(paths.joined(separator: ", "))\n", status: 404))
+        return .reply(.text("the paths are \(paths.joined(separator: ", "))\n", status: 404))
     }
 
     private func health(_ path: String) -> HTTPReply? {

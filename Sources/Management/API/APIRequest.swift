@@ -47,7 +47,8 @@ final class APIRequest {
     func rejectMembers(of object: String? = nil, except known: [String]) throws(ControlError) {
         let value = JSONValue(body).flatMap { body in object.map { body[$0] } ?? body }
         guard let unknown = value?.members?.keys.first(where: { !known.contains($0) }) else { return }
-        throw ControlError(.rejected, "there is no member \"\(unknown)\"; there are \(known.joined(separator: ", "))")
+        throw ControlError(
+            .rejected, "there is no member \"\(unknown)\"; the members are \(known.joined(separator: ", "))")
     }
 
     func string(_ name: String) -> String? { strings(name)?.last }
@@ -108,7 +109,7 @@ final class APIRequest {
         guard let missingNodes else { return answers }
         throw ControlError(
             .unavailable,
-            "done on \(answers.map(\.node).joined(separator: ", ")), but not on \(missingNodes.joined(separator: ", "))",
+            "succeeded on \(answers.map(\.node).joined(separator: ", ")), but not on \(missingNodes.joined(separator: ", "))",
             details: ["missing_nodes": .array(missingNodes.map(JSONValue.string))])
     }
 

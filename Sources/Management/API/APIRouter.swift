@@ -87,7 +87,7 @@ struct APIRouter: Sendable {
             throw ControlError(.invalid, "there is no parameter \"\(unknown.name)\"; this route takes \(known)")
         }
         if let given = head.query.first(where: { route.unsupportedParameters.contains($0.name) }) {
-            throw ControlError(.invalid, "Sluice does not support the parameter \"\(given.name)\"; leave it out")
+            throw ControlError(.invalid, "Sluice does not support the parameter \"\(given.name)\"; remove it")
         }
         if route.bodyType != nil, let type = head.contentType, !type.lowercased().hasPrefix("application/json") {
             throw APIError(
@@ -147,7 +147,7 @@ extension Credential {
         default:
             throw ControlError(
                 .unauthenticated,
-                "this needs an API key (Basic) or a login token (Bearer)\nNext: sluice ctl api-keys add NAME")
+                "this route needs an API key (Basic) or a login token (Bearer)\nNext: sluice ctl api-keys add NAME")
         }
     }
 }

@@ -66,7 +66,7 @@ struct HTTPReply: Sendable {
     }
 
     static func methodNotAllowed(_ allowed: String) -> HTTPReply {
-        var reply = APIError(405, "METHOD_NOT_ALLOWED", "this path takes \(allowed)").reply
+        var reply = APIError(405, "METHOD_NOT_ALLOWED", "this path allows \(allowed)").reply
         reply.headers["allow"] = allowed
         return reply
     }

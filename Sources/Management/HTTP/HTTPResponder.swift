@@ -86,7 +86,7 @@ final class HTTPResponder: Sendable {
     }
 
     private static func tooLarge(_ limit: Int) -> ControlError {
-        ControlError(.tooLarge, "the body of this request has at most \(limit) bytes")
+        ControlError(.tooLarge, "the body of this request must be at most \(limit) bytes")
     }
 
     private func read(

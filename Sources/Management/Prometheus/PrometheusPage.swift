@@ -17,14 +17,14 @@ enum PrometheusPage: String, CaseIterable {
     var summary: String {
         switch self {
         case .own, .stats: "The broker's metrics for Prometheus"
-        case .auth: "Those of authentication and authorization"
-        case .dataIntegration: "Those of rules, actions and connectors"
+        case .auth: "Authentication and authorization metrics"
+        case .dataIntegration: "Rule, action and connector metrics"
         }
     }
 
     func reply(_ plane: ControlPlane, mode name: String?) throws -> HTTPReply {
         guard let mode = Mode(rawValue: self == .own ? "node" : name ?? "node") else {
-            throw ControlError(.invalid, "mode is node, all_nodes_aggregated or all_nodes_unaggregated")
+            throw ControlError(.invalid, "mode must be node, all_nodes_aggregated or all_nodes_unaggregated")
         }
         let reports = try plane.gather(
             MetricOperations.report, Empty(), as: .local("prometheus"), on: mode == .node ? [plane.nodeName] : nil

@@ -52,9 +52,9 @@ enum AccountRoutes {
                 login.username, password: login.password, from: request.head.peer)
             return Session(token: token, version: request.plane.version, role: role)
         }.with(\.maxBodyBytes, 4096),
-        .change(.post, "/logout", "End the request's token on all nodes", .signedIn) { request in
+        .change(.post, "/logout", "Revoke the request's token on all nodes", .signedIn) { request in
             guard let token = request.credential.token else {
-                throw APIError(401, "API_KEY_NOT_ALLOW", "only a login token can be ended")
+                throw APIError(401, "API_KEY_NOT_ALLOW", "only a login token can be revoked")
             }
             try Accounts.logOut(token, request.plane, as: request.caller)
         },
@@ -65,7 +65,7 @@ enum AccountRoutes {
             SetupState(needed: $0.plane.authenticator.needsSetup)
         },
         .send(
-            .post, "/setup", "Create the first administrator with the token that the node printed at its start",
+            .post, "/setup", "Create the first administrator with the token that the node printed at startup",
             .anyone,
             body: Setup.self
         ) { request, setup in
@@ -92,7 +92,7 @@ enum AccountRoutes {
             try $0.run(Accounts.removeAdministrator, Target(id: $0["username"]))
         }.with(\.notFoundCode, "USER_NOT_FOUND"),
         .change(
-            .post, "/users/{username}/change_pwd", "Change one's own password, or as an administrator anybody's",
+            .post, "/users/{username}/change_pwd", "Change your own password or, as an administrator, any user's",
             .signedIn, body: PasswordChange.self, handler: changePassword),
     ]
 

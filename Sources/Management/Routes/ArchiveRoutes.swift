@@ -34,7 +34,7 @@ enum ArchiveRoutes {
     ]
 
     static let all: [Route] = [
-        .raw(.post, "/archive/query", "Search the archives of all nodes, the oldest or the newest row first", .read) {
+        .raw(.post, "/archive/query", "Search the archives of all nodes, oldest or newest row first", .read) {
             request in
             try request.rejectMembers(except: filters)
             return try rows(request.decode(ArchiveQuery.self), request)
@@ -80,11 +80,12 @@ enum ArchiveRoutes {
         .change(.delete, "/jobs/{id}", "Cancel a replay") {
             _ = try $0.gather(ReplayOperations.cancel, Target(id: $0["id"]))
         },
-        .get("/messages/{id}", "Tell what happened to a message") {
+        .get("/messages/{id}", "Show what happened to a message") {
             try $0.run(TraceOperations.message, Target(id: $0["id"]))
         },
         .raw(
-            .get, "/clients/{clientid}/timeline", "List a client's archived events, also after it has gone", .read,
+            .get, "/clients/{clientid}/timeline", "List a client's archived events, even after it has disconnected",
+            .read,
             query: ["since", "until", "cursor", "order", .init("event", .array), .init("limit", .integer)]
         ) { request in
             var query = ArchiveQuery()

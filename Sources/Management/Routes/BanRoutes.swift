@@ -44,7 +44,7 @@ enum BanRoutes {
         .change(.delete, "/banned/{as}/{who}", "Delete a ban") { request in
             guard let kind = Ban.Kind(rawValue: request["as"]) else {
                 throw ControlError(
-                    .invalid, "as is one of \(Ban.Kind.allCases.map(\.rawValue).joined(separator: ", "))")
+                    .invalid, "\"as\" must be one of \(Ban.Kind.allCases.map(\.rawValue).joined(separator: ", "))")
             }
             try request.run(AccessOperations.removeBans, [.init(kind: kind, who: request["who"])])
         },
@@ -71,7 +71,7 @@ enum BanRoutes {
         guard
             let seconds = time.seconds ?? time.string.flatMap({ Timestamp.nanoseconds($0) }).map({ $0 / 1_000_000_000 })
         else {
-            throw ControlError(.rejected, "\(name) is an RFC 3339 time or seconds since 1970")
+            throw ControlError(.rejected, "\(name) must be an RFC 3339 time or seconds since 1970")
         }
         return seconds
     }

@@ -18,7 +18,7 @@ enum BridgeRoutes {
             try bridge(key($0), $0)
         },
         Route.change(
-            .delete, "/bridges/{id}", "Delete an http action, and the connector that was made for it",
+            .delete, "/bridges/{id}", "Delete an http action, and the connector that was created for it",
             query: [.init("also_delete_dep_actions", .boolean)]
         ) { request in
             let action = try request.run(Objects.show, key(request))
@@ -34,14 +34,15 @@ enum BridgeRoutes {
     private static func key(_ request: APIRequest) throws(ControlError) -> ObjectKey {
         let parts = request["id"].split(separator: ":", maxSplits: 1).map(String.init)
         guard parts.count == 2 else {
-            throw ControlError(.notFound, "an id is written type:name, such as webhook:alerts")
+            throw ControlError(.notFound, "an id must have the form type:name, such as webhook:alerts")
         }
         return try key(type: parts[0], name: parts[1])
     }
 
     private static func key(type: String, name: String) throws(ControlError) -> ObjectKey {
         guard type == "webhook" || type == "http" else {
-            throw ControlError(.rejected, "a bridge has the type webhook or http\nNext: use /connectors and /actions")
+            throw ControlError(
+                .rejected, "a bridge must have the type webhook or http\nNext: use /connectors and /actions")
         }
         return ObjectKey(kind: .action, type: "http", name: name)
     }

@@ -21,17 +21,20 @@ enum ChainRoutes {
 
     static let authenticators: [Route] = [
         .get("/authentication", "List the authenticators") { try $0.run(Chains.list, .init(.authentication)) },
-        .send(.post, "/authentication", "Create an authenticator, which is asked last", body: JSONValue.self) {
+        .send(.post, "/authentication", "Create an authenticator at the end of the chain", body: JSONValue.self) {
             try $0.run(Chains.put, .init(.init(.authentication), definition: $1))
         },
         .get("/authentication/{id}", "Show an authenticator") { try $0.run(Chains.list, authenticator($0))[0] },
         .change(.put, "/authentication/{id}", "Replace an authenticator", body: JSONValue.self) {
             try $0.run(Chains.put, .init(authenticator($0), definition: $1))
         },
-        .change(.delete, "/authentication/{id}", "Delete an authenticator; built-in users stay") {
+        .change(.delete, "/authentication/{id}", "Delete an authenticator; built-in users are kept") {
             try $0.run(Chains.delete, authenticator($0))
         },
-        .change(.put, "/authentication/{id}/position/{position}", "Move it: front, rear, before:ID or after:ID") {
+        .change(
+            .put, "/authentication/{id}/position/{position}",
+            "Move an authenticator: front, rear, before:ID or after:ID"
+        ) {
             try $0.run(Chains.move, .init(authenticator($0), position: $0["position"]))
         },
         .change(.put, "/authentication/order", "Order the authenticators", body: [AuthenticatorName].self) {
@@ -46,18 +49,18 @@ enum ChainRoutes {
         .get("/authorization/sources", "List the authorization sources") {
             Sources(sources: try $0.run(Chains.list, .init(.authorization)))
         },
-        .change(.post, "/authorization/sources", "Create a source, which is asked first", body: JSONValue.self) {
+        .change(.post, "/authorization/sources", "Create a source at the front of the chain", body: JSONValue.self) {
             try $0.run(Chains.put, .init(.init(.authorization), definition: $1))
         }.with(\.duplicateStatus, 400),
         .get("/authorization/sources/{type}", "Show a source") { try $0.run(Chains.list, source($0))[0] },
         .change(.put, "/authorization/sources/{type}", "Replace a source", body: JSONValue.self) {
             try $0.run(Chains.put, .init(source($0), definition: $1))
         },
-        .change(.delete, "/authorization/sources/{type}", "Delete a source; built-in rules stay") {
+        .change(.delete, "/authorization/sources/{type}", "Delete a source; built-in rules are kept") {
             try $0.run(Chains.delete, source($0))
         },
         .change(
-            .post, "/authorization/sources/{type}/move", "Move it: front, rear, before:TYPE or after:TYPE",
+            .post, "/authorization/sources/{type}/move", "Move a source: front, rear, before:TYPE or after:TYPE",
             body: Position.self
         ) {
             try $0.run(Chains.move, .init(source($0), position: $1.position))
@@ -71,7 +74,10 @@ enum ChainRoutes {
         .get("/authorization/settings", "Show no_match, deny_action and cache") {
             try $0.run(Chains.settings, Empty())
         },
-        .send(.put, "/authorization/settings", "Change them for all nodes", body: JSONValue.self) {
+        .send(
+            .put, "/authorization/settings", "Change no_match, deny_action and cache for all nodes",
+            body: JSONValue.self
+        ) {
             try $0.run(Chains.changeSettings, $1)
         },
         .change(.delete, "/authorization/cache", "Drop all cached decisions") {

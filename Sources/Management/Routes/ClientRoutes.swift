@@ -52,7 +52,7 @@ enum ClientRoutes {
             body: [String].self
         ) { request, ids in
             guard ids.count <= Clients.maxBulk else {
-                throw ControlError(.tooLarge, "one request names at most \(Clients.maxBulk) clients")
+                throw ControlError(.tooLarge, "one request can name at most \(Clients.maxBulk) clients")
             }
             for id in ids {
                 do throws(ControlError) { try request.run(Clients.kick, Target(id: id)) } catch {
@@ -88,7 +88,7 @@ enum ClientRoutes {
             try $0.runAtClient(Clients.subscribe, .init(id: $0["clientid"], subscriptions: [$1]))[0]
         },
         .send(
-            .post, "/clients/{clientid}/subscribe/bulk", "Subscribe it to several filters",
+            .post, "/clients/{clientid}/subscribe/bulk", "Subscribe a client to several filters",
             body: [Clients.Subscription].self
         ) {
             try $0.runAtClient(Clients.subscribe, .init(id: $0["clientid"], subscriptions: $1))
@@ -97,7 +97,8 @@ enum ClientRoutes {
             _ = try $0.runAtClient(Clients.unsubscribe, .init(id: $0["clientid"], topics: [$1.topic]))
         },
         .change(
-            .post, "/clients/{clientid}/unsubscribe/bulk", "Unsubscribe it from several filters", body: [Topic].self
+            .post, "/clients/{clientid}/unsubscribe/bulk", "Unsubscribe a client from several filters",
+            body: [Topic].self
         ) {
             _ = try $0.runAtClient(Clients.unsubscribe, .init(id: $0["clientid"], topics: $1.map(\.topic)))
         },

@@ -34,7 +34,8 @@ enum ClusterRoutes {
         .get("/cluster/status", "Show roles, quorum and lag") { try $0.run(ClusterOperations.status, Empty()) }.with(
             \.isStrict, true),
         .change(
-            .delete, "/cluster/{node}/force_leave", "Remove a node that is down; with live=true also one that runs",
+            .delete, "/cluster/{node}/force_leave",
+            "Remove a node that is down or, with live=true, one that is running",
             query: [.init("live", .boolean)]
         ) {
             try $0.run(ClusterOperations.forceLeave, .init(node: $0["node"], live: $0.boolean("live")))

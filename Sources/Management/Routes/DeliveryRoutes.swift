@@ -33,7 +33,7 @@ enum DeliveryRoutes {
     private static let metrics: [Route] =
         [
             .get("/actions/{id}/metrics", "Show a sink's counters", handler: counters),
-            .get("/bridges", "List all sinks, in the shape of EMQX before 5.4") { request -> [Bridge] in
+            .get("/bridges", "List all sinks, in the format of EMQX before 5.4") { request -> [Bridge] in
                 let sinks = try request.gather(SinkOperations.list, .init(probes: true)).flatMap(\.value).filter {
                     !$0.draining
                 }
@@ -44,23 +44,25 @@ enum DeliveryRoutes {
             .get("/bridges/{id}/metrics", "Show a sink's counters", handler: counters),
         ]
         + ["actions", "bridges"].map { root in
-            .change(.put, "/\(root)/{id}/metrics/reset", "Start them at zero, except those for Prometheus") {
+            .change(.put, "/\(root)/{id}/metrics/reset", "Reset a sink's counters, except those for Prometheus") {
                 try $0.broadcast(SinkOperations.resetCounters, sink($0))
             }
         }
 
     private static let sinks: [Route] = [
         .get(
-            "/sinks", "List the sinks with their state over all nodes, by name",
+            "/sinks", "List the sinks with their state across all nodes, by name",
             query: ["search", "type"] + Route.Parameter.paging
         ) {
             try $0.page(of: summaries(.init(type: $0.string("type"), search: $0.string("search")), $0))
         },
-        .get("/sinks/{id}", "Show a sink with its state over all nodes") { try summaries(.init(id: $0["id"]), $0)[0] },
+        .get("/sinks/{id}", "Show a sink with its state across all nodes") {
+            try summaries(.init(id: $0["id"]), $0)[0]
+        },
     ]
 
     private static let requests: [Route] = [
-        .get("/actions/{id}/deliveries", "List a webhook's latest requests, the newest first", query: ["node"]) {
+        .get("/actions/{id}/deliveries", "List a webhook's latest requests, newest first", query: ["node"]) {
             request -> Listing<JSONValue> in
             let attempts = try withNodes(request.gather(SinkOperations.deliveries, Target(id: request["id"])))
             let unknown: JSONValue = ["topic": .null, "clientid": .null, "request": .null]
@@ -69,13 +71,13 @@ enum DeliveryRoutes {
                     unknown.adding($0.members ?? [:])
                 }, next: Int?.none)
         },
-        .change(.post, "/actions/{id}/pause", "Stop delivering; rows are buffered", query: ["node"]) {
+        .change(.post, "/actions/{id}/pause", "Pause delivery; rows are buffered", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: true))
         },
-        .change(.post, "/actions/{id}/resume", "Continue delivering", query: ["node"]) {
+        .change(.post, "/actions/{id}/resume", "Resume delivery", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
-        .send(.post, "/actions/{id}/skip", "Make rows that keep failing dead letters", body: Skip.self) {
+        .send(.post, "/actions/{id}/skip", "Turn rows that keep failing into dead letters", body: Skip.self) {
             request, skip in
             try request.rejectMembers(except: ["webhook_id"])
             let answers = try request.gather(
@@ -88,13 +90,13 @@ enum DeliveryRoutes {
     private static let deadLetters: [Route] = [
         .get(
             "/dead_letters",
-            "List dead letters, the newest first (administrators only), or with group=cause count them",
+            "List dead letters, newest first (administrators only), or count them with group=cause",
             query: [
                 "group", "node", "id", "sink", "cause", "exact_cause", "since", "until", "cursor",
                 .init("limit", .integer),
             ],
             handler: listDeadLetters),
-        .send(.post, "/dead_letters/replay", "Queue the matching dead letters again", body: DeadLetterChange.self) {
+        .send(.post, "/dead_letters/replay", "Requeue the matching dead letters", body: DeadLetterChange.self) {
             try change(DeadLetterOperations.replay, $1, $0)
         },
         .send(.post, "/dead_letters/purge", "Delete the matching dead letters", body: DeadLetterChange.self) {

@@ -35,7 +35,7 @@ enum ListenerRoutes {
             .get("/listeners", "List the MQTT listeners", query: ["type"]) { request -> [Listener] in
                 try listeners(request).filter { (request.string("type") ?? $0.type) == $0.type }
             },
-            .get("/listeners_status", "Sum the listeners by their type", handler: types),
+            .get("/listeners_status", "Summarize the listeners by type", handler: types),
             .get("/listeners/{id}", "Show a listener") { request -> Listener in
                 guard let listener = try listeners(request).first(where: { $0.id == request["id"] }) else {
                     throw APIError(404, "BAD_LISTENER_ID", "there is no listener \"\(request["id"])\"")

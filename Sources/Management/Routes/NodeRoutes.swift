@@ -29,13 +29,13 @@ enum NodeRoutes {
 
     private static let status: [Route] = [
         statusRoute.with(\.path, "/status"), statusRoute,
-        .raw(.get, "/load_rebalance/availability_check", "200 if clients should come here, else 503", .anyone) {
+        .raw(.get, "/load_rebalance/availability_check", "200 if the node accepts clients, otherwise 503", .anyone) {
             ProbePages.readiness($0.plane)
         }.with(\.contentType, "text/plain"),
     ]
 
     private static let statusRoute = Route.raw(
-        .get, "/status", "Whether the node runs; format=json for JSON", .anyone, query: ["format"]
+        .get, "/status", "Whether the node is running; format=json for JSON", .anyone, query: ["format"]
     ) { request in
         guard request.string("format") == "json" else { return ProbePages.status(request.plane) }
         let status = [
@@ -60,7 +60,7 @@ enum NodeRoutes {
         },
         .get("/nodes/{node}", "Show a node") { try nodes($0)[0] },
         .get(
-            "/audit", "List the latest changes, the newest first", .administer,
+            "/audit", "List the latest changes, newest first", .administer,
             query: ["node", .init("limit", .integer)]
         ) { request -> Listing<AuditEntry> in
             let limit = try request.integer("limit", in: 1...Window.maxLimit) ?? 100
@@ -72,16 +72,16 @@ enum NodeRoutes {
 
     private static let alarms: [Route] = [
         .get(
-            "/alarms", "List the active alarms, or with activated=false the ended ones",
+            "/alarms", "List the active alarms, or with activated=false the deactivated ones",
             query: [.init("activated", .boolean)] + Route.Parameter.paging
         ) {
             try $0.page(
                 of: $0.gather(AlarmOperations.list, .init(activated: $0.boolean("activated") ?? true)).flatMap(\.value))
         },
-        .change(.delete, "/alarms", "Delete the ended alarms") {
+        .change(.delete, "/alarms", "Delete the deactivated alarms") {
             try $0.broadcast(AlarmOperations.clearHistory, Empty())
         },
-        .change(.post, "/alarms/force_deactivate", "End an alarm on all nodes", body: AlarmName.self) {
+        .change(.post, "/alarms/force_deactivate", "Deactivate an alarm on all nodes", body: AlarmName.self) {
             try $0.broadcast(AlarmOperations.deactivate, Target(id: $1.name))
         },
     ]

@@ -82,7 +82,9 @@ enum ObjectRoutes {
     static func key(_ kind: RuleObjectDocument.Kind, _ request: APIRequest) throws(ControlError) -> ObjectKey {
         guard kind != .webhook else { return ObjectKey(kind: kind, name: request["name"]) }
         let parts = request["id"].split(separator: ":", maxSplits: 1).map(String.init)
-        guard parts.count == 2 else { throw ControlError(.notFound, "an id is written type:name, such as http:alerts") }
+        guard parts.count == 2 else {
+            throw ControlError(.notFound, "an id must have the form type:name, such as http:alerts")
+        }
         return ObjectKey(kind: kind, type: parts[0], name: parts[1])
     }
 

@@ -44,7 +44,7 @@ enum RuleRoutes {
         .change(.delete, "/rules/{id}", "Delete a rule") {
             try $0.run(RuleObjectOperations.delete, .init(key: key($0["id"])))
         },
-        .change(.put, "/rules/{id}/metrics/reset", "Start a rule's counters at zero, except those for Prometheus") {
+        .change(.put, "/rules/{id}/metrics/reset", "Reset a rule's counters, except those for Prometheus") {
             try $0.broadcast(RuleOperations.resetCounters, Target(id: $0["id"]))
         },
         .get(

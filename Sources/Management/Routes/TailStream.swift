@@ -38,7 +38,7 @@ final class TailStream: Sendable {
         checkCaller = { if !isLocal { try Permission.administer.check(Credential(head, plane.authenticator).caller) } }
         tail = try Self.openStreams.withLock { count in
             guard count < Self.maxStreams else {
-                throw ControlError(.busy, "a node has at most \(Self.maxStreams) open streams")
+                throw ControlError(.busy, "a node can have at most \(Self.maxStreams) open streams")
             }
             let tail = try plane.tail(filter, as: request.caller)
             count += 1
