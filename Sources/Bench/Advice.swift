@@ -15,7 +15,7 @@ enum Advice {
         case .socket(let code): return explain(errno: code)
         case .tls(let error): return explain(tls: error)
         case .refused(let reason): return explain(refusal: reason)
-        case .violation(let message): return "The answer is not valid MQTT: \(message) \(checkListener)"
+        case .violation(let message): return "The response is not valid MQTT: \(message) \(checkListener)"
         case .unresolved: step = "Check --hostname."
         case .connectTimeout: step = "Check --hostname, --port and firewalls."
         case .upgradeRefused: step = "Check --path."
@@ -50,7 +50,7 @@ enum Advice {
         let step =
             switch code {
             case ECONNREFUSED: "Check that the broker is running, and --hostname and --port."
-            case EMFILE, ENFILE: "Raise the limit of open files (ulimit -n) or lower --count."
+            case EMFILE, ENFILE: "Raise the open file limit (ulimit -n) or lower --count."
             case EADDRNOTAVAIL: "Widen net.ipv4.ip_local_port_range or lower --count."
             case ECONNRESET, EPIPE: "See the broker's log. \(checkListener)"
             default: "Check --hostname and the network."

@@ -49,7 +49,7 @@ final class Publisher: ClientRole {
             throw BenchError("The broker supports only QoS \(highest). Lower --qos.")
         }
         if limits.retainAvailable == false, pool.options.retain {
-            throw BenchError("The broker does not support retained messages. Leave out --retain.")
+            throw BenchError("The broker does not support retained messages. Omit --retain.")
         }
         if let largest = limits.maximumPacketSize, encoder(1, connection.version).size > largest {
             throw BenchError("The broker accepts packets of at most \(largest) bytes. Lower --payload-size.")

@@ -14,17 +14,17 @@ final class DataDirectory: Sendable {
         } catch {
             let cause = (error as? CocoaError)?.underlying as? POSIXError
             let reason = cause.map { String(cString: strerror($0.code.rawValue)) } ?? "\(error)"
-            throw Failure("the data directory \(path) can't be made: \(reason); change node.data_dir")
+            throw Failure("cannot create the data directory \(path): \(reason); change node.data_dir")
         }
         lock = open(path + "/sluice.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard lock >= 0 else {
             throw Failure(
-                "the data directory \(path) can't be written: \(String(cString: strerror(errno))); change node.data_dir"
+                "cannot write to the data directory \(path): \(String(cString: strerror(errno))); change node.data_dir"
             )
         }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
             close(lock)
-            throw Failure("another node runs with the data directory \(path); stop it or change node.data_dir")
+            throw Failure("another node is using the data directory \(path); stop it or change node.data_dir")
         }
     }
 

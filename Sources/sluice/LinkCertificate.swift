@@ -44,10 +44,10 @@ final class LinkCertificate: Sendable {
             guard shown.withLock({ $0 }) != digest else { return }
             try mesh.renew(certificate)
             shown.withLock { $0 = digest }
-            logger.notice("Links between nodes show the renewed certificate from now on.")
+            logger.notice("Links between nodes now use the renewed certificate.")
         } catch {
             logger.warning(
-                "The certificate for links between nodes can't be read; the one before stays.",
+                "Cannot read the certificate for links between nodes; the previous one stays active.",
                 metadata: ["error": "\(error)"])
         }
     }

@@ -48,6 +48,8 @@ private func runOnNewThread(_ name: String, _ body: @escaping @Sendable () -> Vo
             continuation.resume()
         }
         // At the thread limit, blocking the pool is better than a node that cannot stop.
-        do { try NamedThread(name, orThrow: { Failure("no thread: error \($0)") }, work).detach() } catch { work() }
+        do { try NamedThread(name, orThrow: { Failure("cannot start a thread: error \($0)") }, work).detach() } catch {
+            work()
+        }
     }
 }

@@ -13,7 +13,7 @@ enum OpenFiles {
         var limits = rlimit()
         guard getrlimit(resource, &limits) == 0 else {
             logger.warning(
-                "The limit of open files can't be read.", metadata: ["error": "\(String(cString: strerror(errno)))"])
+                "Cannot read the open file limit.", metadata: ["error": "\(String(cString: strerror(errno)))"])
             return 1024
         }
         if limits.rlim_cur < limits.rlim_max {
@@ -23,7 +23,7 @@ enum OpenFiles {
                 limits = raised
             } else {
                 logger.warning(
-                    "The limit of open files can't be raised.",
+                    "Cannot raise the open file limit.",
                     metadata: [
                         "error": "\(String(cString: strerror(errno)))", "process.open_files": "\(limits.rlim_cur)",
                     ])
@@ -39,11 +39,11 @@ enum OpenFiles {
         let bounded = wanted.reduce(0) { sum, count in sum.addingReportingOverflow(count ?? 0).partialValue }
         if !wanted.contains(nil), bounded > room {
             logger.warning(
-                "The limit of open files is too low for max_connections; raise it (ulimit -Hn, LimitNOFILE= of systemd).",
+                "The open file limit is too low for max_connections; raise it (ulimit -Hn, or LimitNOFILE= in systemd).",
                 metadata: ["process.open_files": "\(limit)", "listeners.max_connections": "\(bounded)"])
         } else {
             logger.info(
-                "Connections are bounded by the limit of open files.",
+                "The open file limit caps the number of connections.",
                 metadata: ["process.open_files": "\(limit)", "connections.room": "\(room)"])
         }
     }

@@ -52,7 +52,7 @@ final class RunningCluster: Sendable {
             options.epoch = identity.epoch
             options.advertised = address
             mesh = try Mesh(options, logger: logger)
-        } catch { throw Failure("the cluster: \(error)") }
+        } catch { throw Failure("cannot start the cluster node: \(error)") }
         broker.attach(mesh: mesh)
         alarms = ClusterAlarms(broker.alarms, node: name)
         var clusterOptions = ClusterOptions(
@@ -71,7 +71,7 @@ final class RunningCluster: Sendable {
             }
             broker?.alarms.activate(
                 Self.exclusionAlarm, details: ["node": .text(name)],
-                message: "the cluster goes on without \(name), whose clients reach nobody on other nodes: "
+                message: "the cluster has excluded \(name), whose clients cannot reach clients on other nodes: "
                     + "\(refusal.explanation); next: sluice ctl cluster join <Node>")
         }
         // Where the configuration names nodes they are looked for there, too: all may have moved.
@@ -106,7 +106,7 @@ final class RunningCluster: Sendable {
         guard let configured = settings.featureLevel else { return ClusterFeatures.level }
         guard configured <= ClusterFeatures.level else {
             throw Failure(
-                "cluster.feature_level is \(configured), and this version of Sluice can do \(ClusterFeatures.level); take the key out"
+                "cluster.feature_level is \(configured), but this version of Sluice supports only \(ClusterFeatures.level); remove the key"
             )
         }
         return UInt32(configured)
@@ -118,7 +118,7 @@ final class RunningCluster: Sendable {
         let (cookie, isNew) = try CookieFile.readOrMake(path)
         if isNew {
             logger.warning(
-                "A cookie was made. Nodes that are to join need the same one: copy the file into their data directories, or name it in node.cookie.",
+                "A cluster cookie was created. Joining nodes need the same cookie: copy the file into their data directories, or set node.cookie.",
                 metadata: ["cluster.cookie_file": "\(path)"])
         }
         return cookie
@@ -131,7 +131,8 @@ final class RunningCluster: Sendable {
         case .fromList:
             let seeds = settings.seeds
             for seed in seeds where ClusterAddress(seed) == nil {
-                throw Failure("cluster.static.seeds: \"\(seed)\" is no node; write name@host or name@host:port")
+                throw Failure(
+                    "cluster.static.seeds: \"\(seed)\" is not a valid node; write name@host or name@host:port")
             }
             return { seeds }
         case .dns:
@@ -158,7 +159,7 @@ final class RunningCluster: Sendable {
     /// Reads the last known state and takes part in the log; waits for the state of a cluster that is founded now.
     /// For that it has to be reached by the others already; the broker's lanes are owned when it runs.
     func open() throws {
-        do { try node.start() } catch { throw Failure("the cluster: \(error)") }
+        do { try node.start() } catch { throw Failure("cannot start the cluster node: \(error)") }
         if discovery?.isEnabled != true { node.endPending() }
         do { try mesh.start() } catch {
             stop()
@@ -189,7 +190,7 @@ final class RunningCluster: Sendable {
         let missing = broker.awaitRoutes(of: node.others, until: deadline)
         guard !missing.isEmpty else { return }
         logger.warning(
-            "Members can't be reached.",
+            "Some members are unreachable.",
             metadata: ["cluster.missing": "\(missing.sorted().joined(separator: ","))"])
     }
 

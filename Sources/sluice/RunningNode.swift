@@ -56,7 +56,7 @@ struct RunningNode {
             access = try AccessControl(
                 configuration.access, administrator: administrator, dataDirectory: configuration.node.dataDirectory,
                 logger: logger)
-        } catch { throw Failure("access control is not right, nothing was started: \(error)") }
+        } catch { throw Failure("the access control configuration is invalid; nothing was started: \(error)") }
         let node = BrokerNode(options, access: access, logger: logger)
         self.node = node
         let cluster =
@@ -107,7 +107,7 @@ struct RunningNode {
         let store = configuration.node.dataDirectory + "/store"
         guard options.storage == nil, FileManager.default.fileExists(atPath: store) else { return }
         logger.warning(
-            "Nothing is stored, but there is a store of an earlier start: its sessions and messages come back when durability is on again. Delete it if they must not.",
+            "Durability is off, but a store from a previous run exists. Its sessions and messages return when durability is turned on again; delete the store to prevent that.",
             metadata: ["storage.directory": "\(store)"])
     }
 
@@ -116,7 +116,7 @@ struct RunningNode {
         let folder = configuration.node.dataDirectory + "/cluster"
         guard cluster == nil, FileManager.default.fileExists(atPath: folder) else { return }
         logger.warning(
-            "This node had a part in a cluster and runs without one now. Users, access rules, bans and settings that are changed meanwhile are lost when it takes part again: then the cluster's apply. Delete the folder if it is to begin anew with its own.",
+            "This node was a cluster member and now runs standalone. Changes to users, access rules, bans and settings will be replaced by the cluster's when it rejoins. To start over with the node's own, delete the folder.",
             metadata: ["cluster.folder": "\(folder)"])
     }
 
@@ -157,9 +157,11 @@ struct RunningNode {
         Problems.print(report.problems + report.failedTests)
         if let failure = report.sinkFailure { Problems.print(line: failure) }
         guard Self.mayStart(report) else {
-            throw Failure("the rules are not right; nothing was started")
+            throw Failure("the rules are invalid; nothing was started")
         }
-        if let refusal = report.refusal { Problems.print(line: "the rule files wait for the cluster: \(refusal)") }
+        if let refusal = report.refusal {
+            Problems.print(line: "the rule files are waiting for the cluster: \(refusal)")
+        }
         return report
     }
 
@@ -205,7 +207,7 @@ struct RunningNode {
         for listener in node.listeners { say("Listener \(listener.id) on \(listener.address) started.") }
         for url in server.urls { say("REST API on \(url)/api/v5 started.") }
         if !server.urls.isEmpty, !plane.authenticator.hasAccounts {
-            say("It has no account yet: sluice ctl admins add NAME, or sluice ctl api-keys add NAME")
+            say("No account exists yet. Create one: sluice ctl admins add NAME, or sluice ctl api-keys add NAME")
         }
         announceDashboard()
         if !hasRuleFiles {
@@ -215,12 +217,12 @@ struct RunningNode {
             for rule in rules.ruleStatuses { say("  \(rule.id)  (\(rule.origin))") }
         }
         if configuration.durability == .none {
-            say("Nothing is stored: sessions, retained and delayed messages end with the process (durability: none).")
+            say("Nothing is stored: a restart discards sessions, retained and delayed messages (durability: none).")
         }
         if node.conditions.all.contains(.discovering) {
-            say("It accepts no clients until it is in its cluster; sluice ctl cluster status shows what it waits for.")
+            say("The node accepts no clients until it has joined its cluster; sluice ctl cluster status shows why.")
         }
-        if let cluster { say("Node \(configuration.node.name) waits for other nodes at \(cluster.address).") }
+        if let cluster { say("Node \(configuration.node.name) is waiting for other nodes at \(cluster.address).") }
         say("Sluice \(sluiceVersion) is running now!")
         if let listener = node.listeners.first(where: { $0.id.hasPrefix("tcp:") }),
             let port = listener.address.split(separator: ":").last
@@ -244,7 +246,7 @@ struct RunningNode {
     private static func reloadAccess(_ plane: ControlPlane, _ logger: Logger) {
         for problem in plane.reloadCredentials() {
             logger.error(
-                "A file of access control was refused; the previous content stays active.",
+                "An access control file was refused; the previous content stays active.",
                 metadata: ["error": "\(problem)"])
         }
     }
@@ -260,7 +262,7 @@ struct RunningNode {
         }
         guard !keys.isEmpty else { return }
         logger.warning(
-            "The configuration file has changed; that takes effect when the node starts again.",
+            "The configuration file has changed; restart the node to apply it.",
             metadata: ["config.keys": "\(keys.joined(separator: ","))"])
     }
 
@@ -328,7 +330,7 @@ struct RunningNode {
             let deadline = ContinuousClock.now + configuration.drainTimeout
             for (name, lost) in rules.active.drain(until: deadline) where lost > 0 {
                 logger.error(
-                    "Records were lost at shutdown.", metadata: ["sink.name": "\(name)", "sink.lost": "\(lost)"])
+                    "Rows were lost at shutdown.", metadata: ["sink.name": "\(name)", "sink.lost": "\(lost)"])
             }
         }
         logger.notice("The node has stopped.")

@@ -7,7 +7,7 @@ let sluiceVersion = "0.3.0"
 @main
 struct Sluice: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sluice", abstract: "An MQTT broker whose messages pass SQL rules.",
+        commandName: "sluice", abstract: "An MQTT broker with an SQL rule engine.",
         version: sluiceVersion,
         subcommands: [
             Start.self, Ctl.self, Rules.self, ArchiveCommands.self, TraceCommands.self, Config.self, BenchCommands.self,

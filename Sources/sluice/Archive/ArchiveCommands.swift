@@ -11,17 +11,17 @@ struct ArchiveCommands: ParsableCommand {
 
     struct Query: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Search the archives of all nodes, the oldest row first.",
+            abstract: "Search the archives of all nodes, oldest row first.",
             discussion:
-                "Exit codes: 0 complete, also without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
+                "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
         )
 
         @OptionGroup var filter: ArchiveFilterOptions
         @Option(help: "Only this event, such as message.publish or client.disconnected; may be repeated.") var event:
             [String] = []
         @Option(help: "The columns to print, as after SELECT in a rule.") var select: String?
-        @Option(help: "Stop after so many rows.") var limit: Int?
-        @Option(help: "Continue where an earlier command has ended.") var cursor: String?
+        @Option(help: "Stop after this many rows.") var limit: Int?
+        @Option(help: "Continue from where a previous command stopped.") var cursor: String?
         @Flag(help: "Begin with the newest row.") var newestFirst = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
@@ -29,7 +29,7 @@ struct ArchiveCommands: ParsableCommand {
 
         func run() throws {
             try source.run { search in
-                guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit is at least 1") }
+                guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit must be at least 1") }
                 var query = try filter.query(cursor: cursor)
                 (query.events, query.select, query.follow) = (event.isEmpty ? nil : event, select, follow)
                 query.order = newestFirst ? .newest : nil
@@ -48,7 +48,7 @@ struct ArchiveCommands: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Count archived messages and their payload bytes.",
             discussion:
-                "It counts published messages; with --by event or --by reason, all rows. Exit codes are those of query."
+                "Counts published messages, or all rows with --by event or --by reason. Exit codes: see query."
         )
 
         @Option(help: "One line for each topic, client, event or reason.") var by: ArchiveTally.Dimension?
@@ -127,7 +127,8 @@ struct ArchiveCommands: ParsableCommand {
 extension ArchiveTally.Dimension: ExpressibleByArgument {}
 
 struct ArchiveControlCommands: ParsableCommand {
-    static let configuration = group("archive", "The archive's open files; to search: sluice archive.", [Rotate.self])
+    static let configuration = group(
+        "archive", "Manage the archive's open files. To search, use sluice archive.", [Rotate.self])
 
     struct Rotate: NodeCommand {
         static let configuration = command("rotate", "Finish and compress the archive's open file.")

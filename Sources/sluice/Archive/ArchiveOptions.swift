@@ -9,7 +9,7 @@ import Management
 
 /// `--timezone`, which applies to the times that are typed and to those that are shown.
 struct TimeZoneOption: ParsableArguments {
-    @Option(help: "For typed and shown times, such as Asia/Shanghai, +08:00 or UTC; default this machine's.")
+    @Option(help: "The time zone for input and output, such as Asia/Shanghai, +08:00 or UTC. Default: this machine's.")
     var timezone: String?
 
     /// A name becomes this process's zone.
@@ -49,10 +49,10 @@ struct TimeZoneOption: ParsableArguments {
 
 struct ArchiveFilterOptions: ParsableArguments {
     @Option(
-        help: "From this time on: a duration such as 2h, a local time such as '2026-01-02 09:00', or a row's timestamp."
+        help: "The start time: a duration such as 2h, a local time such as '2026-01-02 09:00', or a row's timestamp."
     )
     var since: String?
-    @Option(help: "Up to this time, which is not included.") var until: String?
+    @Option(help: "The end time (exclusive).") var until: String?
     @OptionGroup var time: TimeZoneOption
     @Option(help: "Only this client's rows.") var client: String?
     @Option(help: "Only topics that this filter matches.") var topic: String?
@@ -63,7 +63,7 @@ struct ArchiveFilterOptions: ParsableArguments {
         help: ArgumentHelp("A condition in rule SQL, such as 'payload.temp > 40'.", valueName: "sql")) var condition:
         String?
     @Option(help: "Only this archive.") var archive: String?
-    @Flag(help: "Accept a result without the nodes that do not answer, and without damaged parts.") var allowPartial =
+    @Flag(help: "Accept a partial result that omits unresponsive nodes and damaged data.") var allowPartial =
         false
 
     func query(cursor: String? = nil) throws(ControlError) -> ArchiveQuery {
@@ -114,7 +114,7 @@ struct ArchiveSource: ParsableArguments {
         guard try !ArchiveFile.all(in: path).isEmpty else {
             throw ControlError(
                 .notFound,
-                "there are no archive files in \(dir)\nNext: name the folder that has the date=… folders, or the one above it"
+                "there are no archive files in \(dir)\nNext: specify the folder that contains the date=… folders, or its parent"
             )
         }
         return ArchiveStore(folder: path)

@@ -10,15 +10,15 @@ struct ArchiveReplay: NodeCommand {
             "Ctrl-C cancels it. A replay that ends early exits with 1 and prints the --cursor that continues it.")
 
     @OptionGroup var filter: ArchiveFilterOptions
-    @Option(help: "Continue where an earlier command has ended.") var cursor: String?
+    @Option(help: "Continue from where a previous command stopped.") var cursor: String?
     @Option(help: "Publish to this template, such as 'replay/${topic}'.") var toTopic: String?
-    @Option(help: "Give the messages to this action or webhook, past its rule's SQL.") var toAction: String?
-    @Option(help: "Give the messages to this rule.") var toRule: String?
-    @Option(help: "Keep the gaps between the messages, such as 1x or 10x.") var speed: String?
-    @Option(help: "The most messages per second, such as 500/s.") var rate: String?
-    @Option(help: "Stop after so many messages.") var limit: Int?
+    @Option(help: "Send the messages to this action or webhook, bypassing its rule's SQL.") var toAction: String?
+    @Option(help: "Send the messages to this rule.") var toRule: String?
+    @Option(help: "Keep the original timing at this speed, such as 1x or 10x.") var speed: String?
+    @Option(help: "The maximum messages per second, such as 500/s.") var rate: String?
+    @Option(help: "Stop after this many messages.") var limit: Int?
     @Flag(help: "With --to-topic: keep the retain flag.") var keepRetain = false
-    @Flag(help: "With --to-topic: let the rules see the messages, too.") var throughRules = false
+    @Flag(help: "With --to-topic: also run the rules on the messages.") var throughRules = false
     @Flag(help: "Only count the messages.") var dryRun = false
     @OptionGroup var target: NodeTarget
 

@@ -6,11 +6,11 @@ import JSONTree
 
 struct TraceCommands: ParsableCommand {
     static let configuration = group(
-        "trace", "Tell what happened to a message or a client.", [Message.self, Client.self])
+        "trace", "Show what happened to a message or a client.", [Message.self, Client.self])
 
     struct Message: NodeCommand {
         static let configuration = command(
-            "message", "Tell a message's way through rules, sinks and subscribers on all nodes.")
+            "message", "Show a message's path through rules, sinks and subscribers on all nodes.")
         @OptionGroup var target: NodeTarget
         @OptionGroup var time: TimeZoneOption
         @Argument(help: "The message's id; sluice archive query finds it.") var id: String
@@ -38,11 +38,11 @@ struct TraceCommands: ParsableCommand {
 
     struct Client: ParsableCommand {
         static let configuration = command(
-            "client", "Show a client's timeline from the archive, also after it has gone.")
+            "client", "Show a client's timeline from the archive, even after it has disconnected.")
 
         @Argument(help: "The client's id.") var clientID: String
-        @Option(help: "From this time on: a duration, or a local time such as '2026-01-02 09:00'.") var since = "24h"
-        @Option(help: "Up to this time.") var until: String?
+        @Option(help: "The start time: a duration, or a local time such as '2026-01-02 09:00'.") var since = "24h"
+        @Option(help: "The end time.") var until: String?
         @OptionGroup var time: TimeZoneOption
         @OptionGroup var source: ArchiveSource
 
@@ -65,7 +65,7 @@ struct TraceCommands: ParsableCommand {
                 guard isEmpty else { return }
                 throw ControlError(
                     .notFound,
-                    "the archive has nothing of this client since \(since)\nNext: look further back with --since; to record clients, write `archive: {flow: {}}` into a rule file"
+                    "the archive has no rows for this client since \(since)\nNext: look further back with --since; to record clients, write `archive: {flow: {}}` into a rule file"
                 )
             }
         }

@@ -24,7 +24,7 @@ struct BenchArguments: ParsableArguments {
     @Option(name: .shortAndLong) var username: String?
     @Option(name: [.customShort("P"), .long]) var password: String?
     @Option(name: .shortAndLong, help: "Seconds; 0 turns it off.") var keepalive = 30
-    @Flag(help: "Resume or create persistent sessions. They stay after the run only with --client-id.") var noClean =
+    @Flag(help: "Resume or create persistent sessions. They remain after the run only with --client-id.") var noClean =
         false
     @Option(
         name: [.customLong("se", withSingleDash: true), .long], help: "Seconds (MQTT 5). Default: 7200 with --no-clean."
@@ -180,10 +180,10 @@ struct PublishArguments: ParsableArguments {
         name: [.customLong("im", withSingleDash: true), .long],
         help: "Milliseconds between two messages of a client; 0 for as fast as possible.")
     var messageInterval = 1000.0
-    @Option(name: [.customShort("L"), .long], help: "End after this many messages in total; 0 for no limit.")
+    @Option(name: [.customShort("L"), .long], help: "Stop after this many messages in total; 0 for no limit.")
     var limit = 0
-    @Option(help: "Unacknowledged QoS 1 or 2 messages for each client.") var inflight = 32
-    @Option(help: "Seconds that the end of the run waits for the next outstanding message.") var drainTimeout = 5.0
+    @Option(help: "The maximum number of unacknowledged QoS 1 or 2 messages per client.") var inflight = 32
+    @Option(help: "Seconds to wait for the next outstanding message at the end of the run.") var drainTimeout = 5.0
 
     func options(_ common: BenchArguments) throws -> BenchOptions {
         var options = try common.options(limit: limit)

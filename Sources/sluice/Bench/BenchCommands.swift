@@ -39,9 +39,9 @@ struct BenchCommands: ParsableCommand {
         @Option(name: .shortAndLong, parsing: .upToNextOption, help: "Topic filters, with %i, %c and %u.")
         var topic = ["bench/%i"]
         @Option(name: .shortAndLong, help: "0, 1 or 2.") var qos = 0
-        @Option(name: [.customShort("L"), .long], help: "End after this many messages in total; 0 for no limit.")
+        @Option(name: [.customShort("L"), .long], help: "Stop after this many messages in total; 0 for no limit.")
         var limit = 0
-        @Option(help: "Seconds that the end of the run waits for the next message missing in a shared subscription.")
+        @Option(help: "Seconds to wait for the next missing message of a shared subscription at the end of the run.")
         var drainTimeout = 5.0
 
         func run() throws {

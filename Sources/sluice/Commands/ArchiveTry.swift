@@ -34,7 +34,9 @@ struct ArchiveTry {
             guard shown <= Self.shownLines else { return }
             progress.clear()
             Problems.print(line: "\(file):\(line): error: \(reason)")
-            if shown == Self.shownLines { Problems.print(line: "further lines of this kind are only counted") }
+            if shown == Self.shownLines {
+                Problems.print(line: "further errors of this kind are counted but not shown")
+            }
         }
         func show(_ summary: ArchiveRun.Summary, share: Double?) {
             let percent = share.map { "\(Int($0 * 100)) %, " } ?? ""
@@ -97,7 +99,7 @@ struct ArchiveTry {
         }
         if summary.gaps > 0 {
             let gaps = summary.gaps == 1 ? "a gap" : "\(summary.gaps) gaps"
-            text += "\nnote: it fired in \(gaps) of the archive; if the broker was down then, it would not have"
+            text += "\nnote: it fired in \(gaps) of the archive; if the broker was down then, it would not have fired"
         }
         if let first = summary.firstFailure { text += "\nfirst failure: \(first.file):\(first.line): \(first.text)" }
         return text

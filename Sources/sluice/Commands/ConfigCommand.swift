@@ -4,23 +4,24 @@ import NodeConfig
 /// What the configuration file may say, and what it says.
 struct Config: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Look things up about the configuration file.", subcommands: [Show.self, Reference.self, Schema.self])
+        abstract: "Inspect the configuration file and its keys.", subcommands: [Show.self, Reference.self, Schema.self])
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the configuration that a node would start with, and where each value comes from.",
             discussion: "Secrets are not shown. `sluice ctl conf show` asks the running node.\n\n"
-                + "Exit codes: 0 shown, 1 the configuration is wrong, or there is no such key in it.")
+                + "Exit codes: 0 shown, 1 the configuration is invalid or has no such key.")
 
         @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
         var config: String?
-        @Flag(help: "Print JSON, without where the values come from.") var json = false
-        @Argument(help: "A key: mqtt, listeners.tcp.default; without it, all.") var key: String?
+        @Flag(help: "Print JSON, without the source of each value.") var json = false
+        @Argument(help: "A key, such as mqtt or listeners.tcp.default. Default: all.") var key: String?
 
         func run() throws {
             let report = try Configuration.load(config).report
             guard let shown = json ? report.json(key).map({ $0 + "\n" }) : report.yaml(key) else {
-                Problems.print(line: "there is no key \"\(key ?? "")\" in it; sluice config reference lists them")
+                Problems.print(
+                    line: "the configuration has no key \"\(key ?? "")\"; sluice config reference lists the keys")
                 throw ExitCode(1)
             }
             print(shown, terminator: "")
@@ -30,9 +31,9 @@ struct Config: ParsableCommand {
     struct Reference: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the keys of the configuration.",
-            discussion: "Exit codes: 0 shown, 1 there is no key of that name.")
+            discussion: "Exit codes: 0 shown, 1 no such key.")
 
-        @Argument(help: "A key or the beginning of some: mqtt, listeners.tcp; without it, all.") var key: String?
+        @Argument(help: "A key or key prefix, such as mqtt or listeners.tcp. Default: all.") var key: String?
         @Flag(help: "Print the reference page, docs/reference/config.md.") var markdown = false
 
         func run() throws {

@@ -5,10 +5,10 @@ extension Rules {
     struct Functions: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show the functions of the rule language.",
-            discussion: "Exit codes: 0 shown, 1 there is no function or group of that name.")
+            discussion: "Exit codes: 0 shown, 1 no such function or group.")
 
-        @Argument(help: "One function; without it, all.") var name: String?
-        @Option(help: "Only a group: \(Self.groupNames).") var group: String?
+        @Argument(help: "A function name. Default: all.") var name: String?
+        @Option(help: "Only this group: \(Self.groupNames).") var group: String?
         @Flag(help: "Print JSON.") var json = false
         @Flag(help: "Print the reference page, docs/reference/functions.md.") var markdown = false
 
@@ -38,7 +38,7 @@ extension Rules {
             }
             if let group {
                 guard let wanted = FunctionEntry.Group(rawValue: group) else {
-                    Problems.print(line: "there is no group \"\(group)\"; there are: \(Self.groupNames)")
+                    Problems.print(line: "there is no group \"\(group)\"; the groups are: \(Self.groupNames)")
                     throw ExitCode(1)
                 }
                 entries = entries.filter { $0.group == wanted }

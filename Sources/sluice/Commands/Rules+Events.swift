@@ -8,7 +8,7 @@ extension Rules {
         static let configuration = CommandConfiguration(
             abstract: "List the events that rules can listen to, with their columns.")
 
-        @Argument(help: "An event, in any spelling, or a filter such as client/+; without it, all.") var name: String?
+        @Argument(help: "An event, in any spelling, or a filter such as client/+. Default: all.") var name: String?
         @Flag(help: "Print JSON.") var json = false
 
         func run() throws {
@@ -34,7 +34,8 @@ extension Rules {
                 let near = didYouMean(name.replacing("_", with: ".").replacing("/", with: "."), known)
                 throw Failure(
                     "there is no event \"\(name)\"; "
-                        + (near.map { "did you mean \"\($0)\"?" } ?? "there are: \(known.joined(separator: ", "))"))
+                        + (near.map { "did you mean \"\($0)\"?" } ?? "the events are: \(known.joined(separator: ", "))")
+                )
             }
             return found
         }

@@ -32,11 +32,11 @@ struct RuleFileArguments: ParsableArguments {
 extension Rules {
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check rule files; all problems at once.", discussion: "Exit codes: 0 clean, 1 problems.")
+            abstract: "Check rule files and report all problems.", discussion: "Exit codes: 0 clean, 1 problems.")
 
         @OptionGroup var files: RuleFileArguments
-        @Flag(help: "Warnings count as problems.") var strict = false
-        @Option(help: "text, json, github (annotations of a workflow) or sarif (2.1.0, for code scanning).")
+        @Flag(help: "Treat warnings as errors.") var strict = false
+        @Option(help: "text, json, github (workflow annotations) or sarif (2.1.0, for code scanning).")
         var format = ProblemReport.text
         @Flag(help: "The same as --format json.") var json = false
 
@@ -55,7 +55,7 @@ extension Rules {
                 let (rules, files) = (loaded.definition.rules.count, loaded.files.count)
                 if !problems.hasErrors {
                     let also = warnings == 0 ? "" : ", \(count(warnings, "warning"))"
-                    let hint = files == 0 ? "; folders below don't count" : ""
+                    let hint = files == 0 ? "; subfolders are not searched" : ""
                     print("\(count(rules, "rule")) in \(count(files, "file")): no errors\(also)\(hint)")
                 }
             }

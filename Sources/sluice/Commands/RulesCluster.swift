@@ -14,8 +14,8 @@ extension Rules {
         // With --prune a wrong directory would take all rules away.
         guard !sources.isEmpty else {
             Problems.print(
-                line: "there are no rule files in \(files.paths.joined(separator: ", ")); folders below don't count\n"
-                    + "Next: name the folder that has them; to remove all rules, a file with `version: 1` alone")
+                line: "there are no rule files in \(files.paths.joined(separator: ", ")); subfolders are not searched\n"
+                    + "Next: specify their folder; to remove all rules, apply a file with only `version: 1`")
             throw ExitCode(1)
         }
         // What is no text would arrive as another one.
@@ -37,7 +37,7 @@ extension Rules {
             let sentence =
                 switch (isDryRun, change.lines.isEmpty) {
                 case (true, true): "Nothing would change."
-                case (true, false): "Nothing was changed; this would be:"
+                case (true, false): "Nothing was changed; the changes would be:"
                 case (false, true): "Nothing has changed: generation \(change.generation) is active."
                 case (false, false): "Generation \(change.generation) is committed and active."
                 }
@@ -60,9 +60,9 @@ extension Rules {
 
         @OptionGroup var files: RuleFileArguments
         @OptionGroup var target: NodeTarget
-        @Flag(help: "Only say what would change.") var dryRun = false
+        @Flag(help: "Only show what would change.") var dryRun = false
         @Flag(help: "Remove applied objects that are not in these files.") var prune = false
-        @Flag(help: "Also objects that come from a node's own files.") var takeOver = false
+        @Flag(help: "Also take over objects that come from a node's own files.") var takeOver = false
 
         func run(on node: NodeSession) throws {
             try Rules.apply(

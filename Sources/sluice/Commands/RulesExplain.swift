@@ -5,7 +5,7 @@ import RuleFiles
 extension Rules {
     struct Explain: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show what a rule or a statement was compiled to, and what it costs.",
+            abstract: "Show a rule's or a statement's compiled form and its cost.",
             discussion: """
                 The cost is measured on a sample: the event of --sample, of --topic and --payload, or the first input of \
                 the rule's inline tests.
@@ -14,17 +14,17 @@ extension Rules {
 
         @Argument(help: "The rule's id, or a statement.") var rule: String?
         @Option(name: .long, help: "Rule files and directories.") var from: [String] = ["rules"]
-        @Option(help: "The statement, for one that looks like a rule's id.") var sql: String?
-        @Option(help: "A file with the event to measure with, written like the input of an inline test (YAML or JSON).")
+        @Option(help: "The statement, if it could be mistaken for a rule id.") var sql: String?
+        @Option(help: "A file with the sample event, in the format of an inline test's input (YAML or JSON).")
         var sample: String?
-        @Option(help: "The topic of the event to measure with.") var topic: String?
-        @Option(help: "The payload of the event to measure with.") var payload: String?
+        @Option(help: "The topic of the sample event.") var topic: String?
+        @Option(help: "The payload of the sample event.") var payload: String?
         @Flag(help: "Print JSON.") var json = false
 
         func validate() throws {
-            guard (rule == nil) != (sql == nil) else { throw ValidationError("Name a rule, or give a statement.") }
+            guard (rule == nil) != (sql == nil) else { throw ValidationError("Specify a rule or a statement.") }
             guard sample == nil || topic == nil && payload == nil else {
-                throw ValidationError("--sample and --topic/--payload exclude each other.")
+                throw ValidationError("--sample cannot be combined with --topic or --payload.")
             }
         }
 
@@ -62,7 +62,7 @@ extension Rules {
             let known = loaded.definition.rules.map(\.id)
             let hint =
                 didYouMean(id, known).map { "; did you mean \"\($0)\"?" }
-                ?? "; there are: \(known.joined(separator: ", "))"
+                ?? "; the rules are: \(known.joined(separator: ", "))"
             Problems.print(line: "there is no rule \"\(id)\"\(hint)")
             throw ExitCode(4)
         }
@@ -81,7 +81,7 @@ extension Rules {
             columns["topic"] = topic
             columns["payload"] = payload
             return try read(
-                SourceFile(name: "command line", text: try prettyJSON(columns)), "the event of the command line")
+                SourceFile(name: "command line", text: try prettyJSON(columns)), "the event from the command line")
         }
 
         private func read(_ source: SourceFile, _ origin: String) throws -> RuleSample {

@@ -7,16 +7,16 @@ extension RuleTestReport.Format: ExpressibleByArgument {}
 extension Rules {
     struct Test: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run the tests that stand in rule files.",
+            abstract: "Run the inline tests in rule files.",
             discussion: """
-                Exit codes: 0 all passed, 1 a test failed, a file has problems, there is no rule file, --filter takes no \
-                test, or fewer branches than wanted were taken.
+                Exit codes: 0 all passed, 1 a test failed, a file has problems, there is no rule file, --filter \
+                matches no test, or branch coverage is below the minimum.
 
-                A branch is a WHERE or INCASE that is true, the same that is false, a WHEN, an ELSE (one that is not \
-                written, too), and the rule itself.
+                The branches are the true and the false outcome of each WHERE and INCASE, each WHEN, each ELSE (even \
+                an implicit one), and the rule itself.
 
-                --update writes what came into the files in place of what was expected; comments and layout stay. Read \
-                the difference before you keep it.
+                --update replaces the expected values in the files with the actual ones, and preserves comments and \
+                layout. Review the diff before you keep it.
                 """)
 
         @OptionGroup var files: RuleFileArguments
@@ -24,17 +24,17 @@ extension Rules {
         @Option(help: "text, tap (version 14), junit (XML) or json.") var format = RuleTestReport.Format.text
         @Flag(help: "The same as --format json.") var json = false
         @Option(help: "Write the report to this file; standard output gets the summary.") var output: String?
-        @Flag(help: "Tell which branches of WHERE, INCASE and CASE no test took.") var coverage = false
-        @Option(help: "The least percentage of branches that tests must take; implies --coverage.")
+        @Flag(help: "Show which branches of WHERE, INCASE and CASE no test covers.") var coverage = false
+        @Option(help: "The minimum percentage of branches that tests must cover; implies --coverage.")
         var coverageMinimum: Int?
         @Flag(help: "Rewrite expected values that differ.") var update = false
 
         func validate() throws {
             if let minimum = coverageMinimum, !(0...100).contains(minimum) {
-                throw ValidationError("--coverage-minimum is a percentage")
+                throw ValidationError("--coverage-minimum must be a percentage")
             }
             if update, coverage || coverageMinimum != nil || output != nil || json || format != .text {
-                throw ValidationError("--update goes with --filter alone")
+                throw ValidationError("--update can be combined only with --filter")
             }
         }
 
@@ -55,7 +55,7 @@ extension Rules {
             Problems.print(report.problems)
             try write(report)
             if let filter, report.results.isEmpty {
-                throw Failure("no test has \"\(filter)\" in its name or its rule's")
+                throw Failure("no test has \"\(filter)\" in its name or its rule's name")
             }
             let isCovered = try meetsMinimum(report)
             if !report.isSuccess || !isCovered { throw ExitCode(1) }
@@ -67,7 +67,7 @@ extension Rules {
             guard sources.isEmpty, !problems.hasErrors else { return (sources, problems) }
             let none = ConfigProblem(
                 .noRuleFiles, "there is no rule file to test",
-                hint: "name the folder that has the .yaml, .yml or .json files",
+                hint: "specify the folder that contains the .yaml, .yml or .json files",
                 in: SourceFile(name: files.paths.joined(separator: ", "), bytes: []),
                 at: SourcePosition(line: 1, column: 1))
             return (sources, problems + [none])
@@ -97,7 +97,7 @@ extension Rules {
             guard let minimum = coverageMinimum, let coverage = report.coverage, coverage.percent < minimum else {
                 return true
             }
-            Problems.print(line: "\(coverage.percent) % of the branches were taken, wanted are \(minimum) %")
+            Problems.print(line: "branch coverage is \(coverage.percent) %, below the minimum of \(minimum) %")
             return false
         }
 

@@ -10,18 +10,19 @@ extension Rules {
         static let configuration = CommandConfiguration(
             abstract: "Try a statement on an event or on archived messages.",
             discussion: """
-                Rows are printed as JSON, one a line. What is not given of the event has the value that tests of rules \
-                have; without --topic it is one that FROM takes.
+                Rows are printed as JSON, one per line. Event columns that are not given have the same defaults as in \
+                rule tests; without --topic, the topic is one that FROM matches.
 
-                --from reads a file of JSON lines as a file sink writes them, plain, gzip or zstd: the columns of a message, \
-                its payload as text or as JSON. Each is evaluated as of its timestamp. The summary is on standard error.
+                --from reads a file of JSON lines in the file sink's format (plain, gzip or zstd). Each line has the \
+                columns of a message, with the payload as text or JSON, and is evaluated as of its timestamp. The \
+                summary goes to standard error.
 
                 With --rules, the argument may be the id of a rule in those files. It then runs with its state and \
-                filters: `sluice rules try too-hot --rules rules --from data/archive/flow` tells how often an alarm \
+                filters: `sluice rules try too-hot --rules rules --from data/archive/flow` shows how often an alarm \
                 would have fired.
 
-                Exit codes: 0 rows, 1 a problem in the SQL, 2 wrong usage, 3 no row, 4 an evaluation failed, 5 input \
-                that cannot be read (with --from: some lines; the others were evaluated).
+                Exit codes: 0 rows, 1 a problem in the SQL, 2 usage, 3 no row, 4 an evaluation failed, 5 unreadable \
+                input (with --from: some lines; the others were evaluated).
                 """)
 
         @Argument(help: "The statement, or with --rules the id of a rule.") var sql: String
@@ -34,8 +35,8 @@ extension Rules {
         @Option(name: .customLong("clientid"), help: "The client's identifier.") var clientID: String?
         @Option(help: "The client's user name.") var username: String?
         @Option(help: "0, 1 or 2.") var qos: Int?
-        @Flag(help: "The message is to be retained.") var retain = false
-        @Option(name: .customLong("set"), help: "column=value; may be given several times.")
+        @Flag(help: "Set the retain flag.") var retain = false
+        @Option(name: .customLong("set"), help: "column=value; may be repeated.")
         var settings: [String] = []
         @Option(help: "The time of the evaluation; default: now.") var now: String?
         @Flag(help: "Indent the JSON.") var pretty = false
@@ -52,11 +53,11 @@ extension Rules {
         func validate() throws {
             if isRuleID, rules.isEmpty {
                 throw ValidationError(
-                    "\(sql) is not a statement. For a rule of a file add --rules rules, or run its tests: sluice rules test --filter \(sql)"
+                    "\(sql) is not a statement. To try a rule from a file, add --rules rules, or run its tests: sluice rules test --filter \(sql)"
                 )
             }
             if payload != nil, payloadFile != nil { throw ValidationError("give --payload or --payload-file") }
-            if let qos, !(0...2).contains(qos) { throw ValidationError("--qos is 0, 1 or 2") }
+            if let qos, !(0...2).contains(qos) { throw ValidationError("--qos must be 0, 1 or 2") }
             if let now, Timestamp.nanoseconds(now) == nil {
                 throw ValidationError("--now takes a time such as 2026-01-01T00:00:00Z")
             }
@@ -65,7 +66,7 @@ extension Rules {
                 || retain || !settings.isEmpty
             if !from.isEmpty, describesEvent || pretty {
                 throw ValidationError(
-                    "--from brings the events: options that describe one, and --pretty, do not go with it")
+                    "--from supplies the events, so it cannot be combined with --pretty or event options")
             }
         }
 
@@ -134,7 +135,7 @@ extension Rules {
             guard let path = payloadFile ?? payload else { return nil }
             if path == "-" { return try Input.standardInput() }
             if let bytes = FileReading.bytes(ofFile: path) { return bytes }
-            Problems.print(line: "\(path) cannot be read, or has more than 32 MB")
+            Problems.print(line: "\(path) cannot be read, or is larger than 32 MB")
             throw ExitCode(5)
         }
 

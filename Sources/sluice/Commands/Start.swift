@@ -9,7 +9,7 @@ import Synchronization
 struct Start: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a node in the foreground.",
-        discussion: "SIGHUP reads the rule files and certificates again; SIGTERM drains and ends with 0.")
+        discussion: "SIGHUP reloads the rule files and certificates; SIGTERM drains the node and exits with 0.")
 
     @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
     var config: String?

@@ -48,7 +48,7 @@ enum Configuration {
         if there != here, !configuration.node.dataDirectory.hasPrefix("/") {
             configuration.node.dataDirectory = there + "/" + configuration.node.dataDirectory
         }
-        guard FileManager.default.changeCurrentDirectoryPath(here) else { throw Failure("\(here) is gone") }
+        guard FileManager.default.changeCurrentDirectoryPath(here) else { throw Failure("\(here) no longer exists") }
         return configuration
     }
 

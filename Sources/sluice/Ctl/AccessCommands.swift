@@ -7,10 +7,10 @@ import Glibc
 import JSONTree
 
 struct AccessCommands: ParsableCommand {
-    static let configuration = group("access", "The files of access control.", [Reload.self])
+    static let configuration = group("access", "Access control files.", [Reload.self])
 
     struct Reload: NodeCommand {
-        static let configuration = command("reload", "Read password files, keys, certificates and access lists again.")
+        static let configuration = command("reload", "Reload password files, keys, certificates and access lists.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws { try node.change(AccessOperations.reload, Empty()) }
@@ -19,7 +19,7 @@ struct AccessCommands: ParsableCommand {
 
 struct UserCommands: ParsableCommand {
     static let configuration = group(
-        "users", "Built-in users of MQTT clients: add [--scram], passwd, del, import, export.",
+        "users", "Built-in MQTT users: add [--scram], passwd, del, import, export.",
         [List.self, Add.self, Passwd.self, Delete.self, Import.self, Export.self])
 
     struct List: NodeCommand {
@@ -40,7 +40,7 @@ struct UserCommands: ParsableCommand {
 
         @Argument(help: "The user's name, or client id.") var userID: String
         @Argument(help: "- reads it from standard input.") var password: String
-        @Argument(help: "A superuser passes all authorization.") var rank: Rank?
+        @Argument(help: "A superuser bypasses authorization.") var rank: Rank?
         @Flag(help: "Store a verifier for SCRAM.") var scram = false
 
         func run(on node: NodeSession) throws {
@@ -78,7 +78,7 @@ struct UserCommands: ParsableCommand {
         enum Content: String, CaseIterable, ExpressibleByArgument { case plain, hash }
 
         @Argument(help: "The file.", completion: .file()) var file: String
-        @Argument(help: "Whether it has passwords or their hashes.") var content = Content.hash
+        @Argument(help: "Whether the file contains passwords or password hashes.") var content = Content.hash
 
         func run(on node: NodeSession) throws {
             let bytes = try Input.file(file, failure: .rejected)
@@ -86,13 +86,13 @@ struct UserCommands: ParsableCommand {
                 AccessOperations.importUsers,
                 .init(content: Data(bytes).base64EncodedString(), plain: content == .plain)
             ) {
-                "\($0.added) of \($0.added + $0.skipped) users were added\($0.skipped > 0 ? "; the others are there already" : "").\n"
+                "\($0.added) of \($0.added + $0.skipped) users were added\($0.skipped > 0 ? "; the others already exist" : "").\n"
             }
         }
     }
 
     struct Export: NodeCommand {
-        static let configuration = command("export", "Print built-in users with the hashes of their passwords.")
+        static let configuration = command("export", "Print built-in users with their password hashes.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws {
@@ -129,7 +129,8 @@ struct ACLCommands: ParsableCommand {
         @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
             String
         @Argument(
-            help: "The name, except for all; then the rule in YAML: '{permission: allow, action: publish, topic: a/#}'."
+            help:
+                "The name (omit it for all), then the rule in YAML: '{permission: allow, action: publish, topic: a/#}'."
         ) var nameAndRule: [String]
 
         func run(on node: NodeSession) throws {
@@ -139,7 +140,7 @@ struct ACLCommands: ParsableCommand {
             guard let document = parsed.documents.first, !parsed.problems.hasErrors,
                 let rule = AccessFile.json(ofRule: document).map(SubmittedRule.expandingOmissions)
             else {
-                throw ControlError(.invalid, "the rule is not YAML; \(usage)")
+                throw ControlError(.invalid, "the rule is not valid YAML; \(usage)")
             }
             try node.change(
                 AccessOperations.changeRules,
@@ -149,11 +150,11 @@ struct ACLCommands: ParsableCommand {
     }
 
     struct Delete: NodeCommand {
-        static let configuration = command("del", "Remove the rules of a client, of a user, or those for all.")
+        static let configuration = command("del", "Remove the rules for a client, for a user, or for all.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "clientid, username or all.", completion: .list(["clientid", "username", "all"])) var kind:
             String
-        @Argument(help: "The name, except for all.") var name: String?
+        @Argument(help: "The name (omit it for all).") var name: String?
 
         func run(on node: NodeSession) throws {
             guard (kind == "all") == (name == nil) else {
@@ -186,7 +187,7 @@ struct BanCommands: ParsableCommand {
                 ]
             }
             try node.show(AccessOperations.bans, Empty(), json: { $0.map(json) }) { bans in
-                bans.lines(or: "Nobody is banned.") {
+                bans.lines(or: "No bans.") {
                     "Banned(\($0.kind.rawValue) \($0.who), by=\($0.by ?? ""), reason=\($0.reason ?? ""), until=\(until($0)))"
                         .escaped
                 }
@@ -197,7 +198,7 @@ struct BanCommands: ParsableCommand {
     struct Add: NodeCommand {
         static let configuration = command("add", "Ban clients and end their sessions.")
         @OptionGroup var target: NodeTarget
-        @Argument(help: "What is compared.") var kind: Ban.Kind
+        @Argument(help: "What the ban matches on.") var kind: Ban.Kind
         @Argument(help: "The name, address, pattern or network.") var who: String
         @Argument(help: "Such as 10m or 2h.") var duration = "infinity"
         @Argument(help: "Why.") var reason: [String] = []
@@ -206,7 +207,7 @@ struct BanCommands: ParsableCommand {
             var ban = AccessOperations.BanRecord(kind: kind, who: who, reason: reason.joined(separator: " "))
             if duration != "infinity" {
                 guard let length = Units.duration(duration), length > .zero else {
-                    throw ControlError(.invalid, "\"\(duration)\" is no duration such as 10m or 2h, and not infinity")
+                    throw ControlError(.invalid, "\"\(duration)\" is not a duration such as 10m or 2h, or infinity")
                 }
                 ban.until = Int64(time(nil)) + max(1, length.components.seconds)
             }
@@ -219,7 +220,7 @@ struct BanCommands: ParsableCommand {
     struct Delete: NodeCommand {
         static let configuration = command("del", "Lift a ban.")
         @OptionGroup var target: NodeTarget
-        @Argument(help: "What is compared.") var kind: Ban.Kind
+        @Argument(help: "What the ban matches on.") var kind: Ban.Kind
         @Argument(help: "The name, address, pattern or network.") var who: String
 
         func run(on node: NodeSession) throws {

@@ -26,8 +26,8 @@ struct AdminCommands: ParsableCommand {
         @OptionGroup var target: NodeTarget
         @Argument(help: "The user's name.") var name: String
         @Argument(help: "At least 8 characters; - reads it from standard input.") var password = "-"
-        @Argument(help: "What the user is for.") var description: String?
-        @Option(help: "What the user may do.") var role = Role.administrator
+        @Argument(help: "A description of the user.") var description: String?
+        @Option(help: "The user's role.") var role = Role.administrator
 
         func run(on node: NodeSession) throws {
             try node.show(
@@ -38,7 +38,7 @@ struct AdminCommands: ParsableCommand {
     }
 
     struct Passwd: NodeCommand {
-        static let configuration = command("passwd", "Change a user's password, and end their logins.")
+        static let configuration = command("passwd", "Change a user's password and log the user out.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The user's name.") var name: String
         @Argument(help: "At least 8 characters; - reads it from standard input.") var password = "-"
@@ -63,7 +63,7 @@ struct AdminCommands: ParsableCommand {
 
 struct APIKeyCommands: ParsableCommand {
     static let configuration = group(
-        "api-keys", "Keys of programs that use the REST API.",
+        "api-keys", "API keys for programs that use the REST API.",
         [List.self, Add.self, Enable.self, Disable.self, Delete.self])
 
     struct List: NodeCommand {
@@ -83,9 +83,9 @@ struct APIKeyCommands: ParsableCommand {
         static let configuration = command("add", "Create an API key, and print KEY:SECRET once.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "A name for the key.") var name: String
-        @Option(help: "What the key may do.") var role = Role.administrator
+        @Option(help: "The key's role.") var role = Role.administrator
         @Option(help: "When it expires, in RFC 3339.") var expiredAt = "infinity"
-        @Option(help: "What the key is for.") var desc: String?
+        @Option(help: "A description of the key.") var desc: String?
 
         func run(on node: NodeSession) throws {
             try node.show(AccountOperations.addKey, .init(name: name, role: role, desc: desc, expiredAt: expiredAt)) {
@@ -95,7 +95,7 @@ struct APIKeyCommands: ParsableCommand {
     }
 
     struct Enable: NodeCommand {
-        static let configuration = command("enable", "Accept a disabled key again.")
+        static let configuration = command("enable", "Enable a disabled key.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The key's name.") var name: String
 
@@ -105,7 +105,7 @@ struct APIKeyCommands: ParsableCommand {
     }
 
     struct Disable: NodeCommand {
-        static let configuration = command("disable", "Refuse a key without deleting it.")
+        static let configuration = command("disable", "Disable a key without deleting it.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The key's name.") var name: String
 

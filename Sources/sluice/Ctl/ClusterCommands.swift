@@ -18,7 +18,7 @@ struct ClusterCommands: ParsableCommand {
     }
 
     struct Join: NodeCommand {
-        static let configuration = command("join", "Join the cluster that a node is in.")
+        static let configuration = command("join", "Join another node's cluster.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "A member's name or address.") var member: String
         @Flag(help: "Discard the data that only this node has.") var discard = false
@@ -31,9 +31,9 @@ struct ClusterCommands: ParsableCommand {
     }
 
     struct Leave: NodeCommand {
-        static let configuration = command("leave", "Send the node's clients to others, then leave the cluster.")
+        static let configuration = command("leave", "Move the node's clients to other nodes, then leave the cluster.")
         @OptionGroup var target: NodeTarget
-        @Flag(help: "Without moving the clients first.") var now = false
+        @Flag(help: "Do not move the clients first.") var now = false
         @Flag(help: "Stop the node afterwards.") var stop = false
 
         func run(on node: NodeSession) throws {
@@ -47,7 +47,7 @@ struct ClusterCommands: ParsableCommand {
         static let configuration = command("force-leave", "Remove another node from the cluster.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The member's name.") var member: String
-        @Flag(help: "Even if it is alive.") var live = false
+        @Flag(help: "Remove the node even if it is running.") var live = false
 
         func run(on node: NodeSession) throws {
             try node.show(ClusterOperations.forceLeave, .init(node: member, live: live)) {
@@ -68,11 +68,11 @@ struct ClusterCommands: ParsableCommand {
     }
 
     struct Discovery: NodeCommand {
-        static let configuration = command("discovery", "Show or switch how the node finds others by itself.")
+        static let configuration = command("discovery", "Show, enable or disable automatic node discovery.")
         @OptionGroup var target: NodeTarget
         enum Switch: String, CaseIterable, ExpressibleByArgument { case enable, disable }
 
-        @Argument(help: "Switch it on or off.") var action: Switch?
+        @Argument(help: "Enable or disable discovery.") var action: Switch?
 
         func run(on node: NodeSession) throws {
             func state(_ discovery: ClusterOperations.Discovery) -> String {
@@ -89,15 +89,17 @@ struct ClusterCommands: ParsableCommand {
     }
 
     struct Rebalance: NodeCommand {
-        static let configuration = command("rebalance", "Move clients from nodes with many to the others.")
+        static let configuration = command("rebalance", "Move clients from busy nodes to the others.")
         @OptionGroup var target: NodeTarget
         @OptionGroup var pace: EvictionPace
-        @Option(name: [.long, .customLong("rel-conn-threshold")], help: "How many times the average a node may have.")
+        @Option(
+            name: [.long, .customLong("rel-conn-threshold")],
+            help: "The maximum clients per node, as a multiple of the average.")
         var threshold = 1.1
-        @Flag(help: "Only say what would be done.") var dryRun = false
+        @Flag(help: "Only show what would be done.") var dryRun = false
 
         func run(on node: NodeSession) throws {
-            guard threshold.isFinite else { throw ControlError(.invalid, "--threshold is a number such as 1.1") }
+            guard threshold.isFinite else { throw ControlError(.invalid, "--threshold must be a number such as 1.1") }
             let plan = try node.client.run(
                 EvacuationOperations.rebalance,
                 .init(threshold: threshold, rate: pace.clientsPerSecond(), dryRun: dryRun))
@@ -106,7 +108,7 @@ struct ClusterCommands: ParsableCommand {
                 let busy =
                     try node.client.run(ClusterOperations.status, Empty()).nodes?.filter { $0.state == "rebalancing" }
                     ?? []
-                return busy.isEmpty ? nil : "clients leave \(busy.map(\.node).joined(separator: ", "))"
+                return busy.isEmpty ? nil : "moving clients from \(busy.map(\.node).joined(separator: ", "))"
             }
             try node.show(ClusterOperations.status, Empty(), text: \.details)
         }
@@ -114,17 +116,18 @@ struct ClusterCommands: ParsableCommand {
 
     struct Recover: ParsableCommand {
         static let configuration = command(
-            "recover", "Make a stopped core a cluster again after the majority was lost.")
+            "recover", "Recover the cluster from a stopped core after the majority was lost.")
         @OptionGroup var target: NodeTarget
-        @Option(help: "This node, the only core that is kept.") var keep: String?
+        @Option(help: "This node's name; it becomes the only core.") var keep: String?
         @Flag(help: "Show the last entries of the stopped node's two Raft logs.") var inspect = false
-        @Flag(help: "Even if other cores answer.") var live = false
+        @Flag(help: "Recover even if other cores respond.") var live = false
 
         func run() throws {
             let configuration = try Configuration.find(target.config)
             do throws(ControlError) {
                 guard target.url == nil else {
-                    throw ControlError(.invalid, "recover works on a stopped node's files, so not with --url")
+                    throw ControlError(
+                        .invalid, "recover works on a stopped node's files, so it cannot be used with --url")
                 }
                 try Recovery(configuration, json: target.json).run(inspect, keep, live)
             } catch { throw error.reported(json: target.json) }
@@ -173,7 +176,8 @@ extension ClusterSummary {
         text += Self.sessionLog(of: nodes)
         text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
         text +=
-            quorum == true ? "quorum, changes are possible.\n" : "no quorum, changes are refused; what runs goes on.\n"
+            quorum == true
+            ? "quorum, changes are possible.\n" : "no quorum, changes are refused; the current state stays active.\n"
         if let newest = snapshots?.newest, let own = nodes.first(where: \.isSelf) {
             text += "Last snapshot on \(own.node): \(Text.time(newest.time * 1000)).\n"
         }
@@ -224,7 +228,7 @@ extension EvacuationOperations.Plan {
             text += "\(name.padded(to: width))  \("\(count)".padded(to: 7))  \(given)\n"
         }
         guard !donors.isEmpty, !recipients.isEmpty else { return text + "The nodes are balanced.\n" }
-        text += "\(moves) clients \(dryRun ? "would go" : "go") to \(recipients.joined(separator: ", "))"
-        return text + (dryRun ? "; nothing was done.\n" : ".\nNext: sluice ctl cluster status shows how far it is\n")
+        text += "\(moves) clients \(dryRun ? "would move" : "are moving") to \(recipients.joined(separator: ", "))"
+        return text + (dryRun ? "; nothing was done.\n" : ".\nNext: sluice ctl cluster status shows the progress\n")
     }
 }

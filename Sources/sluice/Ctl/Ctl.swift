@@ -90,7 +90,7 @@ struct Ctl: ParsableCommand {
         let group = names.filter { $0.hasPrefix(name.prefix { $0 != " " } + " ") }
         let hint =
             didYouMean(name, names).map { "; did you mean \"\($0)\"?" }
-            ?? (group.isEmpty ? "" : "; there are \(group.joined(separator: ", "))")
+            ?? (group.isEmpty ? "" : "; the commands are \(group.joined(separator: ", "))")
         return ControlError(.invalid, "there is no command \"\(name)\"\(hint)\nNext: sluice ctl help")
     }
 }

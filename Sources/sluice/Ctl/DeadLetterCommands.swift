@@ -8,11 +8,11 @@ struct DeadLetterCommands: ParsableCommand {
         [List.self, Show.self, Replay.self, Purge.self])
 
     struct Filter: ParsableArguments {
-        @Argument(help: "A letter's number, a webhook-id or a message id.") var id: String?
-        @Option(help: "Only the letters of this sink.") var sink: String?
-        @Option(help: "Only letters whose cause contains this text.") var cause: String?
-        @Option(help: "Only letters from this time on: a duration such as 2h, or an RFC 3339 time.") var since: String?
-        @Option(help: "Only letters up to this time.") var until: String?
+        @Argument(help: "A dead letter's number, a webhook-id or a message id.") var id: String?
+        @Option(help: "Only this sink's dead letters.") var sink: String?
+        @Option(help: "Only dead letters whose cause contains this text.") var cause: String?
+        @Option(help: "The start time: a duration such as 2h, or an RFC 3339 time.") var since: String?
+        @Option(help: "The end time.") var until: String?
 
         func query(_ target: ClusterTarget, limit: Int? = nil, dryRun: Bool? = nil) -> DeadLetterQuery {
             var query = DeadLetterQuery(
@@ -45,7 +45,7 @@ struct DeadLetterCommands: ParsableCommand {
         static let configuration = command("show", "Show the latest dead letters with request and response.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
-        @Option(help: "How many of the latest, up to 1000.") var limit = 10
+        @Option(help: "How many to show, up to 1000.") var limit = 10
 
         func run(on node: NodeSession) throws {
             try node.show(DeadLetterOperations.show, filter.query(target, limit: limit), json: \.data) { page in
@@ -58,11 +58,11 @@ struct DeadLetterCommands: ParsableCommand {
     }
 
     struct Replay: NodeCommand {
-        static let configuration = command("replay", "Queue dead letters for their sinks again.")
+        static let configuration = command("replay", "Requeue dead letters for their sinks.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
-        @Option(help: "The action that gets them instead of their own.") var to: String?
-        @Flag(help: "Only say what would be done.") var dryRun = false
+        @Option(help: "Send them to this action instead of the original one.") var to: String?
+        @Flag(help: "Only show what would be done.") var dryRun = false
 
         func run(on node: NodeSession) throws {
             var isIncomplete = false
@@ -84,7 +84,7 @@ struct DeadLetterCommands: ParsableCommand {
         static let configuration = command("purge", "Delete dead letters.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
-        @Flag(help: "Only say what would be done.") var dryRun = false
+        @Flag(help: "Only show what would be done.") var dryRun = false
 
         func run(on node: NodeSession) throws {
             try node.show(DeadLetterOperations.purge, filter.query(target, dryRun: dryRun)) {

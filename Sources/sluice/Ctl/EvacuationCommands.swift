@@ -8,22 +8,23 @@ struct EvacuationCommands: ParsableCommand {
         [Status.self, Drain.self, Undrain.self])
 
     struct Status: NodeCommand {
-        static let configuration = command("status", "Show whether the node takes clients, and how far a drain is.")
+        static let configuration = command(
+            "status", "Show whether the node accepts clients, and the progress of a drain.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws { try node.show(EvacuationOperations.status, Empty(), text: details) }
     }
 
     struct Drain: NodeCommand {
-        static let configuration = command("drain", "Send the node's clients, and new ones, to other nodes.")
+        static let configuration = command("drain", "Move the node's clients, and redirect new ones, to other nodes.")
         @OptionGroup var target: NodeTarget
         @OptionGroup var pace: EvictionPace
-        @Option(name: [.long, .customLong("migrate-to")], help: "The nodes that take them, with commas between them.")
+        @Option(name: [.long, .customLong("migrate-to")], help: "The target nodes, separated by commas.")
         var to: String?
-        @Option(help: "Addresses for the clients instead of those of nodes.") var redirectTo: String?
+        @Option(help: "Addresses to redirect clients to, instead of the nodes' own.") var redirectTo: String?
         @Option(
             name: [.long, .customLong("wait-health-check")],
-            help: "Seconds for load balancers to notice before the first client goes.") var grace = 0
+            help: "Seconds to wait for load balancers before the first client is moved.") var grace = 0
         @Flag(help: "Refuse connections, for proxies without health checks.") var closeListeners = false
 
         func run(on node: NodeSession) throws {
@@ -44,11 +45,11 @@ struct EvacuationCommands: ParsableCommand {
                 guard .now - lastProgress < .seconds(10) else {
                     throw ControlError(
                         .rejected,
-                        "the clients are gone, and \(status.undelivered) records wait in sinks that deliver nothing: a stop would lose them\n"
+                        "the clients have moved, but \(status.undelivered) rows are queued in stalled sinks: a stop would lose them\n"
                             + "Next: sluice ctl sinks list shows which; start their receivers, or stop the node anyway")
                 }
                 return "\(status.state.rawValue): \(status.clients) clients, \(status.moved) moved"
-                    + (status.undelivered > 0 ? ", \(status.undelivered) records in sinks" : "")
+                    + (status.undelivered > 0 ? ", \(status.undelivered) rows in sinks" : "")
             }
             status.warning = warning
             try node.print(status, text: details(status) + (warning.map { "Warning: \($0)\n" } ?? ""))
@@ -56,12 +57,12 @@ struct EvacuationCommands: ParsableCommand {
     }
 
     struct Undrain: NodeCommand {
-        static let configuration = command("undrain", "Take clients again.")
+        static let configuration = command("undrain", "Accept clients again.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws {
             try node.show(EvacuationOperations.undrain, Empty()) {
-                $0.note == nil ? "The node takes clients.\n" : "The node takes clients already.\n"
+                $0.note == nil ? "The node accepts clients.\n" : "The node already accepts clients.\n"
             }
         }
     }
@@ -69,15 +70,15 @@ struct EvacuationCommands: ParsableCommand {
     private static func details(_ status: EvacuationOperations.Status) -> String {
         var fields: [(name: String, value: (any CustomStringConvertible)?)] = []
         if let rate = status.rate {
-            let targets = status.to.isEmpty ? "nobody at the moment" : status.to.joined(separator: ", ")
+            let targets = status.to.isEmpty ? "no node at the moment" : status.to.joined(separator: ", ")
             fields = [
                 ("state", status.state.rawValue), ("moved", status.moved), ("rate", "\(rate)/s"), ("to", targets),
             ]
         }
         fields += [("clients", status.clients), ("sessions", status.sessions)]
-        if status.undelivered > 0 { fields.append(("in sinks", "\(status.undelivered) records")) }
+        if status.undelivered > 0 { fields.append(("in sinks", "\(status.undelivered) rows")) }
         if status.stored > 0 {
-            fields.append(("on disk", "\(status.stored) records, which sinks get after a restart, too"))
+            fields.append(("on disk", "\(status.stored) rows, which survive a restart"))
         }
         return "\(status.node) \(sentence(status))\n" + Text.fields(width: 8, fields)
     }
@@ -85,13 +86,14 @@ struct EvacuationCommands: ParsableCommand {
     private static func sentence(_ status: EvacuationOperations.Status) -> String {
         switch status.state {
         case .none:
-            status.available ? "takes clients." : "tells load balancers that it left its cluster."
-        case .waitingHealthCheck: "tells load balancers to look elsewhere; its clients stay until then."
-        case .evictingClients: "sends its clients to other nodes."
+            status.available ? "accepts clients." : "reports to load balancers that it has left its cluster."
+        case .waitingHealthCheck:
+            "is waiting for load balancers to see that it is unavailable; its clients stay until then."
+        case .evictingClients: "is moving its clients to other nodes."
         case .emptyingSinks:
-            "has no clients; a stop would lose what its sinks have not delivered yet.\nNext: sluice ctl sinks list"
-        case .waitingTargets: "takes clients, since no other node does; they go as soon as one does."
-        case .drained: "has no clients and takes none.\nNext: sluice ctl node undrain, when it is to take them again"
+            "has no clients; a stop would lose the undelivered rows in its sinks.\nNext: sluice ctl sinks list"
+        case .waitingTargets: "accepts clients because no other node does; they move as soon as one does."
+        case .drained: "has no clients and accepts none.\nNext: sluice ctl node undrain, to accept clients again"
         }
     }
 }
@@ -100,12 +102,12 @@ struct EvacuationCommands: ParsableCommand {
 struct EvictionPace: ParsableArguments {
     @Option(name: [.long, .customLong("conn-evict-rate")], help: "Clients per second, such as 500 or 500/s.") var rate:
         String?
-    @Flag(help: "Return when it is done.") var wait = false
+    @Flag(help: "Wait for completion.") var wait = false
 
     func clientsPerSecond() throws(ControlError) -> Int? {
         guard let rate else { return nil }
         guard let number = Int(rate.hasSuffix("/s") ? rate.dropLast(2) : rate[...]) else {
-            throw ControlError(.invalid, "--rate is clients per second, from 1/s to 1000000/s, not \"\(rate)\"")
+            throw ControlError(.invalid, "--rate must be clients per second, from 1/s to 1000000/s, not \"\(rate)\"")
         }
         return number
     }

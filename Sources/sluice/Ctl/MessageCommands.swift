@@ -20,12 +20,12 @@ struct PublishCommand: NodeCommand {
             throw ControlError(.rejected, "the message was not published: \(result?.message ?? "")")
         }
         try node.print(
-            result, text: "Published \(id)\(result.reasonCode == nil ? "" : "; nobody is subscribed to it").\n")
+            result, text: "Published \(id)\(result.reasonCode == nil ? "" : "; it has no subscribers").\n")
     }
 }
 
 struct TopicCommands: ParsableCommand {
-    static let configuration = group("topics", "What is subscribed to, and on which nodes.", [List.self, Show.self])
+    static let configuration = group("topics", "Subscribed topic filters and their nodes.", [List.self, Show.self])
 
     struct List: NodeCommand {
         static let configuration = command("list", "List the subscribed filters of all nodes.")
@@ -35,7 +35,7 @@ struct TopicCommands: ParsableCommand {
     }
 
     struct Show: NodeCommand {
-        static let configuration = command("show", "Show on which nodes a filter is subscribed to.")
+        static let configuration = command("show", "Show the nodes that have subscribers to a filter.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The topic filter.") var topic: String
 
@@ -76,7 +76,7 @@ struct RetainerCommands: ParsableCommand {
     struct Clean: NodeCommand {
         static let configuration = command("clean", "Delete retained messages on all nodes.")
         @OptionGroup var target: NodeTarget
-        @Argument(help: "A topic filter; # is everything.") var filter: String
+        @Argument(help: "A topic filter; # matches all topics.") var filter: String
 
         func run(on node: NodeSession) throws {
             try node.show(MessageOperations.deleteRetained, Target(id: filter)) { "\($0.deleted) deleted\n" }
@@ -88,7 +88,7 @@ struct DelayedCommands: ParsableCommand {
     static let configuration = group("delayed", "Delayed messages.", [Status.self, List.self, Delete.self])
 
     struct Status: NodeCommand {
-        static let configuration = command("status", "Show how many messages wait.")
+        static let configuration = command("status", "Show the number of delayed messages.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
@@ -105,7 +105,7 @@ struct DelayedCommands: ParsableCommand {
     }
 
     struct List: NodeCommand {
-        static let configuration = command("list", "List the messages that wait.")
+        static let configuration = command("list", "List delayed messages.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
@@ -119,7 +119,7 @@ struct DelayedCommands: ParsableCommand {
     }
 
     struct Delete: NodeCommand {
-        static let configuration = command("delete", "Delete messages that wait.")
+        static let configuration = command("delete", "Delete delayed messages.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: "A message id or a topic.") var message: String
 
@@ -146,7 +146,8 @@ struct ExclusiveCommands: ParsableCommand {
     }
 
     struct Delete: NodeCommand {
-        static let configuration = command("delete", "Let others subscribe exclusively.")
+        static let configuration = command(
+            "delete", "Release an exclusive subscription so that another client can take it.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The topic filter.") var topic: String
 

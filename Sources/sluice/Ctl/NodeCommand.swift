@@ -36,12 +36,12 @@ struct NodeTarget: NodeSelection {
     @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
     var config: String?
 
-    @Option(help: "Ask the REST API at this address instead of the local node, such as https://mqtt.example.com:18084.")
+    @Option(help: "Use the REST API at this address instead of the local node, such as https://mqtt.example.com:18084.")
     var url: String?
 
     @Option(
         help: ArgumentHelp(
-            "For --url. Other users can see it in the list of processes; \(EnvironmentOverrides.apiKeyVariable) avoids that.",
+            "For --url. Other users can see it in the process list; \(EnvironmentOverrides.apiKeyVariable) avoids that.",
             valueName: "key:secret"))
     var apiKey: String?
 
@@ -78,7 +78,7 @@ struct NodeTarget: NodeSelection {
 struct ClusterTarget: NodeSelection {
     @OptionGroup var node: NodeTarget
 
-    @Flag(help: "On all nodes of the cluster. Exits with 1 if one does not answer.")
+    @Flag(help: "Run on all nodes of the cluster. Exits with 1 if one does not answer.")
     var allNodes = false
 }
 
@@ -129,7 +129,7 @@ enum Input {
 
     static func file(_ path: String, failure: ControlError.Kind) throws(ControlError) -> [UInt8] {
         do throws(FileReading.Failure) { return try FileReading.contents(ofFile: path) } catch {
-            throw ControlError(failure, "\(path) can't be read: \(error)")
+            throw ControlError(failure, "cannot read \(path): \(error)")
         }
     }
 }

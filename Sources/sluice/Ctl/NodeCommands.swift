@@ -5,9 +5,9 @@ import JSONTree
 import NodeConfig
 
 struct StatusCommand: NodeCommand {
-    static let configuration = command("status", "Show whether the node runs, or with --ready takes clients.")
+    static let configuration = command("status", "Show whether the node is running or, with --ready, accepts clients.")
     @OptionGroup var target: ClusterTarget
-    @Flag(help: "Exit with 0 only if the node takes clients.") var ready = false
+    @Flag(help: "Exit with 0 only if the node accepts clients.") var ready = false
 
     func run(on node: NodeSession) throws {
         try node.show(NodeOperations.status, .init(ready: ready)) { status in
@@ -19,7 +19,7 @@ struct StatusCommand: NodeCommand {
             if !status.ready { text += "It is not ready for clients: \(status.problems.joined(separator: "; "))\n" }
             if !status.alarms.isEmpty {
                 text +=
-                    "Active alarms: \(status.alarms.joined(separator: ", ")). What they say: sluice ctl alarms activated\n"
+                    "Active alarms: \(status.alarms.joined(separator: ", ")). For details: sluice ctl alarms activated\n"
             }
             return text
         }
@@ -107,7 +107,7 @@ struct ListenerCommands: ParsableCommand {
     }
 
     struct Start: NodeCommand {
-        static let configuration = command("start", "Open a listener again.")
+        static let configuration = command("start", "Start a stopped listener.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The listener, such as tcp:default.") var id: String
 
@@ -119,7 +119,7 @@ struct ListenerCommands: ParsableCommand {
     }
 
     struct Restart: NodeCommand {
-        static let configuration = command("restart", "End a listener's connections.")
+        static let configuration = command("restart", "Restart a listener, which closes its connections.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The listener, such as tcp:default.") var id: String
 
@@ -133,10 +133,10 @@ struct ListenerCommands: ParsableCommand {
 
 struct AlarmCommands: ParsableCommand {
     static let configuration = group(
-        "alarms", "List and end alarms.", [List.self, Activated.self, History.self, Deactivate.self])
+        "alarms", "List and deactivate alarms.", [List.self, Activated.self, History.self, Deactivate.self])
 
     struct List: NodeCommand {
-        static let configuration = command("list", "List the active and the ended alarms.")
+        static let configuration = command("list", "List active and deactivated alarms.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws { try node.show(AlarmOperations.list, .init(), text: lines) }
@@ -152,7 +152,7 @@ struct AlarmCommands: ParsableCommand {
     }
 
     struct History: NodeCommand {
-        static let configuration = command("history", "List the ended alarms.")
+        static let configuration = command("history", "List the deactivated alarms.")
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
@@ -161,7 +161,7 @@ struct AlarmCommands: ParsableCommand {
     }
 
     struct Deactivate: NodeCommand {
-        static let configuration = command("deactivate", "End an alarm by hand, such as one of lost data.")
+        static let configuration = command("deactivate", "Deactivate an alarm manually, such as a data loss alarm.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The alarm's name.") var name: String
 
@@ -178,10 +178,10 @@ struct AlarmCommands: ParsableCommand {
 }
 
 struct LogCommands: ParsableCommand {
-    static let configuration = group("log", "The node's log.", [SetLevel.self])
+    static let configuration = group("log", "The node's log output.", [SetLevel.self])
 
     struct SetLevel: NodeCommand {
-        static let configuration = command("set-level", "Log more or less, until the node restarts.")
+        static let configuration = command("set-level", "Set the log level until the node restarts.")
         @OptionGroup var target: NodeTarget
         @Argument(
             help: "debug, info, notice, warning or error.",
@@ -194,9 +194,9 @@ struct LogCommands: ParsableCommand {
 }
 
 struct AuditCommand: NodeCommand {
-    static let configuration = command("audit", "List who changed what.")
+    static let configuration = command("audit", "List the audit log.")
     @OptionGroup var target: ClusterTarget
-    @Option(help: "How many of the latest entries, up to 10000.") var limit = 50
+    @Option(help: "How many entries to show, up to 10000.") var limit = 50
 
     func run(on node: NodeSession) throws {
         try node.show(NodeOperations.audit, .init(limit: limit)) { entries in

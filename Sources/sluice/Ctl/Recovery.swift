@@ -27,12 +27,13 @@ struct Recovery {
         guard keep == nil || keep == name else {
             throw ControlError(
                 .invalid,
-                "this is \(name): a recovery keeps one core, on which it is run; the others join it again. Next: "
+                "this node is \(name): recovery keeps only the core that it runs on; the others rejoin it. Next: "
                     + "sluice ctl cluster recover --keep \(name)")
         }
         guard configuration.node.role == .core else {
             throw ControlError(
-                .conflict, "\(name) is a replicant, and only cores have the cluster's log\nNext: run this on a core")
+                .conflict,
+                "\(name) is a replicant, and only cores have the cluster's Raft log\nNext: run this on a core")
         }
         // Held until the end: the node must not run meanwhile.
         let directory: DataDirectory
@@ -50,7 +51,7 @@ struct Recovery {
                 try withSessionLog { try $0.recover(id: id, name: name) }
                 show(
                     "\(name) is the cluster's only core now, in epoch \(epoch).\n"
-                        + "Next: start it; the others come back with sluice ctl cluster join.\n",
+                        + "Next: start it, then rejoin the other nodes with sluice ctl cluster join.\n",
                     .object(["kept": .array([.string(name)]), "epoch": .integer(Int(epoch))]))
             } else {
                 let found = try storage.inspect(name: name)
@@ -63,7 +64,7 @@ struct Recovery {
                     "\(name): term \(found.term), index \(found.index), epoch \(found.identity.epoch); cores "
                         + "\(cores.joined(separator: ", "))\n"
                         + "Session log: \(line)\n"
-                        + "Next: of several survivors, recover the one with the highest term, then index. "
+                        + "Next: if several cores survive, recover the one with the highest term, then index. "
                         + "If the two logs disagree, the session log decides for messages, the first line for rules and users.\n",
                     .object([
                         "node": .string(name), "term": .integer(Int(found.term)), "index": .integer(Int(found.index)),
@@ -93,9 +94,9 @@ struct Recovery {
         let own = voters.contains(name) ? 1 : 0
         guard let first = living.first, (living.count + own) * 2 > voters.count else { return }
         throw ClusterStorageError(
-            "\(living.map(\.name).joined(separator: ", ")) can be reached (\(first.address)) and would have to join again. A recovery is for "
-                + "a cluster whose majority is lost for good.\nNext: look into this node's log for why it is not linked to them, such as another "
-                + "node.cookie; if they have lost their data, or to give them up, add --live")
+            "\(living.map(\.name).joined(separator: ", ")) can be reached (\(first.address)) and would have to join again. Recovery is for "
+                + "a cluster whose majority is permanently lost.\nNext: check this node's log output for why it is not linked to them, such as a different "
+                + "node.cookie; if they have lost their data, or to abandon them, add --live")
     }
 
     private func show(_ text: String, _ data: JSONValue) {

@@ -34,7 +34,7 @@ struct RuleCommands: ParsableCommand {
         static let configuration = command("state", "Show a stateful rule's keys, open windows and firing alarms.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id.") var id: String
-        @Option(help: "Show only this key: a text as it is, several values as a JSON array.") var key: String?
+        @Option(help: "Show only this key: a plain string, or a JSON array of several values.") var key: String?
         @Option(help: "How many keys to list; firing alarms come first.") var limit = 20
 
         func run(on node: NodeSession) throws {
@@ -43,7 +43,7 @@ struct RuleCommands: ParsableCommand {
     }
 
     struct Enable: NodeCommand {
-        static let configuration = command("enable", "Enable a rule that was made through the API.")
+        static let configuration = command("enable", "Enable a rule that was created through the API.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id, or the name of a webhook.") var id: String
 
@@ -53,7 +53,7 @@ struct RuleCommands: ParsableCommand {
     }
 
     struct Disable: NodeCommand {
-        static let configuration = command("disable", "Disable a rule that was made through the API.")
+        static let configuration = command("disable", "Disable a rule that was created through the API.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The rule's id, or the name of a webhook.") var id: String
 
@@ -63,14 +63,14 @@ struct RuleCommands: ParsableCommand {
     }
 
     struct Reload: NodeCommand {
-        static let configuration = command("reload", "Read the node's rule files again.")
+        static let configuration = command("reload", "Reload the node's rule files.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws { try node.show(RuleOperations.reload, Empty()) { $0.summary + "\n" } }
     }
 
     struct History: NodeCommand {
-        static let configuration = command("history", "List the generations of the rules.")
+        static let configuration = command("history", "List the rule generations.")
         @OptionGroup var target: NodeTarget
 
         func run(on node: NodeSession) throws {
@@ -86,15 +86,15 @@ struct RuleCommands: ParsableCommand {
     }
 
     struct Rollback: NodeCommand {
-        static let configuration = command("rollback", "Go back to an earlier generation of the rules.")
+        static let configuration = command("rollback", "Roll back to an earlier generation of the rules.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "The generation's number; see rules history.") var generation: UInt64
 
         func run(on node: NodeSession) throws {
             try node.show(RuleOperations.rollBack, .init(generation: generation)) {
                 $0.lines.isEmpty
-                    ? "Nothing has changed: generation \($0.generation), which is active, is as \(generation) was.\n"
-                    : "Generation \($0.generation), which is as \(generation) was, is committed and active.\n"
+                    ? "Nothing has changed: the active generation \($0.generation) is identical to \(generation).\n"
+                    : "Generation \($0.generation), a copy of \(generation), is committed and active.\n"
                         + $0.lines + ($0.queuedRows ?? []).lines(\.message)
             }
         }
@@ -112,7 +112,7 @@ extension RuleRecord {
             lines.isEmpty ? "" : "\(title):\n" + lines.lines { "  \($0)" }
         }
         let places = [
-            "condition": "the condition of an action: ", "template": "a template of an action: ",
+            "condition": "an action's condition: ", "template": "an action's template: ",
             "republish": "a republish: ", "state": "its state: ",
         ]
         let sections: [(String, [String])] = [

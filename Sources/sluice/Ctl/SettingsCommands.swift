@@ -36,7 +36,7 @@ struct SettingsCommands: ParsableCommand {
     }
 
     struct Unset: NodeCommand {
-        static let configuration = command("unset", "Take back a setting for all nodes.")
+        static let configuration = command("unset", "Remove a setting from all nodes.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "A key, or a group of keys.") var key: String
 
@@ -44,11 +44,11 @@ struct SettingsCommands: ParsableCommand {
     }
 
     struct Load: NodeCommand {
-        static let configuration = command("load", "Set the keys of a file for all nodes.")
+        static let configuration = command("load", "Apply a file's keys to all nodes.")
         @OptionGroup var target: NodeTarget
         @Argument(help: "A configuration file.", completion: .file()) var file: String
         @Flag(help: "Keep the other settings for all nodes. This is the default.") var merge = false
-        @Flag(help: "Take back the settings that the file lacks.") var replace = false
+        @Flag(help: "Remove the settings that are not in the file.") var replace = false
 
         func run(on node: NodeSession) throws {
             guard !merge || !replace else {
@@ -74,18 +74,18 @@ struct SettingsCommands: ParsableCommand {
 
     private static func lines(_ change: SettingsOperations.Changed) -> String {
         let groups = [
-            (change.inForce, "set for all nodes, from now on"),
+            (change.inForce, "set for all nodes, effective now"),
             (
                 change.afterRestart.filter { !change.unset.contains($0) },
-                "set for all nodes, each from its next start on"
+                "set for all nodes, effective at each node's next start"
             ),
             (
                 change.unset.filter { !change.afterRestart.contains($0) },
-                "as each node's own configuration says, from now on"
+                "reset to each node's own configuration, effective now"
             ),
             (
                 change.unset.filter(change.afterRestart.contains),
-                "as each node's own configuration says, from its next start on"
+                "reset to each node's own configuration, effective at its next start"
             ),
         ]
         return groups.filter { !$0.0.isEmpty }.lines { "\($0.0.joined(separator: ", ")): \($0.1)" }

@@ -39,7 +39,7 @@ struct SinkCommands: ParsableCommand {
     }
 
     struct Pause: NodeCommand {
-        static let configuration = command("pause", "Stop delivering; rows are buffered.")
+        static let configuration = command("pause", "Pause delivery; rows are buffered.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 
@@ -51,7 +51,7 @@ struct SinkCommands: ParsableCommand {
     }
 
     struct Resume: NodeCommand {
-        static let configuration = command("resume", "Continue delivering.")
+        static let configuration = command("resume", "Resume delivery.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 
@@ -61,7 +61,7 @@ struct SinkCommands: ParsableCommand {
     }
 
     struct Skip: NodeCommand {
-        static let configuration = command("skip", "Make rows that keep failing dead letters.")
+        static let configuration = command("skip", "Turn rows that keep failing into dead letters.")
         @OptionGroup var target: NodeTarget
         @Argument(help: idHelp) var id: String
         @Argument(help: "The webhook-id of a failing request; by default all stuck rows.") var webhookID: String?
@@ -102,16 +102,17 @@ extension SinkRecord {
     }
 
     private static let limits = [
-        "order": "rows wait for earlier ones of their order key; another `order` or a `batch` sends more at once",
-        "receiver": "it answers no faster, or requests wait for a retry",
-        "rate_limit": "the action's limit is reached",
+        "order":
+            "rows are waiting for earlier rows with their order key; another `order` or a `batch` sends more at once",
+        "receiver": "the receiver responds no faster, or requests are waiting for a retry",
+        "rate_limit": "the action's rate limit is reached",
         "breaker": "requests have failed, so only probes are sent",
         "pause": "an operator has paused it",
     ]
 
     fileprivate var details: String {
         var text = "Id:\n  \(id)\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
-        if draining { text += ", removed: it delivers what it has" }
+        if draining { text += ", removed: delivering its remaining rows" }
         if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(id)" }
         text += "\n" + problems.lines { "  \($0)" }
         if let sender {

@@ -2,7 +2,7 @@ import ArgumentParser
 import Control
 
 struct SourceCommands: ParsableCommand {
-    static let configuration = group("sources", "Subscriptions at other brokers that rules read.", [List.self])
+    static let configuration = group("sources", "Subscriptions to other brokers that feed rules.", [List.self])
 
     struct List: NodeCommand {
         static let configuration = command("list", "List sources.")

@@ -140,7 +140,7 @@ def test_rules_are_enabled_and_disabled_and_short_forms_are_found_by_name(sluice
 
 
 def test_publish(node, client):
-    assert "nobody is subscribed" in node.ctl("publish", "cli", "héllo", "--qos", "1", "--retain").stdout
+    assert "it has no subscribers" in node.ctl("publish", "cli", "héllo", "--qos", "1", "--retain").stdout
     subscriber = client(node)
     subscriber.subscribe("cli", qos=2)
     message = subscriber.message()

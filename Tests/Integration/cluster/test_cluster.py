@@ -345,7 +345,7 @@ def test_a_node_without_a_cookie_makes_one_of_its_own_with_which_others_join(clu
     first, second = (cluster(name, config={"node": {"cookie": None}}) for name in ("n1", "n2"))
     cookie = first.data / "cookie"
     assert stat.S_IMODE(cookie.stat().st_mode) == 0o600
-    said = first.wait_for_output(".*A cookie was made.*")[0]
+    said = first.wait_for_output(".*A cluster cookie was created.*")[0]
     assert str(cookie) in said and "copy the file into their data directories" in said, said
     refused = second.ctl("cluster", "join", first.mesh, check=False)
     assert refused.returncode == 1 and "the cookie is not the same" in refused.stderr, refused.stderr
@@ -354,7 +354,7 @@ def test_a_node_without_a_cookie_makes_one_of_its_own_with_which_others_join(clu
     second.start(60)
     join(second, first)
     wait_for_nodes([first, second], 2)
-    assert "A cookie was made" not in second.output
+    assert "A cluster cookie was created" not in second.output
     assert cookie.read_text().strip() not in first.output + second.output
 
 

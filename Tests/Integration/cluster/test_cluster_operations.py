@@ -93,7 +93,7 @@ def test_a_drained_node_sends_its_clients_to_the_others_at_the_rate_and_takes_no
     begun = time.monotonic()
     answer = first.ctl("node", "drain", "--rate", "20/s", "--wait")
     took = time.monotonic() - begun
-    assert "has no clients and takes none" in answer.stdout, answer.stdout
+    assert "has no clients and accepts none" in answer.stdout, answer.stdout
     assert took > 1.2, f"40 clients at 20/s took {took:.1f} s"
     for client in modern:
         reason, reference = goodbye(client)
@@ -106,7 +106,7 @@ def test_a_drained_node_sends_its_clients_to_the_others_at_the_rate_and_takes_no
     assert member(others[0], "n1@127.0.0.1")["state"] == "drained"
     assert http(health, "/healthz") == (200, "ok\n")
     code, text = http(health, "/readyz")
-    assert code == 503 and "sent to other nodes" in text
+    assert code == 503 and "moved to other nodes" in text
     assert first.ctl("status").returncode == 0
     assert first.ctl("status", "--ready", check=False).returncode == 1
 
@@ -114,7 +114,7 @@ def test_a_drained_node_sends_its_clients_to_the_others_at_the_rate_and_takes_no
     first.terminate()
     first.start()
     assert refusal(first, 5)[0] == USE_ANOTHER_SERVER
-    assert first.ctl("node", "undrain").stdout == "The node takes clients.\n"
+    assert first.ctl("node", "undrain").stdout == "The node accepts clients.\n"
     with Client(first.port, unique(), version=5) as client:
         client.ping()
     wait_for(lambda: http(health, "/readyz")[0] == 200, what=lambda: f"readiness after the restart: {http(health, '/readyz')}")
@@ -130,8 +130,8 @@ def test_what_sinks_have_on_disk_keeps_no_node_from_being_drained(cluster):
         for _ in range(10):
             publisher.publish("t", b"{}", qos=1)
     answer = nodes[0].ctl("node", "drain", "--wait", check=False)
-    assert answer.returncode == 0 and "has no clients and takes none" in answer.stdout, answer.stdout + answer.stderr
-    assert "on disk : 10 records" in answer.stdout, answer.stdout
+    assert answer.returncode == 0 and "has no clients and accepts none" in answer.stdout, answer.stdout + answer.stderr
+    assert "on disk : 10 rows" in answer.stdout, answer.stdout
 
 
 def test_sessions_of_absent_clients_outlive_a_drained_node_with_what_waits_in_them(cluster):
@@ -449,7 +449,7 @@ def test_an_export_can_be_applied_as_it_is(cluster):
     part = node.folder / "part.yaml"
     part.write_text(republish_rule("two", "c", "e"))
     refused = run_sluice("rules", "apply", str(part), *config, check=False, timeout=60)
-    assert refused.returncode == 1 and "defined already" in refused.stderr and "--prune" in refused.stderr, refused.stderr
+    assert refused.returncode == 1 and "already defined" in refused.stderr and "--prune" in refused.stderr, refused.stderr
 
 
 def test_a_rule_that_was_removed_does_not_come_back_with_another_ones_apply(cluster):
@@ -607,7 +607,7 @@ def test_a_node_that_starts_with_wrong_files_is_ready_with_the_rules_of_its_clus
 
 def test_a_node_that_requires_valid_files_is_not_ready_until_it_has_had_them(cluster, client):
     node, health = restarted_with_wrong_files(cluster, require_valid=True)
-    reason = "its rule files have been wrong since its start, and rules.require_valid is set"
+    reason = "its rule files have been invalid since it started, and rules.require_valid is set"
     assert http(health, "/readyz") == (503, f"not ready: {reason}\n")
     assert http(health, "/healthz")[0] == 200
     asked = node.ctl("status", "--ready", check=False)
@@ -626,7 +626,7 @@ def test_a_node_with_wrong_files_and_no_rules_of_a_cluster_does_not_start(cluste
     node = cluster("n1", config={"rules": {"require_valid": require_valid}}, rules={"a.yaml": WRONG_RULE}, run=False)
     node.launch()
     assert node.exit_code(60) == 1
-    assert "the rules are not right; nothing was started" in node.output, node.output
+    assert "the rules are invalid; nothing was started" in node.output, node.output
 
 
 def test_a_rule_file_that_is_written_while_a_node_starts_is_not_missed(cluster):

@@ -77,7 +77,7 @@ def test_renewed_certificates_are_used_without_a_restart(cluster, tmp_path):
     issue("second")
     for node in nodes:
         os.kill(node.pid, signal.SIGHUP)
-        node.wait_for_output("show the renewed certificate")
+        node.wait_for_output("use the renewed certificate")
     nodes[1].terminate()
     nodes[1].start()
     wait_for_nodes(nodes, 2)

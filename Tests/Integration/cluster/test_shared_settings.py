@@ -28,7 +28,7 @@ def left_behind(node, topic: str) -> int:
 def test_a_setting_holds_on_all_nodes_at_once_and_after_they_were_all_killed(cluster, topic):
     nodes = cores(cluster, "n1", "n2", "n3")
     answer = nodes[1].ctl("conf", "set", "mqtt.max_mqueue_len", "3")
-    assert answer.stdout == "mqtt.max_mqueue_len: set for all nodes, from now on\n"
+    assert answer.stdout == "mqtt.max_mqueue_len: set for all nodes, effective now\n"
     for node in nodes:
         wait_for(lambda node=node: shown(node, "mqtt.max_mqueue_len") == 3, 5, "the setting")
         assert left_behind(node, topic + node.settings["node"]["name"]) == 3
@@ -90,8 +90,8 @@ def test_what_was_set_can_be_saved_and_loaded(sluice, tmp_path, options):
 
 
 @pytest.mark.parametrize("text, said", [
-    ("mqtt.nonsense: 3\n", "all.yaml:1:1"), ("mqtt..max_inflight: 3\n", "is no key"), ("node.name: x@h\n", "belongs to one node"),
-    ("{}\n", "has no keys"), ("'': 3\n", "is no key"),
+    ("mqtt.nonsense: 3\n", "all.yaml:1:1"), ("mqtt..max_inflight: 3\n", "is not a valid key"), ("node.name: x@h\n", "is a per-node setting"),
+    ("{}\n", "has no keys"), ("'': 3\n", "is not a valid key"),
 ])
 def test_a_file_that_sets_nothing_takes_nothing_back(sluice, tmp_path, text, said):
     broker, file = sluice(), tmp_path / "all.yaml"
@@ -103,7 +103,7 @@ def test_a_file_that_sets_nothing_takes_nothing_back(sluice, tmp_path, text, sai
 
 
 @pytest.mark.parametrize("key, value, said", [
-    ("mqtt.max_inflite", "7", "did you mean"), ("mqtt.max_inflight", "many", "settings.yaml:"), ("node.name", "x@h", "belongs to one node"),
+    ("mqtt.max_inflite", "7", "did you mean"), ("mqtt.max_inflight", "many", "settings.yaml:"), ("node.name", "x@h", "is a per-node setting"),
     ("authentication", "[{mechanism: jwt, secret: canary-7f3a}]", "SEC001"), ("mqtt", "5", "mqtt"),
 ])
 def test_wrong_settings_are_refused_and_change_nothing(sluice, key, value, said):
@@ -116,7 +116,7 @@ def test_wrong_settings_are_refused_and_change_nothing(sluice, key, value, said)
 @pytest.mark.parametrize("key", [".", "", "mqtt.", "mqtt..max_inflight"])
 def test_what_is_no_key_is_wrong_usage_and_changes_nothing(shared_broker, key):
     answer = shared_broker.ctl("conf", "set", key, "5", check=False)
-    assert answer.returncode == 2 and "is no key" in answer.stderr, answer.stderr
+    assert answer.returncode == 2 and "is not a valid key" in answer.stderr, answer.stderr
     assert shared_broker.ctl_json("conf", "shared") == {}
 
 

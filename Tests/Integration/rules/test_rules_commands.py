@@ -238,14 +238,14 @@ def test_try_knows_events_and_columns():
 @pytest.mark.parametrize("arguments, code, text", [
     (['SELECT uper(topic) AS t FORM "t"'], 1, "did you mean FROM"),
     ([SELECT, "--payload", '{"a":0}'], 3, "no row: WHERE is false: payload.a > 0"),
-    ([SELECT, "--topic", "x", "--payload", '{"a":1}'], 3, 'FROM takes "t/#", not the topic "x"'),
+    ([SELECT, "--topic", "x", "--payload", '{"a":1}'], 3, 'FROM matches "t/#", not the topic "x"'),
     ([SELECT, "--payload", '{"a":x}'], 4, "failed: decode_json: the payload is not JSON, at byte 5\n  {\"a\":x}\n       ^"),
     ([SELECT, "--payload-file", "/no/such/file"], 5, "/no/such/file cannot be read"),
     ([SELECT, "--from", "/no/such/file"], 5, "/no/such/file cannot be read"),
     ([SELECT, "--set", "clientit=1"], 2, 'did you mean "clientid"'),
     ([SELECT, "--event", "client_conected"], 2, 'did you mean "client_connected"'),
-    ([SELECT, "--qos", "3"], 2, "--qos is 0, 1 or 2"),
-    ([SELECT, "--from", "x", "--topic", "t"], 2, "--from brings the events"),
+    ([SELECT, "--qos", "3"], 2, "--qos must be 0, 1 or 2"),
+    ([SELECT, "--from", "x", "--topic", "t"], 2, "--from supplies the events"),
 ])
 def test_try_without_a_row_says_why_and_by_exit_code(arguments, code, text):
     result = rules_try(*arguments)
@@ -529,7 +529,7 @@ def test_coverage_names_what_no_test_reached_and_has_a_minimum(files):
     assert "good.yaml:7:13: WHERE was never false: payload.temp > 40" in result.stdout
     assert run_sluice("rules", "test", str(folder), "--coverage-minimum", "66").returncode == 0
     below = run_sluice("rules", "test", str(folder), "--coverage-minimum", "67", check=False)
-    assert below.returncode == 1 and "66 % of the branches were taken, wanted are 67 %" in below.stderr
+    assert below.returncode == 1 and "coverage is 66 %, below the minimum of 67 %" in below.stderr
     assert run_sluice("rules", "test", str(folder), "--coverage-minimum", "101", check=False).returncode == 2
 
 
