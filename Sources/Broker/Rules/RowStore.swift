@@ -1,7 +1,7 @@
 import Dispatcher
 import RuleState
 
-/// Writes the rows of disk-buffered sinks to the WAL. [ADR-0018]
+/// Writes the rows of disk-buffered sinks to the WAL. [ADR-0009]
 protocol RowStore: AnyObject {
     /// - Parameter areAwaited: acknowledgements wait for some of the rows.
     func store(_ appender: SinkAppender, areAwaited: Bool)

@@ -3,7 +3,7 @@ import Storage
 import Synchronization
 
 /// The node's dead letters, and on the leader those of replicated rows. Each log's queue of them is oldest first, and bounded
-/// by age and bytes. The rows of removed actions are outside these bounds. Any thread except a shard's. [ADR-0023]
+/// by age and bytes. The rows of removed actions are outside these bounds. Any thread except a shard's. [ADR-0037]
 package final class DeadLetterQueue: Sendable {
     /// Dead letters that were lost since the node started.
     package struct Losses: Sendable, Equatable {

@@ -2,7 +2,7 @@ package import Buffers
 import Storage
 import Synchronization
 
-/// Named queues and a table in a store: the node's own WAL, or the log that the cores replicate. Any thread. [ADR-0018]
+/// Named queues and a table in a store: the node's own WAL, or the log that the cores replicate. Any thread. [ADR-0037]
 package protocol RowLog: AnyObject, Sendable {
     typealias Completion = @Sendable (_ isCommitted: Bool) -> Void
 

@@ -54,7 +54,7 @@ final class LocalWrites {
         return commit(writesNow: false) ? effect : effect.union(.refused)
     }
 
-    /// Stores the rows that the appender has made since the last call. [ADR-0018]
+    /// Stores the rows that the appender has made since the last call. [ADR-0009]
     /// - Returns: false if some are in memory only, and could be stored if their message were sent again.
     func store(_ appender: SinkAppender) -> Bool {
         if batch.byteCount > Self.commitBytes { commit(writesNow: false) }

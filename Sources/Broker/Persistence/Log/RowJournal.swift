@@ -3,7 +3,7 @@ import DequeModule
 import Sessions
 import Storage
 
-/// A deduplication journal for the rows in the node's own WAL. Confined to its shard. [ADR-0018]
+/// A deduplication journal for the rows in the node's own WAL. Confined to its shard. [ADR-0009]
 ///
 /// The session log records that a QoS 2 or delayed message was published, and it commits after the WAL. A crash between
 /// the two commits has the message published again. The journal names the messages in that window, so that the next run
