@@ -83,7 +83,7 @@ package final class RuleDeployment: Sendable {
 
     package var summary: RuleLoadSummary { status.summary(generation: installer.generation) }
 
-    /// Whether the node needs valid files to be ready, and has had none since it started. [ADR-0014]
+    /// Whether the node needs valid files to be ready, and has had none since it started. [ADR-0036]
     var awaitsValidFiles: Bool { options.requiresValid && follower.store != nil && status.hasOnlyFailed }
 
     /// The active rules, with counters that include every message acknowledged before the call.
