@@ -103,7 +103,7 @@ struct TryTests {
         ("set", "--set takes column=value, not \"x\""),
         ("column", "--set: message.publish has no column \"peerhots\"; did you mean \"peerhost\"?"),
         ("payload", "--payload: client.connected has no column \"payload\""),
-        ("qos", "--set: qos is an integer, not \"high\""),
+        ("qos", "--set: qos must be an integer, not \"high\""),
         ("clean_start", "--set: clean_start must be true or false, not \"1\""),
         ("topic", "--topic: a message's topic must not be empty or have wildcards"),
     ])

@@ -26,7 +26,7 @@ import Testing
 
     @Test(arguments: [
         ("emqxsecretcookie", "known default"), ("short", "5 characters"), ("", "0 characters"),
-        (String(repeating: "ab", count: 20), "only 2 different"),
+        (String(repeating: "ab", count: 20), "only 2 distinct"),
     ])
     func `A cookie that is no secret is refused`(cookie: String, part: String) {
         #expect {
