@@ -241,7 +241,7 @@ let package = Package(
                 "Access",
                 "Buffers",
                 "CHangUp", "JSONTree", "Bench", "MQTTClient", "EMQXImport", "EMQXSyntax", "NodeConfig", "MQTTCodec",
-                "Topics",
+                "Topics", "RowQueue",
                 log,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

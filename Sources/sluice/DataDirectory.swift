@@ -29,4 +29,12 @@ final class DataDirectory: Sendable {
     }
 
     deinit { close(lock) }
+
+    /// Whether a node is using the directory.
+    static func isLocked(_ path: String) -> Bool {
+        let lock = open(path + "/sluice.lock", O_RDONLY | O_CLOEXEC)
+        guard lock >= 0 else { return false }
+        defer { close(lock) }
+        return flock(lock, LOCK_SH | LOCK_NB) != 0
+    }
 }

@@ -4,6 +4,7 @@ import Glibc
 import JSONTree
 import Logging
 import NodeConfig
+import RowQueue
 
 /// One line on standard error for each event, as `log.format` says.
 struct LineLogHandler: LogHandler {
@@ -47,7 +48,10 @@ struct LineLogHandler: LogHandler {
     /// written as `\u{A}`, so that what a client calls itself is neither another key nor another line.
     private func text(_ event: LogEvent, _ members: [String: String]) -> [UInt8] {
         var line = "\(Self.time()) \(event.level) \(label):"
-        for (key, value) in members.sorted(by: { $0.key < $1.key }) { line += " \(key)=\(Self.quoted(value))" }
+        for (key, value) in members.sorted(by: { $0.key < $1.key }) {
+            let isAboutRules = key.hasPrefix("rule") || key.hasPrefix("sink.")
+            line += " \(key)=\(Self.quoted(isAboutRules ? ShortForm.naming(value) : value))"
+        }
         return Array("\(line) [\(event.source)] \(event.message)".utf8)
     }
 

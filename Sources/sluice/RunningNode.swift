@@ -7,6 +7,7 @@ import Glibc
 import Logging
 import Management
 import NodeConfig
+import RowQueue
 import Replication
 import ServiceLifecycle
 import Synchronization
@@ -214,7 +215,7 @@ struct RunningNode {
             say("No rule files in \(configuration.rules.paths.joined(separator: ", ")).")
         } else {
             say("Rules:")
-            for rule in rules.ruleStatuses { say("  \(rule.id)  (\(rule.origin))") }
+            for rule in rules.ruleStatuses { say("  \(ShortForm.naming(rule.id))  (\(rule.origin))") }
         }
         if configuration.durability == .none {
             say("Nothing is stored: a restart discards sessions, retained and delayed messages (durability: none).")

@@ -1,5 +1,6 @@
 import Buffers
 package import Logging
+import RowQueue
 import Synchronization
 
 /// The alarms of a node: those that are active, by name, and those that are over, both bounded. In memory: a restart
@@ -39,6 +40,7 @@ package final class AlarmTable: Sendable {
     @discardableResult
     package func activate(_ name: String, details: [String: Alarm.Detail], message: String) -> Bool {
         let now = clock()
+        let message = ShortForm.naming(message)
         let isNew = state.withLock { state -> Bool in
             if state.active[name] != nil {
                 state.active[name]?.details = details

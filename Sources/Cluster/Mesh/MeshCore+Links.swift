@@ -86,14 +86,15 @@ extension MeshCore {
         owners[Int(lane.lane.rawValue) - 1]?.acknowledged(upTo: number, by: identity)
     }
 
-    /// Gives a node up, with its link.
-    func takeDown(_ peer: PeerState, _ reason: String) {
-        settle(peer, reason)
+    /// Declares a node down, and closes its link.
+    /// - Parameter isOrderly: whether a stop or a change of the membership is the cause.
+    func takeDown(_ peer: PeerState, _ reason: String, isOrderly: Bool = false) {
+        settle(peer, reason, isOrderly: isOrderly)
         peer.link?.connection.close(reason)
         if peer.isWanted { dialSoon(peer) }
     }
 
-    private func settle(_ peer: PeerState, _ reason: String) {
+    private func settle(_ peer: PeerState, _ reason: String, isOrderly: Bool = false) {
         guard peer.isUp, let identity = peer.peer else { return }
         peer.association = 0
         peer.peer = nil
@@ -102,7 +103,9 @@ extension MeshCore {
         counters.downs += 1
         note(peer, reason)
         publish()
-        logger.warning("A node is down.", metadata: ["peer.name": "\(peer.name)", "reason": "\(reason)"])
+        logger.log(
+            level: isOrderly ? .notice : .warning, isOrderly ? "The link to a node was closed." : "A node is down.",
+            metadata: ["peer.name": "\(peer.name)", "reason": "\(reason)"])
         for owner in owners { owner?.down(identity) }
     }
 
@@ -227,7 +230,7 @@ extension MeshCore {
             link.endWhenAnswered(reason)
         }
         peer.link?.connection.close(reason)
-        takeDown(peer, reason)
+        takeDown(peer, reason, isOrderly: true)
         guard !retired.contains(peer.name) else { return }
         retired.append(peer.name)
 
@@ -243,7 +246,7 @@ extension MeshCore {
         guard isOther else { return }
         for peer in slots.compactMap({ $0 }) {
             peer.link?.connection.close("this node's identity has changed")
-            takeDown(peer, "this node's identity has changed")
+            takeDown(peer, "this node's identity has changed", isOrderly: true)
         }
         for bridge in Array(streams.values) { bridge.connection.close("this node's identity has changed") }
         for connection in opening { connection.close("this node's identity has changed") }
@@ -266,7 +269,7 @@ extension MeshCore {
         for peer in slots.compactMap({ $0 }) {
             peer.dialTask?.cancel()
             let link = peer.link
-            settle(peer, "this node is stopping")
+            settle(peer, "this node is stopping", isOrderly: true)
             link?.sayGoodbye()
         }
         for link in Array(guestLinks.values) { link.connection.closeAfterFlush("stopped") }

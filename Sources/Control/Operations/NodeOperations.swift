@@ -1,6 +1,7 @@
 import Broker
 import Buffers
 import ConfigSchema
+import Glibc
 package import JSONTree
 import NodeConfig
 
@@ -87,7 +88,9 @@ package enum NodeOperations {
         }
     }
 
-    static let all: [any AnyControlOperation] = [status, broker, info, listeners, changeListener, setLogLevel, audit]
+    static let all: [any AnyControlOperation] = [
+        status, stop, broker, info, listeners, changeListener, setLogLevel, audit,
+    ]
 
     package static let status = ControlOperation<StatusRequest, Status>.query("status") { plane, _, request in
         let (node, readiness, rules) = (plane.node, plane.readiness, plane.rules.summary)
@@ -100,6 +103,12 @@ package enum NodeOperations {
             problems: readiness.problems,
             alarms: node.alarms.activated.map(\.name), uptimeMs: Int(node.uptimeMilliseconds),
             rulesGeneration: rules.generation, rulesLastFailure: rules.lastFailure, rulesPartial: rules.isPartial)
+    }
+
+    /// Responds with the node's name. The shutdown waits for that response.
+    package static let stop = ControlOperation<Empty, Target>.change("node.stop", .local) { plane, _, _ in
+        kill(getpid(), SIGTERM)
+        return Target(id: plane.nodeName)
     }
 
     package static let broker = ControlOperation<Empty, Broker>.query("broker") { plane, _, _ in

@@ -1,4 +1,5 @@
 import Broker
+import RowQueue
 import RuleFiles
 
 /// Finds sinks by what users call them: `type:name`, a name, an inline action's `name`, a short form's name, or a rule's id.
@@ -37,17 +38,15 @@ enum SinkNames {
 
     static func notFound(_ name: String, among ids: [String]) -> ControlError {
         ControlError(
-            .notFound, "there is no sink \"\(name)\"; the sinks are: \(ids.prefix(50).joined(separator: ", "))")
+            .notFound,
+            "there is no sink \"\(name)\"; the sinks are: \(ids.prefix(50).map(ShortForm.naming).joined(separator: ", "))"
+        )
     }
 
     /// What the user calls a sink: the name of a short form or of an action, or `<rule> #<n>` for an inline action.
     static func displayName(of id: String) -> String {
-        let name = String(id.drop { $0 != ":" }.dropFirst())
-        if let suffix = shortFormSuffixes.first(where: name.hasSuffix) { return String(name.dropLast(suffix.count)) }
-        return name.replacing("~", with: " #")
+        ShortForm.naming(String(id.drop { $0 != ":" }.dropFirst())).replacing("~", with: " #")
     }
-
-    private static let shortFormSuffixes = candidates(for: "").dropFirst()
 
     private static func candidates(for name: String) -> [String] {
         [name] + RuleObjectDocument.ruleIDs(forName: name).dropFirst().map { $0 + "~1" }

@@ -199,7 +199,7 @@ enum MetricHelp {
         "action.dropped.expired": "Rows dropped because they expired",
         "action.dropped.queue_full": "Rows dropped because the buffer was full",
         "action.dropped.resource_stopped": "Rows dropped because the sink stopped",
-        "action.concurrency_limit": "The webhook's current limit of parallel requests",
+        "action.concurrency_limit": "The action's current limit of parallel requests",
         "action.responses": "A webhook's responses by status class",
         "connector.enable": "1 if the connector is enabled",
         "connector.status": "1 unless one of the connector's actions or sources is disconnected",

@@ -25,6 +25,6 @@ package struct BacklogChange: Sendable, Equatable, CustomStringConvertible {
                 "become dead letters with the cause \(DeadLetter.removedCause), because no action replaces it"
             case .resumed: "are sent again" + (target.map { ", by \($0)" } ?? "")
             }
-        return "\(action): \(rows) queued rows \(fate)"
+        return ShortForm.naming("\(action): \(rows) queued rows \(fate)")
     }
 }

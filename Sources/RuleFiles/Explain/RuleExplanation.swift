@@ -1,4 +1,5 @@
 import ConfigSchema
+import RowQueue
 package import RuleEngine
 import Sinks
 
@@ -151,7 +152,7 @@ package struct RuleExplanation: Sendable, Encodable {
 extension RuleExplanation {
     /// For people; ends with a line break.
     package var text: String {
-        var text = "rule \(id)\(isEnabled ? "" : " (disabled)")\n"
+        var text = "rule \(ShortForm.naming(id))\(isEnabled ? "" : " (disabled)")\n"
         if let definedAt { text += "  defined at \(definedAt)\n" }
         text += plan.text
         text += "  state between events: \(state.isEmpty ? "nothing" : state.joined(separator: "; "))\n"
@@ -162,7 +163,7 @@ extension RuleExplanation {
             let when = action.when.map { "  when \($0)" } ?? ""
             let target = action.target.map { " to \($0)" } ?? ""
             text +=
-                "    \(index + 1). \(action.kind)\(target)  (\(action.name)\(action.isEnabled ? "" : ", disabled"))\(when)\n"
+                "    \(index + 1). \(action.kind)\(target)  (\(ShortForm.naming(action.name))\(action.isEnabled ? "" : ", disabled"))\(when)\n"
             for template in action.templates {
                 text += "       \(template.name): \(template.placeholders.joined(separator: " "))\n"
             }

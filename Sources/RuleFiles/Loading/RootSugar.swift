@@ -1,4 +1,5 @@
 import ConfigSchema
+import RowQueue
 
 /// Turns `webhooks.<name>` and `archive.<name>` into a rule with an inline action.
 enum RootSugar {
@@ -61,8 +62,8 @@ enum RootSugar {
             takesOnlyDenials: form == "archive" && !topics.contains { $0.hasPrefix("$events/") })
     }
 
-    /// What the rule's name has behind that of the short form.
-    static func suffix(_ kind: RawObject.Kind) -> String { kind == .webhook ? "_WH_D" : "_AR_D" }
+    /// What the rule's name has after that of the short form.
+    static func suffix(_ kind: RawObject.Kind) -> String { (kind == .webhook ? ShortForm.webhook : .archive).suffix }
 
     private static func filter(_ trigger: String) -> String {
         trigger == "all" ? "#" : trigger.replacing("\"", with: "")

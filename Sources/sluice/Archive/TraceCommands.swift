@@ -3,6 +3,7 @@ import Archive
 import ArgumentParser
 import Control
 import JSONTree
+import RowQueue
 
 struct TraceCommands: ParsableCommand {
     static let configuration = group(
@@ -20,7 +21,8 @@ struct TraceCommands: ParsableCommand {
             let trace = try node.client.run(TraceOperations.message, Target(id: id))
             let rows = trace.steps.map {
                 [
-                    $0.time.map(zone.text) ?? "", $0.node, $0.stage.rawValue, $0.subject,
+                    $0.time.map(zone.text) ?? "", $0.node, $0.stage.rawValue,
+                    [.rule, .sink].contains($0.stage) ? ShortForm.naming($0.subject) : $0.subject,
                     $0.outcome + ($0.detail.isEmpty ? "" : ": \($0.detail)"),
                 ]
             }
@@ -30,8 +32,8 @@ struct TraceCommands: ParsableCommand {
             let title = "Message \(trace.id)" + (trace.topic.map { " on \($0.escaped)" } ?? "") + "\n"
             try node.print(
                 trace,
-                text: title + Text.table([["Time", "Node", "Stage", "Who", "What"]] + rows)
-                    + notes.lines { "Note: \($0.escaped)" })
+                text: title + Text.table([["Time", "Node", "Stage", "Subject", "Outcome"]] + rows)
+                    + notes.lines { "Note: \(ShortForm.naming($0).escaped)" })
             guard trace.missingNodes.isEmpty else { throw ExitCode(1) }
         }
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ConfigSchema
+import RowQueue
 import RuleFiles
 
 extension Rules {
@@ -59,7 +60,7 @@ extension Rules {
                 throw ExitCode(1)
             }
             Problems.print(loaded.problems.filter { $0.severity == .error })
-            let known = loaded.definition.rules.map(\.id)
+            let known = loaded.definition.rules.map { ShortForm.naming($0.id) }
             let hint =
                 didYouMean(id, known).map { "; did you mean \"\($0)\"?" }
                 ?? "; the rules are: \(known.joined(separator: ", "))"

@@ -82,7 +82,7 @@ struct SubscriptionCommands: ParsableCommand {
     }
 
     struct Add: NodeCommand {
-        static let configuration = command("add", "Subscribe a connected client.")
+        static let configuration = command("add", "Subscribe a client, which may be offline.")
         @OptionGroup var target: ClusterTarget
         @Argument(help: "The client's id.") var clientID: String
         @Argument(help: "The topic filter.") var topic: String

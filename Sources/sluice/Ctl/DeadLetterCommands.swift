@@ -1,6 +1,7 @@
 import Access
 import ArgumentParser
 import Control
+import RowQueue
 
 struct DeadLetterCommands: ParsableCommand {
     static let configuration = group(
@@ -32,7 +33,7 @@ struct DeadLetterCommands: ParsableCommand {
                 let lines = groups.lines(or: "No dead letters.") {
                     let example = $0.response.isEmpty ? $0.error : String($0.response.prefix(200))
                     return
-                        "\($0.sink)  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \(example.escaped)"
+                        "\(ShortForm.naming($0.sink))  \($0.cause) × \($0.count), first \(Text.time($0.firstAt)), last \(Text.time($0.lastAt))\n  \(example.escaped)"
                 }
                 return lines
                     + (groups.isEmpty
@@ -71,7 +72,8 @@ struct DeadLetterCommands: ParsableCommand {
             try node.show(DeadLetterOperations.replay, query) { result in
                 let text =
                     "\(dryRun ? "Would replay" : "Replayed") \(letters(result.replayed))."
-                    + result.reasons.sorted(by: <).map { "\n\($0.value) left: \($0.key.escaped)" }.joined()
+                    + result.reasons.sorted(by: <).map { "\n\($0.value) left: \(ShortForm.naming($0.key).escaped)" }
+                    .joined()
                 isIncomplete = isIncomplete || result.skipped > 0 && !dryRun
                 if isIncomplete, !target.allNodes { throw ControlError(.rejected, text) }
                 return text + "\n"
@@ -99,7 +101,8 @@ struct DeadLetterCommands: ParsableCommand {
         let fields = Text.fields(
             width: 12,
             [
-                ("time", Text.time(letter.at)), ("sink", letter.sink), ("rule", letter.rule), ("cause", letter.cause),
+                ("time", Text.time(letter.at)), ("sink", ShortForm.naming(letter.sink)),
+                ("rule", ShortForm.naming(letter.rule)), ("cause", letter.cause),
                 ("error", letter.error),
                 ("attempts", letter.attempts), ("webhook-id", letter.id), ("message id", letter.messageId),
                 ("location", letter.location), ("response", letter.response),

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Control
+import RowQueue
 import RuleFiles
 
 struct RuleCommands: ParsableCommand {
@@ -14,9 +15,13 @@ struct RuleCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(RuleOperations.list, Empty(), json: \.rules) { listing in
                 let rules = listing.rules.map {
-                    "Rule{id=\($0.id), name=\($0.name), enabled=\($0.enable), descr=\($0.description)}"
+                    "Rule{id=\(ShortForm.naming($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)}"
                 }
-                return (rules + listing.missing.sorted(by: <).map { "\($0.key) cannot run on this node: \($0.value)" })
+                return
+                    (rules
+                    + listing.missing.sorted(by: <).map {
+                        ShortForm.naming("\($0.key) cannot run on this node: \($0.value)")
+                    })
                     .lines(or: "No rules.") { $0 }
             }
         }
@@ -103,7 +108,9 @@ struct RuleCommands: ParsableCommand {
 
 extension RuleOperations.Change {
     /// One per object.
-    var lines: String { added.lines { "+ \($0)" } + changed.lines { "~ \($0)" } + removed.lines { "- \($0)" } }
+    var lines: String {
+        ShortForm.naming(added.lines { "+ \($0)" } + changed.lines { "~ \($0)" } + removed.lines { "- \($0)" })
+    }
 }
 
 extension RuleRecord {
@@ -116,7 +123,8 @@ extension RuleRecord {
             "republish": "a republish: ", "state": "its state: ",
         ]
         let sections: [(String, [String])] = [
-            ("Id", [id]), ("Name", [name]), ("Description", [description]), ("Enabled", ["\(enable)"]),
+            ("Id", [ShortForm.naming(id)]), ("Name", [ShortForm.naming(name)]), ("Description", [description]),
+            ("Enabled", ["\(enable)"]),
             ("File", [origin]),
             ("SQL", sql.split(separator: "\n").map(String.init)),
             (stateKind == nil ? "Holds back by" : "State", options),
@@ -136,7 +144,7 @@ extension RuleRecord {
     }
 
     private static func lines(_ action: Action) -> String {
-        "- Name: \(action.name)\n  success: \(action.success), failed: \(action.failed), dropped: \(action.dropped), queued: \(action.queued)"
+        "- Name: \(ShortForm.naming(action.name))\n  success: \(action.success), failed: \(action.failed), dropped: \(action.dropped), queued: \(action.queued)"
             + (action.skipped.map { ", skipped: \($0)" } ?? "")
     }
 }

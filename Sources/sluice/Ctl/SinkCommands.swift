@@ -2,6 +2,7 @@ import Access
 import ArgumentParser
 import Control
 import FoundationEssentials
+import RowQueue
 
 struct SinkCommands: ParsableCommand {
     static let configuration = group(
@@ -45,7 +46,7 @@ struct SinkCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.pause, .init(id: id, paused: true)) {
-                "\($0.id) is paused. Its rows are buffered, within buffer.max_bytes and max_age.\n"
+                "\(ShortForm.naming($0.id)) is paused. Its rows are buffered, within buffer.max_bytes and max_age.\n"
             }
         }
     }
@@ -56,7 +57,9 @@ struct SinkCommands: ParsableCommand {
         @Argument(help: idHelp) var id: String
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.pause, .init(id: id, paused: false)) { "\($0.id) is delivering.\n" }
+            try node.show(SinkOperations.pause, .init(id: id, paused: false)) {
+                "\(ShortForm.naming($0.id)) is delivering.\n"
+            }
         }
     }
 
@@ -69,7 +72,7 @@ struct SinkCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.skip, .init(id: id, webhookId: webhookID)) { result in
                 result.skipped.lines { "Skipped \($0)." }
-                    + "Next: sluice ctl dlq show --sink '\(result.id)' --cause skipped\n"
+                    + "Next: sluice ctl dlq show --sink '\(ShortForm.naming(result.id))' --cause skipped\n"
             }
         }
     }
@@ -98,7 +101,8 @@ extension SinkRecord {
             ["queuing=\(clusterQueued.map { $0 - (metrics["inflight"] ?? 0) } ?? metrics["queuing"] ?? 0)"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + (sender.map { ["sender=\($0)"] } ?? [])
-        return "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
+        return
+            "Sink{id=\(ShortForm.naming(id)), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
     }
 
     private static let limits = [
@@ -111,10 +115,11 @@ extension SinkRecord {
     ]
 
     fileprivate var details: String {
+        let id = ShortForm.naming(id)
         var text = "Id:\n  \(id)\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
         if draining { text += ", removed: delivering its remaining rows" }
         if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(id)" }
-        text += "\n" + problems.lines { "  \($0)" }
+        text += "\n" + problems.lines { "  \(ShortForm.naming($0))" }
         if let sender {
             text += "Cluster:\n" + Text.fields(width: 24, [("sender", sender), ("queued rows", clusterQueued)])
         }

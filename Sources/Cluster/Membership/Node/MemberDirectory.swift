@@ -58,12 +58,25 @@ final class MemberDirectory: Sendable {
 
     /// Links to the state's members, also after a restart.
     func update(_ state: MetaState) {
+        let previous = linked
         guard let known = link(to: KnownMembers(state)), state.clusterID != 0 else { return }
+        // A joining node replays the cluster's history.
+        if phase.identity.joining.isEmpty { logChanges(from: previous, to: known.members) }
         do throws(ClusterStorageError) { try context.storage.writeMembers(known.encoded) } catch {
             // A join is moving the directory, and writes the list again when it is done.
             guard !phase.current.isSwitching else { return }
             context.logger.warning(
                 "Cannot write the member list.", metadata: ["error": "\(error)"])
+        }
+    }
+
+    private func logChanges(from previous: [ClusterMember], to current: [ClusterMember]) {
+        let (before, after) = (Set(previous.map(\.name)), Set(current.map(\.name)).subtracting([context.name]))
+        for name in after.subtracting(before).sorted() {
+            context.logger.notice("A node joined the cluster.", metadata: ["peer.name": "\(name)"])
+        }
+        for name in before.subtracting(after).sorted() {
+            context.logger.notice("A node left the cluster.", metadata: ["peer.name": "\(name)"])
         }
     }
 

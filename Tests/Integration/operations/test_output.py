@@ -1,0 +1,67 @@
+"""`sluice status` and `sluice stop`, the names in commands' output, and what a node logs about its cluster."""
+
+import json
+
+from support.broker import run_sluice
+from support.cluster import alarms, cores, name
+from support.mqtt import Client
+from support.waiting import wait_for
+
+SHORT_FORMS = """version: 1
+archive:
+  flow: {}
+webhooks:
+  orders: {trigger: t, url: "%s"}
+"""
+
+
+def run(node, *arguments: str):
+    return run_sluice(*arguments, "--config", str(node.config), check=False, env=node.environment)
+
+
+def test_status_and_stop(sluice):
+    node = sluice()
+    assert "is started" in run(node, "status").stdout
+    assert json.loads(run(node, "stop", "--json").stdout)["status"] == "stopped"
+    assert node.exit_code() == 0
+    node.wait_for_output("The node has stopped.")
+    assert [run(node, command).returncode for command in ("status", "stop")] == [3, 3]
+
+
+def test_short_forms_go_by_their_names(sluice, faulty_receiver):
+    receiver = faulty_receiver(lambda *_: 400)
+    node = sluice(rules={"a.yaml": SHORT_FORMS % receiver.url})
+    with Client(node.port, "c") as client:
+        client.publish("t", "x", qos=1)
+    wait_for(lambda: alarms(node))
+    message = wait_for(lambda: node.ctl_json("dlq", "show"))[0]["message_id"]
+    commands = ["rules list", "rules show orders", "sinks list", "sinks show orders", "sinks pause orders"]
+    commands += ["sinks resume orders", "sinks show nothing", "dlq list", "dlq show --sink orders"]
+    results = [node.ctl(*command.split(), check=False) for command in commands]
+    results += [run(node, "trace", "message", message)]
+    results += [run_sluice("rules", "explain", "orders", "--from", str(node.folder / "rules"))]
+    for result in results:
+        text = (result.stdout + result.stderr).replace('"rule_id":"orders_WH_D"', "")  # in a request's body
+        assert "orders" in text and "_WH_D" not in text and "_AR_D" not in text, text
+    assert "_WH_D" not in node.ctl_json("alarms", "activated")[0]["message"]
+    assert not [line for line in node.output.splitlines() if "_WH_D" in line and "alarm.name" not in line]
+    assert [rule["id"] for rule in node.ctl_json("rules", "list")] == ["flow_AR_D", "orders_WH_D"]
+
+
+def test_joins_and_leaves_are_logged_and_only_a_failure_is_a_node_down(cluster):
+    nodes = first, second, leaver = cores(cluster, "n1", "n2", "n3")
+    for node in (first, second):
+        node.wait_for_output(rf"peer.name={name(leaver)} .*A node joined the cluster")
+    leaver_name = name(leaver)
+    leaver.ask("cluster leave", timeout=60)
+    for node in (first, second):
+        node.wait_for_output(rf"peer.name={leaver_name} .*A node left the cluster")
+    second.terminate()
+    first.wait_for_output(r"the node was stopped.*The link to a node was closed")
+    assert not [line for node in nodes for line in node.output.splitlines() if "A node is down" in line]
+
+    second.start()
+    wait_for(lambda: first.output.count("A node is up") == 3)
+    second.kill()
+    first.wait_for_output("A node is down", deadline=20)
+    assert first.output.count("A node joined the cluster") == 2
