@@ -103,7 +103,7 @@ package enum ControlOperations {
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
         MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
         SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
-        RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all,
+        RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })

@@ -99,4 +99,5 @@ package struct BuiltInUserOptions: Sendable {
     package var importedHashes: PasswordHashSettings?
     /// A file with users that are added at the start, and what it holds.
     var bootstrap: (path: String, content: UserFile.Content)?
+    var identifiesByClientID = false
 }

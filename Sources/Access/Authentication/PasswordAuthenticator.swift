@@ -36,7 +36,7 @@ final class PasswordAuthenticator: Authenticator {
             let content = type == "hash" ? UserFile.Content.hash(PasswordAlgorithm(hash.ofImports)) : .plain(algorithm)
             builtInUsers = BuiltInUserOptions(
                 algorithm: algorithm, importedHashes: hash.ofImports,
-                bootstrap: path.flatMap { $0.isEmpty ? nil : ($0, content) })
+                bootstrap: path.flatMap { $0.isEmpty ? nil : ($0, content) }, identifiesByClientID: userID == .clientid)
         }
 
         func check(readFile: (String) -> [UInt8]?) throws {

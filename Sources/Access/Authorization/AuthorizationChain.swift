@@ -18,12 +18,13 @@ package final class AuthorizationChain: Sendable {
     }
 
     /// Rules that came with the client are asked first. [EMQX authz: client_info]
-    package func decide(_ client: ClientAccess, _ request: AccessRequest) -> Step {
+    /// - Parameter isCounted: false for an operator's question, like that of ``ask(_:_:_:isCounted:_:)``.
+    package func decide(_ client: ClientAccess, _ request: AccessRequest, isCounted: Bool = true) -> Step {
         if client.isSuperuser { return .decided(AccessDecision(isAllowed: true, source: .superuser)) }
         if let decision = client.ownRules?.decide(client, request) {
             return .decided(AccessDecision(isAllowed: decision, source: .clientInfo))
         }
-        return decide(client, request, from: 0)
+        return decide(client, request, from: 0, isCounted: isCounted)
     }
 
     /// Whether a client may publish there where nobody says who may what. `$SYS/…` is the broker's alone, [MQTT-4.7.2-1] but for the place
@@ -32,7 +33,7 @@ package final class AuthorizationChain: Sendable {
         !topic.starts(with: "$SYS/".utf8) || topic.starts(with: "$SYS/broker/connection/".utf8)
     }
 
-    private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int) -> Step {
+    private func decide(_ client: ClientAccess, _ request: AccessRequest, from first: Int, isCounted: Bool) -> Step {
         for index in first..<max(first, links.count) {
             let (decision, source): (Bool?, AccessSource)
             switch links[index].instance {
@@ -40,7 +41,7 @@ package final class AuthorizationChain: Sendable {
             case .builtIn(let rules): (decision, source) = (rules.decide(client, request), .builtIn)
             case .remote: return .asks(index)
             }
-            links[index].counts.count(decision)
+            if isCounted { links[index].counts.count(decision) }
             if let decision { return .decided(AccessDecision(isAllowed: decision, source: source)) }
         }
         return .decided(byDefault(client, request))
@@ -56,10 +57,10 @@ package final class AuthorizationChain: Sendable {
         return AccessDecision(isAllowed: settings.noMatch == .allow && !isSystem, source: .byDefault)
     }
 
-    /// Goes on where ``decide(_:_:)`` had to stop.
+    /// Continues where ``decide(_:_:isCounted:)`` had to stop.
     /// - Parameter done: called once, on any thread, within the service's time.
     package func ask(
-        _ index: Int, _ client: ClientAccess, _ question: AccessQuestion,
+        _ index: Int, _ client: ClientAccess, _ question: AccessQuestion, isCounted: Bool = true,
         _ done: @escaping @Sendable (AccessDecision) -> Void
     ) {
         guard index < links.count, case .remote(let authorizer) = links[index].instance else {
@@ -67,16 +68,16 @@ package final class AuthorizationChain: Sendable {
             return
         }
         authorizer.authorize(client, question) { [self] opinion in
-            links[index].counts.count(opinion == .none ? nil : opinion == .allows)
+            if isCounted { links[index].counts.count(opinion == .none ? nil : opinion == .allows) }
             switch opinion {
             case .allows: return done(AccessDecision(isAllowed: true, source: authorizer.source))
             case .denies: return done(AccessDecision(isAllowed: false, source: authorizer.source))
             case .fails: return done(AccessDecision(isAllowed: false, source: authorizer.source, isFailure: true))
             case .none: break
             }
-            switch question.withRequest({ decide(client, $0, from: index + 1) }) {
+            switch question.withRequest({ decide(client, $0, from: index + 1, isCounted: isCounted) }) {
             case .decided(let decision): done(decision)
-            case .asks(let next): ask(next, client, question, done)
+            case .asks(let next): ask(next, client, question, isCounted: isCounted, done)
             }
         }
     }

@@ -74,6 +74,12 @@ package final class AccessControl: Sendable {
     package var asksUsers: Bool { !userOptions.isEmpty }
     package var asksRules: Bool { authorizationChain.links.contains { $0.id == BuiltInSourceOptions.name } }
 
+    /// Whether the built-in user that a client would log in as is a superuser.
+    package func isSuperuser(clientID: String, username: String?) -> Bool {
+        userOptions.lazy.compactMap { $0.identifiesByClientID ? clientID : username }.compactMap(users.find).first?
+            .isSuperuser == true
+    }
+
     private var userOptions: [BuiltInUserOptions] { active.authenticators.compactMap(\.builtInUsers) }
 
     /// How new passwords are hashed: as by the first authenticator that asks the built-in users. A SCRAM verifier also

@@ -71,7 +71,10 @@ package struct AccessRules: Sendable {
 
     /// Whether it is allowed; nil when no rule applies.
     package func decide(_ client: ClientAccess, _ request: AccessRequest) -> Bool? {
-        for rule in rules where rule.applies(client, request) { return rule.permission == .allow }
-        return nil
+        firstMatch(client, request).map { rules[$0].permission == .allow }
+    }
+
+    func firstMatch(_ client: ClientAccess, _ request: AccessRequest) -> Int? {
+        rules.firstIndex { $0.applies(client, request) }
     }
 }

@@ -83,12 +83,22 @@ package final class BuiltInRules: AccessTable {
 
     /// The client's rules first, then its user's, then everybody's; nil when none applies.
     func decide(_ client: ClientAccess, _ request: AccessRequest) -> Bool? {
+        firstMatch(client, request)?.isAllowed
+    }
+
+    /// The rule that decides, with its index in its subject's list.
+    func firstMatch(_ client: ClientAccess, _ request: AccessRequest) -> (
+        subject: Subject, index: Int, stored: JSONValue, isAllowed: Bool
+    )? {
         let found = entries.withLock { entries in
             [.clientID(client.clientID), client.username.map { Subject.username($0) }, .all].compactMap { subject in
-                subject.flatMap { entries[$0]?.rules }
+                subject.flatMap { subject in entries[subject].map { (subject, $0) } }
             }
         }
-        for rules in found { if let decision = rules.decide(client, request) { return decision } }
+        for (subject, entry) in found {
+            guard let index = entry.rules.firstMatch(client, request) else { continue }
+            return (subject, index, entry.source[index], entry.rules.rules[index].permission == .allow)
+        }
         return nil
     }
 

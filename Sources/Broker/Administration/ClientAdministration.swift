@@ -1,3 +1,4 @@
+package import Access
 import Buffers
 import Glibc
 import MQTTCodec
@@ -20,6 +21,21 @@ package struct ClientAdministration: Sendable {
     /// In the given order, without the clients that have no session here.
     package func statuses(of clientIDs: [String]) throws(ShardTimeout) -> [ClientStatus] {
         try withSessions(of: clientIDs) { ClientStatus($1, shard: $0) }
+    }
+
+    /// Who the client is, as authentication has found it; nil if it has no session here.
+    package func identity(of clientID: String) throws(ShardTimeout) -> ClientAccess? {
+        try withSessions(of: [clientID]) { _, session in session.access }.first ?? nil
+    }
+
+    /// What authorization is asked about: the topic without `$delayed/…`, or the filter without `$share/…` and `$exclusive`.
+    package func authorizedTopic(_ topic: String, for action: AccessAction) throws(ShardTimeout) -> String {
+        guard action == .publish, let shard = node.shards.first else { return Subscription.topicFilter(of: topic) }
+        return try ShardCall(
+            on: shard,
+            returning: { shard in withBytes(topic) { String(decoding: shard.topics.authorizedTopic($0), as: UTF8.self) }
+            }
+        ).wait()
     }
 
     /// Ends a client's connection and session.

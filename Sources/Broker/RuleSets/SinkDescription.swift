@@ -18,6 +18,8 @@ package struct SinkDescription: Sendable {
     /// The rules that use it, and the topics of their FROM.
     package var rules: [String] = []
     package var topics: [String] = []
+    /// Such an action gets no new rows, and still sends those that are queued.
+    package var isInDisabledRule = false
 
     package var id: String { "\(type):\(name)" }
 
@@ -47,6 +49,7 @@ package struct SinkDescription: Sendable {
     private mutating func add(_ rule: RuleDefinition) {
         guard rules.last != rule.id else { return }
         rules.append(rule.id)
+        if owner == rule.id { isInDisabledRule = !rule.isEnabled }
         // A statement that holds values of variables or files may have a secret in a topic.
         if rule.writtenSQL == nil { topics += rule.compiled.topicNames }
     }

@@ -26,6 +26,7 @@ final class Shard: @unchecked Sendable {
     let delivery: Delivery
     let groups: SharedGroupDispatcher
     let routes: RouteResolver
+    let topics: SpecialTopics
     let retained: RetainedPublisher
     var producers = ProducerHolds()
     let pipeline: PublishPipeline
@@ -75,7 +76,7 @@ final class Shard: @unchecked Sendable {
             persistence: persistence, forwarding: forwarding, context: context)
 
         routes = RouteResolver(shard: context.index, router: router, rules: rules)
-        let topics = try SpecialTopics(
+        topics = try SpecialTopics(
             delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,

@@ -21,7 +21,8 @@ package struct Rates: ControlMessage {
     }
 }
 
-/// Ten seconds of one node: `received`, `sent` and `dropped` count messages, the others are gauges. [EMQX: monitor]
+/// Ten seconds of one node: `received`, `sent`, `dropped`, `no_subscribers` and `lost` count messages, the others are
+/// gauges. [EMQX: monitor]
 package struct MonitorSample: ControlMessage {
     /// The end of the interval, in milliseconds since 1970.
     package var time: Int
@@ -48,9 +49,7 @@ final class MetricSampler: Sendable {
 
     private static let interval: Int64 = 5000
     private static let maxSamples = 8640
-    private static let messageCounters = [
-        "received": "messages.received", "sent": "messages.sent", "dropped": "messages.dropped",
-    ]
+    static let messageKeys = ["received", "sent", "dropped", "no_subscribers", "lost"]
     private static let gauges = ["connections", "live_connections", "subscriptions", "topics"]
 
     private let node: BrokerNode
@@ -69,7 +68,8 @@ final class MetricSampler: Sendable {
 
     func stop() { queue.sync { state.withLock { $0.isStopped = true } } }
 
-    /// - Parameter key: `received`, `sent`, `dropped`, `rule:<id>`, `sink:<id>`, `authentication:<index>` or `authorization:<index>`.
+    /// - Parameter key: one of ``messageKeys``, `rule:<id>`, `sink:<id>`, `delivered:<sink id>`, `authentication:<index>` or
+    ///   `authorization:<index>`.
     func rates(_ key: String) -> Rates { state.withLock { $0.counters[key]?.rates ?? Rates() } }
 
     /// Of one core, between the last two readings; nil before the first.
@@ -96,6 +96,7 @@ final class MetricSampler: Sendable {
         let (deadLetters, cpuSeconds) = (
             rules.runtime.queues.deadLetters.size.count, HostStatus.withoutOpenFiles.cpuSeconds
         )
+        let isBacklogKnown = SinkBacklog.reporters(node, sinks) != nil
         state.withLock { state in
             let now = MonotonicClock.milliseconds
             let seconds = max(1, Double(now - state.lastRead) / 1000)
@@ -112,7 +113,8 @@ final class MetricSampler: Sendable {
             var values = Dictionary(uniqueKeysWithValues: Self.gauges.map { ($0, gauges[$0 + ".count"] ?? 0) })
             values["queued"] = SinkBacklog(deliveriesOf: sinks).rows
             values["dead_letters"] = deadLetters
-            for key in Self.messageCounters.keys {
+            values["backlog_unknown"] = isBacklogKnown ? 0 : 1
+            for key in Self.messageKeys {
                 values[key] = totals[key, default: 0] - state.sampled[key, default: 0]
                 state.sampled[key] = totals[key]
             }
@@ -123,9 +125,19 @@ final class MetricSampler: Sendable {
 
     private func totals(_ sinks: [SinkStatus]) -> [String: Int] {
         let metrics = Dictionary(uniqueKeysWithValues: node.metrics)
-        var totals = Self.messageCounters.mapValues { metrics[$0] ?? 0 }
+        func count(_ name: String) -> Int { metrics[name] ?? 0 }
+        let unwanted = count("messages.dropped.no_subscribers") + count("delivery.dropped.no_local")
+        var totals = [
+            "received": count("messages.received"), "sent": count("messages.sent"),
+            "dropped": count("messages.dropped"),
+            "no_subscribers": count("messages.dropped.no_subscribers"),
+            "lost": count("messages.dropped") + count("delivery.dropped") - unwanted,
+        ]
         for rule in rules.ruleStatuses { totals["rule:\(rule.id)"] = rule.totals.matched }
-        for sink in sinks where !sink.isDraining { totals["sink:\(sink.id)"] = sink.counters.received }
+        for sink in sinks where !sink.isDraining {
+            totals["sink:\(sink.id)"] = sink.counters.received
+            totals["delivered:\(sink.id)"] = sink.counters.success
+        }
         for entry in access.statuses {
             let counts = entry.counts.totals
             totals[entry.name] = counts.allowed + counts.denied + counts.unmatched

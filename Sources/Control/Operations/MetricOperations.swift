@@ -90,7 +90,7 @@ package enum MetricOperations {
     package static let current = ControlOperation<Empty, Current>.query("monitor.current") { plane, _, _ in
         Current(
             rates: Dictionary(
-                uniqueKeysWithValues: ["received", "sent", "dropped"].map { ($0, plane.monitor.rates($0).current) }),
+                uniqueKeysWithValues: MetricSampler.messageKeys.map { ($0, plane.monitor.rates($0).current) }),
             gauges: Dictionary(uniqueKeysWithValues: plane.node.statistics),
             uptimeMs: Int(plane.node.uptimeMilliseconds))
     }

@@ -8,7 +8,8 @@ package struct Overview: ControlMessage {
     package var version: String
     package var cluster: ClusterSummary
     package var missingNodes: [String]
-    /// Messages per second: `received`, `sent` and `dropped`.
+    /// Messages per second: `received`, `sent` and `dropped`; `no_subscribers`; and `lost`, the dropped messages and
+    /// deliveries that somebody wanted.
     package var rates: [String: Double]
     package var connections: Int
     package var sessions: Int
@@ -16,6 +17,8 @@ package struct Overview: ControlMessage {
     package var queued: Int
     @Nullable package var oldestAgeMs: Int?
     package var deadLetters: Int
+    /// False if `queued` and `dead_letters` lack the replicated rows, because a node that counts them has not answered.
+    package var isBacklogKnown: Bool
     package var archives: [ArchiveEntry]
     /// The active ones, at most 100.
     package var alarms: [AlarmRecord]
@@ -25,6 +28,8 @@ package struct Overview: ControlMessage {
         package var name: String
         /// Such as `30d, 1GB`; empty without a limit.
         package var retention: String
+        /// The filters of the messages that it records.
+        package var topics: [String]
     }
 
     /// Sizes are in bytes.
@@ -65,6 +70,10 @@ package enum OverviewOperations {
         var oldestAgeMs: Int?
         var deadLetters: Int
         var alarms: [AlarmRecord]
+        /// Nil from version 0.2, like the next.
+        var hasLeader: Bool?
+        /// See ``SinkBacklog/reporters(_:_:)``.
+        var reporters: [String]?
     }
 
     private static let maxAlarms = 100
@@ -82,23 +91,29 @@ package enum OverviewOperations {
         let parts = gathered.values
         func sum(_ value: (Part) -> Int) -> Int { parts.reduce(0) { $0 + value($1) } }
         let rates = parts.reduce(into: [String: Double]()) { $0.merge($1.rates, uniquingKeysWith: +) }
+        let isBacklogKnown =
+            parts.contains { $0.hasLeader != false }
+            && Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
         return Overview(
             node: plane.nodeName, version: plane.version, cluster: cluster,
             missingNodes: gathered.missingNodes, rates: rates.mapValues { ($0 * 100).rounded() / 100 },
             connections: sum(\.node.connections), sessions: sum(\.node.sessions), queued: sum(\.queued),
             oldestAgeMs: parts.compactMap(\.oldestAgeMs).max(), deadLetters: sum(\.deadLetters),
+            isBacklogKnown: isBacklogKnown,
             archives: archives(plane), alarms: Array(parts.flatMap(\.alarms).prefix(maxAlarms)),
             nodes: parts.map(\.node))
     }
 
     private static let part = ControlOperation<Empty, Part>.query("node.overview") { plane, caller, none in
-        let backlog = SinkBacklog(deliveriesOf: plane.rules.active.sinkStatuses)
+        let sinks = plane.rules.active.sinkStatuses
+        let backlog = SinkBacklog(deliveriesOf: sinks)
+        let reporters = SinkBacklog.reporters(plane.node, sinks)
         let alarms = try AlarmOperations.list.body(plane, caller, .init(activated: true))
         return Part(
             node: node(plane), rates: try MetricOperations.current.body(plane, caller, none).rates,
             queued: backlog.rows, oldestAgeMs: backlog.oldestAgeMs,
             deadLetters: plane.rules.active.runtime.queues.deadLetters.size.count,
-            alarms: Array(alarms.prefix(maxAlarms)))
+            alarms: Array(alarms.prefix(maxAlarms)), hasLeader: reporters != nil, reporters: reporters)
     }.with(peerTimeout: .seconds(1))
 
     private static func node(_ plane: ControlPlane) -> Overview.Node {
@@ -114,8 +129,14 @@ package enum OverviewOperations {
     }
 
     private static func archives(_ plane: ControlPlane) -> [Overview.ArchiveEntry] {
-        plane.rules.active.sinkDescriptions.filter { $0.type == ArchiveSink.typeName && $0.isEnabled }
-            .map { .init(name: SinkNames.displayName(of: $0.id), retention: $0.retention ?? "") }
-            .sorted { $0.name < $1.name }
+        plane.rules.active.sinkDescriptions.filter {
+            $0.type == ArchiveSink.typeName && $0.isEnabled && !$0.isInDisabledRule
+        }
+        .map {
+            .init(
+                name: SinkNames.displayName(of: $0.id), retention: $0.retention ?? "",
+                topics: $0.topics.filter { !$0.hasPrefix("$events/") })
+        }
+        .sorted { $0.name < $1.name }
     }
 }

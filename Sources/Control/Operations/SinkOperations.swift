@@ -40,6 +40,17 @@ package enum SinkOperations {
         }
     }
 
+    package struct ResendRequest: ControlMessage {
+        package var id: String
+        /// Of a request in this node's delivery log.
+        package var webhookId: String
+
+        package init(id: String, webhookId: String) {
+            self.id = id
+            self.webhookId = webhookId
+        }
+    }
+
     package struct Skipped: ControlMessage {
         package var id: String
         /// Their `webhook-id`s.
@@ -52,7 +63,7 @@ package enum SinkOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, resetCounters, show, summaries, deliveries, pause, skip, test, BufferLoadReporter.operation,
+        list, resetCounters, show, summaries, deliveries, pause, skip, test, resend, BufferLoadReporter.operation,
     ]
 
     package struct ListRequest: ControlMessage {
@@ -108,7 +119,9 @@ package enum SinkOperations {
     package static let deliveries = ControlOperation<Target, [AttemptRecord]>.query("sinks.deliveries") {
         plane, caller, target in
         let sink = try status(target.id, plane)
-        guard let log = sink.deliveries else { throw ControlError(.rejected, "\(sink.id) sends no requests") }
+        guard let log = sink.deliveries else {
+            throw ControlError(.rejected, "\(ShortForm.naming(sink.id)) sends no requests")
+        }
         return log.attempts.map { AttemptRecord(logged: $0, caller) }
     }
 
@@ -120,7 +133,7 @@ package enum SinkOperations {
         guard plane.rules.active.runtime.queues.setPaused(request.paused, queue) else {
             throw ControlError(
                 .unavailable,
-                "\(id) is \(request.paused ? "paused" : "resumed") on this node, but a majority of the cores has not confirmed it\n"
+                "\(request.id) is \(request.paused ? "paused" : "resumed") on this node, but a majority of the cores has not confirmed it\n"
                     + "Next: sluice ctl cluster status; the other nodes follow when there is a quorum")
         }
         return PauseRequest(id: id, paused: request.paused)
@@ -141,7 +154,7 @@ package enum SinkOperations {
             let what = request.webhookId.map { "no failing request with the webhook-id \($0)" } ?? "no stuck row"
             throw ControlError(
                 .notFound,
-                "\(sink.id) has \(what)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(sink.id)' shows as a retry"
+                "\(request.id) has \(what)\nNext: name a webhook-id that sluice ctl sinks deliveries '\(request.id)' shows as a retry"
             )
         }
         return Skipped(id: sink.id, skipped: ids)
@@ -151,6 +164,14 @@ package enum SinkOperations {
     package static let test = ControlOperation<TestRequest, TestResult>.change("sinks.test", audit: \.id) {
         plane, caller, request in
         try sendTest(sink(request.id, plane), row: request.row, caller)
+    }
+
+    /// Sends a logged request's row once more, with the same `webhook-id`. It is not queued and not retried.
+    package static let resend = ControlOperation<ResendRequest, TestResult>.change(
+        "sinks.resend", audit: { "\($0.id) \($0.webhookId)" }
+    ) { plane, caller, request in
+        let (sent, attempt) = try sink(request.id, plane).resend(request.webhookId)
+        return TestResult(request: sent.map(RequestRecord.init), response: AttemptRecord(attempt, caller))
     }
 
     static func sendTest(_ worker: SinkHandle, row: String?, _ caller: Caller) throws(SinkFailure) -> TestResult {
@@ -189,7 +210,7 @@ package enum SinkOperations {
         guard let sink = active.runtime.sink(described.id) else {
             throw ControlError(
                 .notFound,
-                "\(described.id) is not running: " + (described.isEnabled ? "it could not start" : "it is disabled"))
+                "\(name) is not running: " + (described.isEnabled ? "it could not start" : "it is disabled"))
         }
         return sink
     }

@@ -21,6 +21,8 @@ package struct SinkSummary: ControlMessage {
     /// The worst of the nodes': `disconnected`, `stopped`, `connected` or `connecting`.
     package var status: String
     @Nullable package var statusReason: String?
+    /// False if it or its rule is disabled. Nil from version 0.2.
+    package var enable: Bool? = nil
     /// On any node.
     package var paused: Bool
     package var problems: [String]
@@ -35,6 +37,8 @@ package struct SinkSummary: ControlMessage {
     package var retried: Int
     /// Rows received per second.
     package var rate: Double
+    /// Rows delivered per second. Nil from version 0.2.
+    package var deliveredRate: Double? = nil
     /// Estimated from the histogram of all requests since the sink started, like the next.
     @Nullable package var p50Ms: Double? = nil
     @Nullable package var p99Ms: Double? = nil
@@ -79,8 +83,10 @@ extension SinkSummary {
             let running = statuses[sink.id]?.first { !$0.isDraining }
             var summary = SinkSummary(sink, running, SinkBacklog(running.map { [$0] } ?? []))
             if running == nil { summary.queued = idle[sink.id] ?? 0 }
+            summary.enable = sink.isEnabled && !sink.isInDisabledRule
             summary.webhook = owner?.kind == .webhook ? owner?.name : nil
             summary.rate = plane.monitor.rates("sink:\(sink.id)").current
+            summary.deliveredRate = plane.monitor.rates("delivered:\(sink.id)").current
             summary.deadLetters = deadLetters[sink.id] ?? 0
             return Part(summary: summary, buckets: running?.deliveries?.statistics.buckets ?? [])
         }
@@ -141,6 +147,7 @@ extension SinkSummary {
             sum.p50Ms = DeliveryStatistics.milliseconds(atQuantile: 0.5, of: buckets)
             sum.p99Ms = DeliveryStatistics.milliseconds(atQuantile: 0.99, of: buckets)
             sum.rate = (sum.rate * 100).rounded() / 100
+            sum.deliveredRate = (parts.compactMap(\.summary.deliveredRate).reduce(0, +) * 100).rounded() / 100
             return (key: sum.name.lowercased(), sum: sum)
         }.sorted { ($0.key, $0.sum.id) < ($1.key, $1.sum.id) }.map(\.sum)
     }
@@ -149,6 +156,7 @@ extension SinkSummary {
         if Self.statusOrder.firstIndex(of: other.status) ?? 0 > Self.statusOrder.firstIndex(of: status) ?? 0 {
             (status, statusReason) = (other.status, other.statusReason)
         }
+        enable = enable ?? other.enable
         paused = paused || other.paused
         problems += other.problems.filter { !problems.contains($0) }
         oldestAgeMs = [oldestAgeMs, other.oldestAgeMs].compactMap { $0 }.max()

@@ -1,6 +1,7 @@
 import Cluster
 import ConfigSchema
 import JSONTree
+import RowQueue
 import RuleFiles
 import Sinks
 
@@ -56,6 +57,9 @@ struct APIRuleSet {
         document.value = try RuleSecrets.restored(document.value, from: previous?.value)
         documents[document.id] = document
     }
+
+    /// For a document that stems from stored ones, and so has its secrets.
+    mutating func store(_ document: RuleObjectDocument) { documents[document.id] = document }
 
     mutating func remove(_ id: String) { documents[id] = nil }
 
@@ -142,9 +146,9 @@ struct APIRuleSet {
 
     /// Replaces the rule, action and connector that a webhook is made of with the webhook.
     static func namingWebhooks(_ text: String) -> String {
-        guard text.contains("_WH_D") else { return text }
+        guard text.contains(ShortForm.webhook.suffix) else { return text }
         let path = #/(?:connectors|actions|rules)\.(?:http\.)?([\w-]+)_WH_D(?:~1|\.actions\.1)?/#
-        return text.replacing(path) { "webhooks.\($0.1)" }.replacing(#/(?:http:)?([\w-]+)_WH_D~1/#) { $0.1 }
+        return ShortForm.naming(text.replacing(path) { "webhooks.\($0.1)" })
     }
 
     private static func restricted(_ options: RuleFileLoader.LoadOptions) -> RuleFileLoader.LoadOptions {

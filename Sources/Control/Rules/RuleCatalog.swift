@@ -40,6 +40,12 @@ struct RuleCatalog: Sendable {
         self.parsed = parsed
     }
 
+    func entry(_ key: ObjectKey) throws(ControlError) -> Entry {
+        let found = key.kind == .rule ? rule(named: key.name) : entries[key.id]
+        guard let found, key.kind == .rule || found.document.kind == key.kind else { throw key.notFound }
+        return found
+    }
+
     /// A rule by its id, or by the name of the short form that made it.
     func rule(named name: String) -> Entry? {
         RuleObjectDocument.ruleIDs(forName: name).lazy.compactMap { entries["rule:\($0)"] }.first

@@ -94,22 +94,34 @@ package final class RuleEditor: Sendable {
 
     /// Changes the API's objects in one commit.
     /// - Parameter edit: called again if another change was committed first.
-    func editAPIObjects(by: String, _ edit: (inout APIRuleSet) throws(ControlError) -> Void) throws(ControlError) {
+    func editAPIObjects(by: String, _ edit: (inout ObjectEditor) throws(ControlError) -> Void) throws(ControlError) {
         try follower.requireFeatureLevel(ClusterFeatures.managementAPI)
         try apiEdits.sync {
             Result { () throws(ControlError) in
-                try retrying { state throws(ControlError) in
-                    let before = APIRuleSet(RuleCatalog(state, reusing: cachedCatalog.withLock { $0 }))
-                    var after = before
-                    try edit(&after)
-                    let objects = try after.check(against: before, apiOptions(in: state))
-                    _ = try commit(
-                        RuleCommit(
-                            owner: RuleOwner.api, files: after.files, objects: objects, expected: state.rules.number,
-                            by: by))
-                }
+                try retrying { state throws(ControlError) in _ = try commit(apiCommit(to: state, by: by, edit)) }
             }
         }.get()
+    }
+
+    /// Checks a change of the API's objects, and commits nothing.
+    /// - Returns: what it would do to queued rows.
+    func planAPIEdit(_ edit: (inout ObjectEditor) throws(ControlError) -> Void) throws(ControlError) -> [BacklogChange]
+    {
+        var state = source.state
+        let change = try apiCommit(to: state, by: "", edit)
+        do throws(MetaFailure) { try state.apply(change) } catch { throw ControlError(error) }
+        return installer.active.preview { installer.compile(state).loaded }
+    }
+
+    private func apiCommit(to state: MetaState, by: String, _ edit: (inout ObjectEditor) throws(ControlError) -> Void)
+        throws(ControlError) -> RuleCommit
+    {
+        let before = APIRuleSet(RuleCatalog(state, reusing: cachedCatalog.withLock { $0 }))
+        var editor = ObjectEditor(before)
+        try edit(&editor)
+        let objects = try editor.objects.check(against: before, apiOptions(in: state))
+        return RuleCommit(
+            owner: RuleOwner.api, files: editor.objects.files, objects: objects, expected: state.rules.number, by: by)
     }
 
     /// Objects of the API may use all active tables.

@@ -1,6 +1,7 @@
 import Buffers
 import ConfigSchema
 import JSONTree
+import RuleFiles
 import Sinks
 
 /// Masks the secrets in a rule, action or connector, and puts them back when a caller returns the mask.
@@ -16,6 +17,28 @@ enum RuleSecrets {
     /// - Throws: if a value is masked that `previous` does not have for the same destination.
     static func restored(_ value: JSONValue, from previous: JSONValue?) throws(ControlError) -> JSONValue {
         try restored(value, previous, previous.map(masked), path: "", isFree: false)
+    }
+
+    /// A connector's secrets must be entered again when its server changes, but those of its actions need not. So the
+    /// secrets that a receiver gets go to the connector.
+    /// - Throws: if one cannot.
+    static func moveToConnector(_ named: inout NamedAction) throws(ControlError) {
+        guard var connector = named.connector, var parameters = named.action.value["parameters"] else { return }
+        if let headers = parameters["headers"]?.members {
+            let shown = masked(parameters)["headers"]
+            let secret = headers.filter { shown?[$0.key] != $0.value }
+            if !secret.isEmpty { connector.value["headers"] = .object(secret) }
+            parameters["headers"] =
+                secret.count == headers.count ? nil : .object(headers.filter { secret[$0.key] == nil })
+        }
+        guard masked(parameters) == parameters else {
+            throw ControlError(
+                .rejected,
+                "its URL or body holds a secret, which cannot be copied\nNext: create a new action and enter the secret there"
+            )
+        }
+        named.action.value["parameters"] = parameters
+        named.connector = connector
     }
 
     /// - Parameter isFree: whether the user has chosen the key.

@@ -19,7 +19,8 @@ package struct AttemptCapture: Sendable {
     private static let maxLength = 8192
 
     private var bytes: [UInt8] = []
-    private let storage: RowStorage
+    private let origin: (storage: RowStorage, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding)
+    private let eventMilliseconds: Int64
     private var row: Range<Int>?
     /// Nil without a request.
     private var describe: Describer?
@@ -31,9 +32,10 @@ package struct AttemptCapture: Sendable {
     /// - Parameter request: nil if none was built.
     package init(_ request: Request?, firstRow: RowFrame) {
         let origin = RowOrigin(firstRow)
-        storage = origin.storage
+        self.origin = (origin.storage, origin.undefinedAs, origin.payloadEncoding)
+        eventMilliseconds = firstRow.eventMilliseconds
         let request = request.flatMap { $0.target.count + $0.headers.count <= Self.maxLength ? $0 : nil }
-        let keepsRow = storage != .none && origin.row.count <= Self.maxLength
+        let keepsRow = origin.storage != .none && origin.row.count <= Self.maxLength
         let bodyCount = min(request?.body?.count ?? 0, Self.excerptLength + Self.overlap)
         let isBodyRow =
             keepsRow && request?.body?.baseAddress == origin.row.baseAddress && bodyCount <= origin.row.count
@@ -61,13 +63,42 @@ package struct AttemptCapture: Sendable {
         defer { withExtendedLifetime(context) {} }
         return bytes[row].withUnsafeBytes { bytes in
             // A row that cannot be decoded tells nothing, like one without these members.
-            guard let value = try? storage.decode(bytes, in: context.arena) else { return (nil, nil) }
+            guard let value = try? origin.storage.decode(bytes, in: context.arena) else { return (nil, nil) }
             func text(_ key: String) -> String? {
                 let member = Array(key.utf8).withUnsafeBytes(value.member)
                 return member.kind == .string ? mask.masking(String(decoding: member.bytes, as: UTF8.self)) : nil
             }
             return (text("topic"), text("clientid"))
         }
+    }
+
+    /// Appends the row's frame, rendered anew.
+    func appendFrame(
+        id: DeliveryID, messageID: SourceMessageID, ruleID: String, _ format: RowFormat, to output: OutputBuffer
+    )
+        throws(SinkFailure)
+    {
+        guard let row else {
+            throw SinkFailure(
+                "the delivery log keeps only rows of up to \(Self.maxLength) bytes; replay the message from the archive"
+            )
+        }
+        let arena = Arena()
+        let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
+        var event = RowEvent(timestamp: eventMilliseconds)
+        event.messageID = messageID
+        let failure = bytes[row].withUnsafeBytes { bytes -> EvaluationError? in
+            do throws(EvaluationError) {
+                guard let value = try origin.storage.decode(bytes, in: arena) else {
+                    preconditionFailure("The row was kept.")
+                }
+                // Decoding and encoding could change the text of a number.
+                let body = origin.storage == .body && format.storage == .body ? bytes : nil
+                try RowEncoder(format).append(value, use, event, id: id, body: body, in: arena, to: output)
+                return nil
+            } catch { return error }
+        }
+        if let failure { throw SinkFailure("the row cannot be rendered: \(failure.explanation)") }
     }
 
     func request(_ mask: SecretMask) -> (preview: RequestPreview, isTruncated: Bool)? {

@@ -33,9 +33,11 @@ final class RowEncoder {
     }
 
     /// Appends a new row's frame; nothing if it throws.
+    /// - Parameter body: replaces the rendered one.
     @inline(__always)
     func append(
-        _ row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, in arena: Arena, to output: OutputBuffer
+        _ row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, body: Bytes? = nil, in arena: Arena,
+        to output: OutputBuffer
     )
         throws(EvaluationError)
     {
@@ -43,7 +45,7 @@ final class RowEncoder {
             targetLength: 0, headersLength: 0, bodyLength: 0, orderKey: 0, eventMilliseconds: event.timestamp, id: id,
             use: use.index)
         if event.isExactlyOnce, storage != .none { header.flags = .isExactlyOnce }
-        try render(row, use, RowOrigin(event), header, body: nil, in: arena, to: output)
+        try render(row, use, RowOrigin(event), header, body: body, in: arena, to: output)
     }
 
     /// Appends the frame of a row that replaces another frame, and keeps its id, time and order.

@@ -94,7 +94,19 @@ package final class SinkHandle: Sendable {
     /// Sends one request for a row, a JSON object. Blocks.
     package func sendTest(row: String) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt) {
         guard !version.definition.responseClasses.isEmpty else { throw SinkFailure("\(id) sends no requests") }
-        let test = try TestCall(row: row, version.format, runtime: control.runtime)
+        return try send(TestCall(row: row, version.format, runtime: control.runtime))
+    }
+
+    /// Sends the row of a request in the delivery log once more, as the action is configured at this moment. Blocks.
+    package func resend(_ webhookID: String) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt)
+    {
+        guard let attempt = deliveries.attempts.first(where: { $0.id.text == webhookID.lowercased() }) else {
+            throw SinkFailure("this node's delivery log has no request with the webhook-id \(webhookID)")
+        }
+        return try send(TestCall(repeating: attempt, ruleID: queue.action.rules.first ?? "", version.format))
+    }
+
+    private func send(_ test: TestCall) throws(SinkFailure) -> (request: RequestPreview?, attempt: DeliveryAttempt) {
         control.order { $0.tests.append(test) }
         guard let answer = test.answer.wait(seconds: 120, on: control.runtime) else {
             throw SinkFailure("the request did not complete in 120 s")

@@ -37,23 +37,41 @@ final class TestCall: @unchecked Sendable {
     let answer = WorkerAnswer<Result<DeliveryAttempt, SinkFailure>>()
     private let frame = OutputBuffer()
 
-    /// - Parameter row: a JSON object.
-    init(row: String, _ format: RowFormat, runtime: any Runtime) throws(SinkFailure) {
+    /// - Parameter appendFrame: renders the request's one row.
+    private init(_ format: RowFormat, _ appendFrame: (OutputBuffer) throws(SinkFailure) -> Void) throws(SinkFailure) {
         self.format = format
+        try appendFrame(frame)
+        frame.forEachFrame { [batch] in batch.frames.append($0) }
+        batch.attempt = 1
+        request = format.renderer.maskedRequest(batch[0])
+    }
+
+    /// - Parameter row: a JSON object.
+    convenience init(row: String, _ format: RowFormat, runtime: any Runtime) throws(SinkFailure) {
         let arena = Arena()
         let value: Value
         do { value = try JSON.decode(try arena.string(row).bytes, in: arena) } catch {
             throw SinkFailure("the row is not JSON: \(error.explanation)")
         }
         guard value.kind == .object else { throw SinkFailure("the row must be a JSON object") }
-        do {
-            try RowEncoder(format).append(
-                value, RuleUse(ruleID: "test", undefinedAs: .text), RowEvent(timestamp: runtime.read().wall),
-                id: DeliveryID(high: runtime.random(), low: 1), in: arena, to: frame)
-        } catch { throw SinkFailure("the row cannot be rendered: \(error.explanation)") }
-        frame.forEachFrame { [batch] in batch.frames.append($0) }
-        batch.attempt = 1
-        request = format.renderer.maskedRequest(batch[0])
+        try self.init(format) { output throws(SinkFailure) in
+            do throws(EvaluationError) {
+                try RowEncoder(format).append(
+                    value, RuleUse(ruleID: "test", undefinedAs: .text), RowEvent(timestamp: runtime.read().wall),
+                    id: DeliveryID(high: runtime.random(), low: 1), in: arena, to: output)
+            } catch { throw SinkFailure("the row cannot be rendered: \(error.explanation)") }
+        }
+    }
+
+    /// The row of a logged request, with its `webhook-id`.
+    convenience init(repeating attempt: DeliveryAttempt, ruleID: String, _ format: RowFormat) throws(SinkFailure) {
+        guard attempt.rows == 1, let capture = attempt.capture else {
+            throw SinkFailure(
+                "the delivery log keeps only the first row of a batch; replay the messages from the archive")
+        }
+        try self.init(format) { output throws(SinkFailure) in
+            try capture.appendFrame(id: attempt.id, messageID: attempt.messageID, ruleID: ruleID, format, to: output)
+        }
     }
 
     /// - Parameter reason: for a test without an attempt.

@@ -80,6 +80,13 @@ enum ChainRoutes {
         ) {
             try $0.run(Chains.changeSettings, $1)
         },
+        .send(
+            .post, "/authorization/check", "Show whether a client may publish or subscribe, and which rule decides",
+            body: AccessCheck.Request.self
+        ) { request, check -> AccessCheck.Result in
+            try request.rejectMembers(except: ["clientid", "username", "peerhost", "action", "topic", "qos", "retain"])
+            return try request.run(AccessCheck.check, check)
+        }.with(\.isStrict, true),
         .change(.delete, "/authorization/cache", "Drop all cached decisions") {
             try $0.broadcast(Chains.clearCache, Empty())
         },

@@ -13,6 +13,9 @@ enum DeliveryRoutes {
         /// Nil for all stuck rows.
         var webhookId: String?
     }
+    struct Resend: ControlMessage {
+        var webhookId: String
+    }
     struct DeadLetterChange: ControlMessage {
         var node: String?
         var id: String?
@@ -77,6 +80,16 @@ enum DeliveryRoutes {
         .change(.post, "/actions/{id}/resume", "Resume delivery", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
+        .send(
+            .post, "/actions/{id}/resend", "Send a logged request's row once more, from the node that logged it",
+            body: Resend.self
+        ) {
+            request, resend -> SinkOperations.TestResult in
+            try request.rejectMembers(except: ["webhook_id"])
+            return try request.plane.run(
+                SinkOperations.resend, .init(id: request["id"], webhookId: resend.webhookId), as: request.caller,
+                on: request.node ?? request.plane.nodeName)
+        }.with(\.parameters, ["node"]),
         .send(.post, "/actions/{id}/skip", "Turn rows that keep failing into dead letters", body: Skip.self) {
             request, skip in
             try request.rejectMembers(except: ["webhook_id"])

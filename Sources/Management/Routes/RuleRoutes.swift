@@ -83,6 +83,9 @@ enum RuleRoutes {
 
     private static let editing: [Route] = [
         .get("/rule_events", "List the events with their columns and an example") { _ in SQLVocabulary.events },
+        .get("/rule_forms", "List the keys of actions, connectors, webhooks and archives, for forms") { _ in
+            RuleForms.all
+        },
         .get("/rule_functions", "List the SQL functions") { _ in SQLVocabulary.functions },
         .send(
             .post, "/preview", "Show what a draft of a rule or webhook would do with one event or a sequence",

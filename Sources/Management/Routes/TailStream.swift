@@ -8,6 +8,8 @@ final class TailStream: Sendable {
     struct Event: ControlMessage {
         var id: String
         var topic: String
+        /// Nil where the publisher did not travel with the message.
+        var clientid: String?
         var qos: Int
         var retain: Bool
         var timestamp: Int64
@@ -61,7 +63,8 @@ final class TailStream: Sendable {
         for message in messages {
             let text = String(validating: message.payload, as: UTF8.self)
             let event = Event(
-                id: message.id, topic: message.topic, qos: message.qos, retain: message.isRetained,
+                id: message.id, topic: message.topic, clientid: message.clientID, qos: message.qos,
+                retain: message.isRetained,
                 timestamp: message.receivedAt,
                 payload: text ?? Data(message.payload).base64EncodedString(),
                 payloadEncoding: text == nil ? .base64 : .plain)

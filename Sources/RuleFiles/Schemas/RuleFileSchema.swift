@@ -1,4 +1,4 @@
-import ConfigSchema
+package import ConfigSchema
 import Sinks
 
 /// The JSON Schema of a rule file. The keys of rules, sinks and tests come from their declarations; this file adds the
@@ -6,6 +6,35 @@ import Sinks
 package enum RuleFileSchema {
     /// Indented JSON.
     package static var text: String { JSONSchema.text(title: "Sluice rule file", roots) }
+
+    /// The keys of each object that a form can edit, by `inline:<type>`, `action:<type>`, `connector:<type>`, `republish`,
+    /// `webhook` and `archive`. Those that say where a row goes come first.
+    package static var forms: [String: [any ConfigField]] {
+        var forms = [
+            "republish": RepublishFields.all.fields, "webhook": flat("http") + [RootSugar.description],
+            "archive": [RootSugar.trigger, RootSugar.events, RootSugar.deliveries, RootSugar.description]
+                + flat("archive") + archiveOptions,
+        ]
+        for type in SinkRegistry.all {
+            forms["action:\(type.name)"] = described(type.actionFields)
+            if type.hasInlineForm { forms["inline:\(type.name)"] = flat(type.name) + [inlineName] }
+        }
+        for type in SinkRegistry.connectors { forms["connector:\(type.name)"] = type.fields.fields }
+        return forms
+    }
+
+    /// An inline action's keys, without the two that the others replace.
+    private static func flat(_ type: String) -> [any ConfigField] {
+        let own = Set(SinkRegistry.type(named: type)?.actionFields.fields.map(\.name) ?? [])
+        let fields = inline(type).filter {
+            ![inlineName.name, "parameters", DeliveryFields.connector.name].contains($0.name)
+        }
+        return fields.filter { !own.contains($0.name) } + fields.filter { own.contains($0.name) }
+    }
+
+    private static var archiveOptions: [any ConfigField] {
+        RuleFields.all.fields.filter { RootSugar.ruleOptions.contains($0.name) }
+    }
 
     private static var roots: FieldSet {
         let rules = key("rules", .map(rule), "Rules by id.")
@@ -122,7 +151,7 @@ package enum RuleFileSchema {
 
     /// A managed archive, or plain files when it has a `path`.
     private static var rootArchive: ValueShape {
-        let common = shortFormKeys + RuleFields.all.fields.filter { RootSugar.ruleOptions.contains($0.name) }
+        let common = shortFormKeys + archiveOptions
         let recorded: [any ConfigField] = [RootSugar.events, RootSugar.deliveries]
         return .anyOf([
             .object(named: "archive.managed", common + recorded + inline("archive")),

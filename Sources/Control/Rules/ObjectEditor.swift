@@ -1,0 +1,176 @@
+import Buffers
+import JSONTree
+import RuleFiles
+
+/// The changes that the API can make to single objects. It works on a copy, which ``RuleEditor`` checks and commits.
+struct ObjectEditor {
+    private(set) var objects: APIRuleSet
+
+    init(_ objects: APIRuleSet) { self.objects = objects }
+
+    /// - Parameter revision: the change is refused unless the object has it.
+    mutating func put(_ key: ObjectKey, _ definition: JSONValue, mode: RuleObjectOperations.Mode, revision: String?)
+        throws(ControlError)
+    {
+        guard let members = definition.members else {
+            throw ControlError(.rejected, "the definition must be a JSON object")
+        }
+        if let revision { try require(revision, of: key) }
+        let kept = mode == .merge ? objects.documents[key.id]?.value.members ?? [:] : [:]
+        var document = key.document(.object(kept.merging(members) { $1 }.filter { $0.value != .null }))
+        if mode == .create { try requireFreeName(for: document) }
+        guard mode != .update || exists(document.id) else { throw key.notFound }
+        if let previous = try objects.editable(document.id), previous.kind != document.kind {
+            throw ControlError(
+                .conflict,
+                "\(document.id) is a \(previous.kind.rawValue)\nNext: change it through /\(previous.kind.root)")
+        }
+        if document.kind == .rule { Self.stamp(&document, previous: objects.documents[document.id]) }
+        try objects.put(document)
+    }
+
+    /// - Parameter detach: whether to take an action out of the rules that use it.
+    mutating func delete(_ key: ObjectKey, detach: Bool) throws(ControlError) {
+        let document = try editable(key)
+        try releaseDependents(of: document, detach: detach)
+        objects.remove(document.id)
+    }
+
+    mutating func setEnabled(_ isEnabled: Bool, _ key: ObjectKey) throws(ControlError) {
+        var document = try editable(key)
+        document.value["enabled"] = nil
+        document.value["enable"] = .boolean(isEnabled)
+        try objects.put(document)
+    }
+
+    /// The rules that use an action follow it, and so do its queued rows.
+    mutating func rename(_ key: ObjectKey, to name: String) throws(ControlError) {
+        let old = try copyable(key)
+        objects.remove(old.id)
+        try add(Self.copy(of: old, named: name))
+        guard old.kind == .action else { return }
+        for entry in objects.catalog.entries.values.sorted(by: { $0.document.id < $1.document.id })
+        where entry.origin != nil {
+            guard old.redirecting(entry.document.value, to: name) != entry.document.value else { continue }
+            throw ControlError(
+                .conflict,
+                "\(entry.document.label) in \(entry.origin ?? "") uses \(old.typedName)\nNext: change that file first")
+        }
+        for var user in objects.documents.values {
+            user.value = old.redirecting(user.value, to: name)
+            objects.store(user)
+        }
+    }
+
+    /// The copy has the secrets too. That of a rule or webhook is disabled, so that no row is sent twice.
+    mutating func duplicate(_ key: ObjectKey, as name: String) throws(ControlError) {
+        var copy = Self.copy(of: try copyable(key), named: name)
+        if copy.kind != .action {
+            copy.value["enabled"] = nil
+            copy.value["enable"] = false
+        }
+        if copy.kind == .rule { Self.stamp(&copy, previous: nil) }
+        try add(copy)
+    }
+
+    /// Creates a named action from a rule's inline action, which it replaces, or from a webhook, which stays.
+    /// - Parameter index: in the rule's `actions`.
+    mutating func share(_ key: ObjectKey, index: Int?, as name: String) throws(ControlError) {
+        var source = try editable(key)
+        var items =
+            source.kind == .webhook ? [NamedAction.item(ofWebhook: source.value)] : source.value["actions"]?.items ?? []
+        let index = index ?? 0
+        guard items.indices.contains(index), var named = NamedAction(items[index], name: name) else {
+            throw ControlError(.rejected, "\(source.label) has no inline action at index \(index)")
+        }
+        try RuleSecrets.moveToConnector(&named)
+        for document in [named.connector, named.action].compactMap({ $0 }) { try add(document) }
+        guard source.kind == .rule else { return }
+        items[index] = named.reference
+        source.value["actions"] = .array(items)
+        Self.stamp(&source, previous: objects.documents[source.id])
+        objects.store(source)
+    }
+
+    // MARK: Checks
+
+    private func exists(_ id: String) -> Bool {
+        objects.documents[id] != nil || objects.catalog.entries[id]?.origin != nil
+    }
+
+    private func editable(_ key: ObjectKey) throws(ControlError) -> RuleObjectDocument {
+        guard let document = try objects.editable(objects.catalog.entry(key).document.id) else { throw key.notFound }
+        return document
+    }
+
+    private func copyable(_ key: ObjectKey) throws(ControlError) -> RuleObjectDocument {
+        let document = try editable(key)
+        guard [.rule, .webhook, .action].contains(document.kind) else {
+            throw ControlError(.rejected, "only a rule, a webhook or an action can be renamed or duplicated")
+        }
+        return document
+    }
+
+    private func requireFreeName(for document: RuleObjectDocument) throws(ControlError) {
+        guard try objects.editable(document.id) == nil else {
+            throw ControlError(.alreadyExists, "\(document.label) already exists")
+        }
+    }
+
+    private func require(_ revision: String, of key: ObjectKey) throws(ControlError) {
+        let current = objects.catalog.entries[key.id]?.revision
+        guard current != revision else { return }
+        throw ControlError(
+            .conflict,
+            "the \(key.kind.rawValue) \"\(key.name)\" was \(current == nil ? "deleted" : "changed") concurrently\nNext: read it again"
+        )
+    }
+
+    // MARK: Steps
+
+    private mutating func add(_ document: RuleObjectDocument) throws(ControlError) {
+        try APIRuleSet.checkName(of: document)
+        try requireFreeName(for: document)
+        objects.store(document)
+    }
+
+    private static func copy(of document: RuleObjectDocument, named name: String) -> RuleObjectDocument {
+        var copy = RuleObjectDocument(document.kind, type: document.type, name: name, value: document.value)
+        if document.kind == .rule, copy.value["name"] == .string(document.name) { copy.value["name"] = nil }
+        return copy
+    }
+
+    /// Keeps EMQX's `created_at` and `last_modified_at` in the rule's metadata. An unchanged rule keeps both.
+    private static func stamp(_ rule: inout RuleObjectDocument, previous: RuleObjectDocument?) {
+        let now = JSONValue.integer(Int(WallClock.microseconds / 1000))
+        var metadata = rule.value["metadata"] ?? [:]
+        for key in ["created_at", "last_modified_at"] { metadata[key] = previous?.value["metadata"]?[key] ?? now }
+        rule.value["metadata"] = metadata
+        guard rule.value != previous?.value else { return }
+        metadata["last_modified_at"] = now
+        rule.value["metadata"] = metadata
+    }
+
+    private mutating func releaseDependents(of object: RuleObjectDocument, detach: Bool) throws(ControlError) {
+        let users = objects.documents.values.filter { document in
+            switch object.kind {
+            case .connector: document.connectorID == object.typedName
+            case .action: document.value["actions"]?.items?.contains(where: object.isReferenced) == true
+            case .source:
+                document.value["sql"]?.string?.matches(of: /\$bridges\/([\w:-]+)/).contains { $0.1 == object.typedName }
+                    == true
+            case .rule, .webhook, .archive: false
+            }
+        }.sorted { $0.id < $1.id }
+        guard users.isEmpty || detach && object.kind == .action else {
+            let next = object.kind == .action ? "change them, or add also_delete_dep_actions=true" : "delete them first"
+            throw ControlError(
+                .rejected, "\(object.id) is used by \(users.map(\.id).joined(separator: ", "))\nNext: \(next)",
+                details: [users[0].kind.root: .array(users.map { .string($0.name) })])
+        }
+        for var rule in users {
+            rule.value["actions"] = .array(rule.value["actions"]?.items?.filter { !object.isReferenced(by: $0) } ?? [])
+            objects.store(rule)
+        }
+    }
+}

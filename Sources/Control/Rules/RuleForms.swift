@@ -1,0 +1,44 @@
+import ConfigSchema
+package import JSONTree
+import RuleFiles
+
+/// The declared keys of actions, connectors and short forms, from which the dashboard generates its forms.
+package enum RuleForms {
+    /// By ``RuleFileSchema/forms``' names. A key has `name`, `doc` and `kind`: `text`, `boolean`, `number`, `choice` (with
+    /// `choices`), `list`, `map`, `group` (with `fields`) or `any`; and where they apply `aliases`, `default`, `required`
+    /// and `secret`.
+    package static let all = RuleFileSchema.forms.mapValues(described)
+
+    private static func described(_ fields: [any ConfigField]) -> JSONValue {
+        var names: Set<String> = []
+        return .array(fields.filter { $0.noEffect == nil && names.insert($0.name).inserted }.compactMap(described))
+    }
+
+    /// Nil for a group whose keys all have no effect.
+    private static func described(_ field: any ConfigField) -> JSONValue? {
+        var json = described(field.shape)
+        guard json["fields"] != .array([]) else { return nil }
+        json["name"] = .string(field.name)
+        json["doc"] = .string(field.doc)
+        if !field.aliases.isEmpty { json["aliases"] = .array(field.aliases.map(JSONValue.string)) }
+        if let text = field.defaultText, !text.isEmpty { json["default"] = .string(text) }
+        if field.isRequired { json["required"] = true }
+        if field.isSecret { json["secret"] = true }
+        return json
+    }
+
+    private static func described(_ shape: ValueShape) -> JSONValue {
+        switch shape {
+        case .scalar: ["kind": "text"]
+        case .boolean: ["kind": "boolean"]
+        case .integer, .number: ["kind": "number"]
+        case .words(let words): ["kind": "choice", "choices": .array(words.map(JSONValue.string))]
+        case .list(.scalar), .list(.integer), .list(.words): ["kind": "list"]
+        case .map: ["kind": "map"]
+        case .object(let set): ["kind": "group", "fields": described(set.fields)]
+        // The other forms of such a key are shorthands for its mapping.
+        case .anyOf(let shapes): shapes.map(described).first { $0["kind"] == "group" } ?? ["kind": "any"]
+        case .any, .list: ["kind": "any"]
+        }
+    }
+}
