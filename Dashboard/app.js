@@ -14,13 +14,20 @@ import { createShell } from "./components/shell.js";
  */
 const SCREENS = new Map([
   ["", ["", "overview"]],
+  ["topics", ["topics", "topics"]],
+  ["clients", ["clients", "clients", "client"]],
   ["rules", ["rules", "rules", "rule"]],
   ["new-rule", ["rules", "rule"]],
-  ["webhooks", ["webhooks", "webhooks", "webhook"]],
-  ["new-webhook", ["webhooks", "webhook"]],
-  ["deliveries", ["deliveries", "deliveries", "sink"]],
+  ["actions", ["actions", "actions", "action"]],
+  ["webhooks", ["actions", "actions", "action"]],
+  ["deliveries", ["actions", "actions", "action"]],
+  ["new-webhook", ["actions", "new-action"]],
+  ["new-action", ["actions", "new-action"]],
   ["messages", ["messages", "messages", "message"]],
-  ["clients", ["clients", "clients", "client"]],
+  ["archives", ["messages", "archives"]],
+  ["new-archive", ["messages", "new-action"]],
+  ["access", ["access", "access"]],
+  ["system", ["system", "system"]],
   ["search", ["search", "search"]],
 ]);
 

@@ -48,7 +48,10 @@ interface NodeStatus {
   connections: number;
   cpu_percent?: number | null;
   memory?: number | null;
+  sessions: number;
+  memory_total?: number | null;
   disk_free?: number | null;
+  disk_total?: number | null;
   drain: { state: string; clients: number; sessions: number; moved: number };
   session_log?: { lag: number | null } | null;
 }
@@ -56,7 +59,9 @@ interface Alarm {
   node: string;
   name: string;
   message: string;
+  activated: boolean;
   activate_at: string;
+  duration: number;
 }
 interface Overview {
   node: string;
@@ -75,11 +80,58 @@ interface Overview {
   queued: number;
   oldest_age_ms?: number | null;
   dead_letters: number;
-  archives: { name: string; retention: string }[];
+  is_backlog_known: boolean;
+  archives: { name: string; retention: string; topics: string[] }[];
   alarms: Alarm[];
   nodes: NodeStatus[];
 }
 type MonitorSample = Record<string, number>;
+
+/** An entry of a rule's `actions`. */
+type ActionItem = string | Definition;
+interface ObjectKey {
+  kind: string;
+  type: string;
+  name: string;
+}
+interface StoredObject extends ObjectKey {
+  id: string;
+  /** `file:line`; absent for an object that the API may change. */
+  origin?: string;
+  definition: Definition;
+  revision?: string;
+}
+interface Edit {
+  verb: "create" | "update" | "delete" | "enable" | "disable" | "rename" | "duplicate" | "share";
+  key: ObjectKey;
+  definition?: Definition;
+  revision?: string;
+  name?: string;
+  index?: number;
+}
+interface Draft {
+  isRestored: boolean;
+  onKeep: (isChanged: boolean) => void;
+  keep: () => void;
+  discard: () => void;
+}
+interface BacklogEffect {
+  name: string;
+  effect: "changed" | "disabled" | "removed" | "resumed" | "draining";
+  rows: number;
+}
+interface FormKey {
+  name: string;
+  kind: string;
+  doc: string;
+  aliases?: string[];
+  choices?: string[];
+  fields?: FormKey[];
+  default?: string;
+  required?: boolean;
+  secret?: boolean;
+}
+type Forms = Record<string, FormKey[]>;
 
 interface Rule {
   id: string;
@@ -89,14 +141,14 @@ interface Rule {
   sql: string;
   from: string[];
   enable: boolean;
-  actions: (string | Definition)[];
+  actions: ActionItem[];
   sinks: string[];
   origin: string;
   problems: string[];
   revision: string;
   metrics: Record<string, number>;
   rate: number;
-  last_error?: { at: number; error: string; message: string } | null;
+  last_error?: { at: number; error: string; message: string; clientid?: string; topic?: string } | null;
   state_kind?: string;
 }
 interface RuleStateKey {
@@ -192,6 +244,7 @@ interface Sink {
   topics: string[];
   status: string;
   status_reason?: string | null;
+  enable?: boolean;
   paused: boolean;
   problems: string[];
   queued: number;
@@ -201,6 +254,7 @@ interface Sink {
   failed: number;
   dropped: number;
   rate: number;
+  delivered_rate: number;
   p50_ms?: number | null;
   p99_ms?: number | null;
   dead_letters: number;
@@ -294,7 +348,10 @@ interface ArchiveStats {
 interface LiveMessage {
   id: string;
   topic: string;
+  clientid?: string;
   qos: number;
+  retain: boolean;
+  timestamp: number;
   payload: string;
   payload_encoding: string;
 }
@@ -353,6 +410,80 @@ interface MQTTClient {
   "send_msg.dropped": number;
 }
 interface Subscription {
+  clientid: string;
+  node: string;
   topic: string;
   qos: number;
+}
+interface RetainedMessage {
+  msgid: string;
+  topic: string;
+  qos: number;
+  publish_at: string;
+  from_clientid?: string;
+}
+
+interface MQTTUser {
+  user_id: string;
+  is_superuser: boolean;
+}
+interface AccessList {
+  username?: string;
+  clientid?: string;
+  rules: Definition[];
+}
+interface AccessDecision {
+  allowed: boolean;
+  source: string;
+  failed: boolean;
+  subject_kind: string | null;
+  subject: string | null;
+  rule_number: number | null;
+  rule: Definition | null;
+  from_session: boolean;
+  username: string | null;
+}
+interface Ban {
+  as: string;
+  who: string;
+  by: string;
+  reason: string;
+  until: string;
+}
+
+interface ListenerStatus {
+  running: boolean;
+  current_connections: number;
+  max_connections: number | string;
+}
+interface Listener {
+  id: string;
+  type: string;
+  bind: string;
+  status: ListenerStatus;
+  node_status: { node: string; status: ListenerStatus }[];
+}
+interface AuditEntry {
+  time: string;
+  node: string;
+  operation: string;
+  target: string;
+  caller: string;
+  address: string;
+  result: string;
+}
+interface APIKey {
+  name: string;
+  api_key: string;
+  api_secret?: string;
+  role: string;
+  enable: boolean;
+  desc: string;
+  expired: boolean;
+  expired_at: string;
+}
+interface Account {
+  username: string;
+  role: string;
+  description: string;
 }

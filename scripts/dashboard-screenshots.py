@@ -26,6 +26,16 @@ from support.http_receiver import FlaskReceiver  # noqa: E402
 from support.mqtt import Client  # noqa: E402
 
 DEVICES = 120
+SCREENS = [
+    "",
+    "topics?filter=plant/%2B/temperature",
+    *(f"topics?tab={tab}" for tab in ("retained", "subscriptions")),
+    *("clients", "clients/terminal-7", "rules", "rules/humidity", "actions", "new-webhook", "new-action?type=pgsql"),
+    *(f"actions/orders?tab={tab}" for tab in ("deliveries", "dead-letters", "settings")),
+    *("messages", "archives", "new-archive"),
+    *(f"access?tab={tab}" for tab in ("users", "rules", "check", "bans")),
+    *(f"system?tab={tab}" for tab in ("listeners", "nodes", "alarms", "audit", "keys", "users")),
+]
 RULES = """
 version: 1
 archive:
@@ -86,6 +96,12 @@ def fleet() -> Iterator[Any]:
         humid = 'SELECT\n  clientid,\n  payload.humidity AS humidity\nFROM "plant/+/temperature"\nWHERE humidity > 58'
         actions = [{"webhook": {"url": f"{receiver.url}/humidity"}}]
         api.post("rules", {"id": "humidity", "description": "Damp air", "sql": humid, "actions": actions}, 201)
+        user = {"user_id": "plant-1", "password": PASSWORD}
+        api.post("authentication/password_based:built_in_database/users", user, 201)
+        rules = [{"permission": "allow", "action": "all", "topic": "plant/${clientid}/#"}]
+        api.post("authorization/sources/built_in_database/rules/users", [{"username": "plant-1", "rules": rules}], 204)
+        api.post("banned", {"as": "clientid", "who": "oven-prototype", "reason": "floods"})
+        api.publish("plant/status", "running", retain=True)
 
         def connect(index: int, name: str) -> Client:
             client = Client(nodes[index % len(nodes)].port, name, version=5, username="plant-1", keepalive=0)
@@ -127,7 +143,11 @@ def signed_in(browser: Browser, node: Any, locale: str, theme: Any, width: int, 
 
 def capture(page: Page, fragment: str, path: Path) -> None:
     page.goto(f"{page.url.split('#')[0]}#/{fragment}")
-    page.wait_for_timeout(1500)
+    page.locator(".page:has(h1):not(:has(.loading))").wait_for()
+    if "filter=" in fragment:
+        page.get_by_role("button", name="plant", exact=True).click()
+        page.locator(".topic:has(.leaf) button").first.click()
+    page.wait_for_timeout(3000 if "filter=" in fragment else 500)
     page.screenshot(path=path)
     print(path)
 
@@ -143,8 +163,7 @@ def main() -> None:
         if not options.all:
             capture(signed_in(browser, node, "en", "light", 1280, 970), "", ROOT / "docs/images/dashboard.png")
             return
-        screens = ["", "rules", "rules/humidity", "webhooks", "new-webhook", "deliveries", "deliveries/orders"]
-        screens += ["messages", f"messages/{cause_failures(node)}", "clients", "clients/terminal-7"]
+        screens = [*SCREENS, f"messages/{cause_failures(node)}"]
         for locale, theme, width in itertools.product(("en", "zh-CN"), ("light", "dark"), (1280, 390)):
             page = signed_in(browser, node, locale, theme, width)
             for number, fragment in enumerate(screens):

@@ -1,10 +1,13 @@
 // What the screens that read the archive share.
 
-import { post } from "../core/api.js";
+import { post, session } from "../core/api.js";
+import { h } from "../core/dom.js";
 import { timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
+import { href } from "../core/router.js";
 import { saveObstacle, status } from "../core/status.js";
-import { button } from "./form.js";
+import { covers } from "../core/topics.js";
+import { tabs } from "./layout.js";
 import { emptyState, missingNodes, notice } from "./states.js";
 
 /**
@@ -40,8 +43,11 @@ export async function* searchArchive(filter, limit, signal) {
  */
 function withEarlierProblems(meta, earlier) {
   if (!earlier) return meta;
-  const both = (/** @type {"missing_nodes" | "damage" | "warnings"} */ key) => [...new Set([...earlier[key], ...meta[key]])];
-  const isNew = (/** @type {ArchiveGap} */ gap) => !earlier.gaps.some((old) => old.node === gap.node && old.cause === gap.cause);
+  const both = (/** @type {"missing_nodes" | "damage" | "warnings"} */ key) => [
+    ...new Set([...earlier[key], ...meta[key]]),
+  ];
+  const isNew = (/** @type {ArchiveGap} */ gap) =>
+    !earlier.gaps.some((old) => old.node === gap.node && old.cause === gap.cause);
   const gaps = [...earlier.gaps, ...meta.gaps.filter(isNew)];
   return { ...meta, gaps, missing_nodes: both("missing_nodes"), damage: both("damage"), warnings: both("warnings") };
 }
@@ -49,7 +55,8 @@ function withEarlierProblems(meta, earlier) {
 /** @param {ArchiveGap} gap */
 function gapText({ node, cause, since, until }) {
   const values = { node, since: timestamp(since).slice(0, 19), until: timestamp(until ?? since).slice(0, 19) };
-  if (cause === "no_copy") return t("Rows of {node} from {since} to {until} are missing: no running node has them.", values);
+  if (cause === "no_copy")
+    return t("Rows of {node} from {since} to {until} are missing: no running node has them.", values);
   return until
     ? t("{node} is gone. Any rows that it had from {since} to {until} are lost.", values)
     : t("{node} did not answer. Its rows since {since} may be missing.", values);
@@ -73,22 +80,33 @@ export function searchWarnings({ missing_nodes: missing, gaps, damage, warnings 
 }
 
 export function createArchivePrompt() {
-  const create = async () => {
-    const definition = { trigger: "#", retention: { max_age: "7d", max_bytes: "10GB" } };
-    await post("operations/objects.put", {
-      key: { kind: "archive", type: "", name: "flow" },
-      definition,
-      mode: "create",
-    });
-    status.refresh();
-  };
-  const obstacle = saveObstacle();
   return emptyState(
     "messages",
     t("Messages are not archived"),
-    t(
-      "An archive records every message, connection and drop from its creation. It keeps 7 days, and at most 10 GB of each node's rows.",
+    t("An archive records messages, connections and drops from its creation, so that you can find a fault later."),
+    h(
+      "div",
+      { class: "row" },
+      saveObstacle() || h("a", { class: "button primary", href: href("new-archive") }, t("Create an archive")),
+      session.isAdministrator && h("a", { class: "button", href: href("topics") }, t("Explore live topics")),
     ),
-    obstacle || button(t("Create an archive"), create, { class: "primary" }),
   );
+}
+
+/** The filters of the messages that are archived. */
+export function archivedTopics() {
+  return [...new Set(status.overview?.archives.flatMap(({ topics }) => topics))];
+}
+
+/** @param {string} topic or a filter */
+export function isArchived(topic) {
+  return archivedTopics().some((filter) => covers(filter, topic));
+}
+
+/** @param {"messages" | "archives"} current */
+export function archiveTabs(current) {
+  return tabs([
+    [t("Search"), href("messages"), current === "messages"],
+    [t("Archives"), href("archives"), current === "archives"],
+  ]);
 }

@@ -140,7 +140,12 @@ export function barChart(label, bars, { since, until, step }, select) {
   const shapes = bars.map(({ time, count }) => {
     // Even one row among millions stays visible.
     const height = Math.max(15, (count / top) * SIZE);
-    const place = { x: ((time - start) / length) * SIZE, y: SIZE - height, width: (step / length) * SIZE * 0.9, height };
+    const place = {
+      x: ((time - start) / length) * SIZE,
+      y: SIZE - height,
+      width: (step / length) * SIZE * 0.9,
+      height,
+    };
     const bar = svg("rect", place, svg("title", {}, `${timestamp(time).slice(0, 19)} · ${number(count)}`));
     bar.onclick = () => select(time, time + step);
     return bar;
@@ -183,4 +188,31 @@ export function shareBar(parts) {
     });
   const attributes = { class: "share", viewBox: "0 0 100 1", preserveAspectRatio: "none", role: "img" };
   return svg("svg", attributes, svg("title", {}, label), bars);
+}
+
+/**
+ * A few values over their own period and range, with the lowest and the highest written out.
+ * @param {string} label
+ * @param {Point[]} points at least one
+ */
+export function valuePlot(label, points) {
+  const values = points.map(([, value]) => value);
+  const [low, high] = [Math.min(...values), Math.max(...values)];
+  const [start, period] = [points[0][0], points[points.length - 1][0] - points[0][0]];
+  const line = points.map(([time, value], index) => {
+    const x = period > 0 ? (time - start) / period : index / Math.max(1, points.length - 1);
+    const y = high > low ? 0.95 - (0.9 * (value - low)) / (high - low) : 0.5;
+    return [x, y].map((part) => (part * SIZE).toFixed(1));
+  });
+  return h(
+    "div",
+    { class: "figure" },
+    h("span", { class: "label" }, label),
+    h("span", { class: "value" }, h("strong", {}, values[values.length - 1]), h("small", {}, `${low} – ${high}`)),
+    svg(
+      "svg",
+      { class: "sparkline", ...STRETCHED },
+      svg("g", { class: "first" }, svg("path", { class: "line", d: `M${line.join("L")}h0` })),
+    ),
+  );
 }

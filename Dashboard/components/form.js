@@ -184,3 +184,34 @@ export function filterBar(page, refresh, ...controls) {
 export function searchInput(name, label) {
   return input({ type: "search", name, placeholder: label, "aria-label": label });
 }
+
+/**
+ * @param {string} label
+ * @param {boolean} isChecked
+ */
+export function checkbox(label, isChecked = false) {
+  const control = h("input", { type: "checkbox", checked: isChecked });
+  return { control, element: h("label", { class: "row" }, control, label) };
+}
+
+/**
+ * @param {string} label for screen readers
+ * @param {boolean} isOn
+ * @param {() => unknown} toggle
+ * @param {string} obstacle why it is disabled; empty if it is not
+ */
+export function toggleSwitch(label, isOn, toggle, obstacle = "") {
+  return button(null, toggle, {
+    class: "switch",
+    role: "switch",
+    "aria-checked": String(isOn),
+    "aria-label": label,
+    disabled: !!obstacle,
+    title: obstacle || null,
+  });
+}
+
+/** @param {Attributes} attributes */
+export function passwordInput(attributes = {}) {
+  return input({ type: "password", autocomplete: "new-password", ...attributes });
+}

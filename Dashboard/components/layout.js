@@ -1,6 +1,7 @@
 // The parts of a page.
 
 import { h } from "../core/dom.js";
+import { t } from "../core/i18n.js";
 
 /**
  * Also sets the tab's title.
@@ -70,4 +71,16 @@ export function properties(entries) {
  */
 export function fold(summary, ...content) {
   return h("details", {}, h("summary", {}, summary), h("div", { class: "stack" }, content));
+}
+
+/**
+ * Links between the parts of a screen.
+ * @param {[label: Child, url: string, isCurrent: boolean][]} entries
+ */
+export function tabs(entries) {
+  return h(
+    "nav",
+    { class: "tabs", "aria-label": t("Tabs") },
+    entries.map(([label, url, isCurrent]) => h("a", { href: url, "aria-current": isCurrent && "page" }, label)),
+  );
 }

@@ -5,12 +5,30 @@ import { NONE, number, time, timestamp } from "../core/format.js";
 import { href } from "../core/router.js";
 import { icon } from "./icon.js";
 
+/** How much of a long name's end stays visible. */
+const TAIL = 10;
+
+/**
+ * A name that is shortened in the middle if it lacks room: those of a fleet differ at their ends.
+ * @param {string} text
+ */
+export function shortened(text) {
+  const characters = [...text];
+  if (characters.length <= TAIL + 4) return h("span", { class: "clip" }, text);
+  const parts = [characters.slice(0, -TAIL), characters.slice(-TAIL)];
+  return h(
+    "span",
+    { class: "clip split", title: text },
+    parts.map((part) => h("span", {}, part.join(""))),
+  );
+}
+
 /**
  * @param {string} url
  * @param {string | null | undefined} text
  */
-function link(url, text) {
-  return text ? h("a", { href: url, class: "clip", title: text }, text) : NONE;
+function link(url, text, classes = "") {
+  return text ? h("a", { href: url, class: classes || null, "aria-label": text }, shortened(text)) : NONE;
 }
 
 /** @param {string | null | undefined} id */
@@ -20,9 +38,7 @@ export function clientLink(id) {
 
 /** @param {string | null | undefined} topic */
 export function topicLink(topic) {
-  return topic
-    ? h("a", { class: "clip mono quiet", href: href("messages", "", { topic }), title: topic }, topic)
-    : NONE;
+  return link(href("messages", "", { topic }), topic, "mono quiet");
 }
 
 /**
@@ -43,12 +59,13 @@ export function displayName(id) {
 
 /** @param {string} id */
 export function ruleLink(id) {
-  return link(href(id.endsWith("_WH_D") ? "webhooks" : "rules", id.replace(/_WH_D$/, "")), displayName(id));
+  const isShortForm = /_(WH|AR)_D$/.test(id);
+  return link(isShortForm ? href("actions", id, { tab: "settings" }) : href("rules", id), displayName(id));
 }
 
 /** @param {string} id */
 export function sinkLink(id, name = displayName(id)) {
-  return link(href("deliveries", id), name);
+  return link(href("actions", id), name);
 }
 
 /**
@@ -71,9 +88,9 @@ export function topicList(filters) {
   );
 }
 
-/** @param {string} origin `API`, or `file:line` */
+/** @param {string | undefined} origin `API` or nothing, or else `file:line` */
 export function originLabel(origin) {
-  if (origin === "API") return h("span", { class: "muted" }, origin);
+  if (!origin || origin === "API") return h("span", { class: "muted" }, "API");
   return h("span", { class: "origin muted", title: origin }, icon("file"), origin.split("/").pop());
 }
 

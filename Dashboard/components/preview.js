@@ -5,7 +5,7 @@ import { t } from "../core/i18n.js";
 import { highlightedJSON, preformatted } from "./code.js";
 import { requestView } from "./http.js";
 import { displayName } from "./links.js";
-import { badge, notice } from "./states.js";
+import { badge, nodeMessage, notice, problemNotice } from "./states.js";
 
 /** @param {Preview} preview */
 export function whyNoRow({ reason, message }) {
@@ -22,7 +22,7 @@ export function whyNoRow({ reason, message }) {
   return notice(
     reason === "error" ? "bad" : "neutral",
     h("strong", {}, reasons[reason]),
-    h("p", { lang: "en" }, message),
+    h("p", {}, nodeMessage(/^\w+(?=:)/.exec(message ?? "")?.[0], message)),
   );
 }
 
@@ -47,11 +47,12 @@ export function previewView(preview) {
       part(
         badge("good", t("{n} row|{n} rows", { n: rows.length })),
         rows.map((row, index) => [
-          hasTimes && h("small", { class: "muted" }, t("After {seconds} s", { seconds: preview.row_times[index] / 1000 })),
+          hasTimes &&
+            h("small", { class: "muted" }, t("After {seconds} s", { seconds: preview.row_times[index] / 1000 })),
           preformatted(highlightedJSON(row)),
         ]),
       ),
-    problems.map((problem) => notice("bad", problem)),
+    [...new Set(problems)].map(problemNotice),
     unrendered.map(({ action, reason }) => notice("bad", `${displayName(action)}: ${reason}`)),
     requests.map((request) => part(t("Request"), requestView(request))),
     published.map(({ topic, qos, payload }) =>

@@ -1,16 +1,15 @@
 // What surrounds every screen: navigation, search, preferences, and warnings about the cluster.
 
-import { post, session } from "../core/api.js";
+import { alarmGroups } from "../core/alarms.js";
 import { h, patch, replace } from "../core/dom.js";
 import { duration } from "../core/format.js";
 import { language, t } from "../core/i18n.js";
-import { applyTheme, preference, setPreference } from "../core/preferences.js";
+import { preference, setPreference } from "../core/preferences.js";
 import { href } from "../core/router.js";
 import { onStatus, status, watchStatus } from "../core/status.js";
-import { openDialog } from "./dialog.js";
-import { button, choice, searchInput } from "./form.js";
+import { button, searchInput } from "./form.js";
 import { icon } from "./icon.js";
-import { properties } from "./layout.js";
+import { openPreferences } from "./preferences.js";
 import { messageOf, notice } from "./states.js";
 
 export function brand() {
@@ -28,35 +27,6 @@ export function languageSwitch(restart) {
     },
     { class: "plain", lang: code },
   );
-}
-
-/** @param {() => void} restart */
-function openPreferences(restart) {
-  const themes = { "": t("System"), light: t("Light"), dark: t("Dark") };
-  const zone = preference("utc") ?? "";
-  const dialog = openDialog(
-    t("Preferences"),
-    properties([
-      [
-        t("Theme"),
-        choice(t("Theme"), themes, preference("theme") ?? "", (value) => {
-          setPreference("theme", value);
-          applyTheme();
-        }),
-      ],
-      [t("Time zone"), choice(t("Time zone"), { "": t("Local"), on: "UTC" }, zone, (on) => setPreference("utc", on))],
-      [
-        t("User"),
-        h(
-          "div",
-          { class: "row between" },
-          session.current?.username,
-          button(t("Sign out"), () => post("logout").finally(() => session.set(null))),
-        ),
-      ],
-    ]),
-  );
-  dialog.signal.addEventListener("abort", () => (preference("utc") ?? "") !== zone && restart());
 }
 
 /** @param {AbortSignal} signal */
@@ -93,19 +63,31 @@ function warnings(section) {
   );
 }
 
+function alarmCount() {
+  const groups = alarmGroups(status.overview?.alarms ?? []);
+  const n = groups.length;
+  return (
+    n > 0 &&
+    h("span", { class: `badge ${groups[0].tone}`, role: "img", "aria-label": t("{n} alarm|{n} alarms", { n }) }, n)
+  );
+}
+
 /** @param {() => void} restart renders everything again */
 export function createShell(restart) {
   const life = new AbortController();
   /** @type {[string, import("./icon.js").IconName, string][]} */
   const sections = [
     ["", "overview", t("Overview")],
-    ["rules", "rules", t("Rules")],
-    ["webhooks", "webhooks", t("Webhooks")],
-    ["deliveries", "deliveries", t("Deliveries")],
-    ["messages", "messages", t("Messages")],
+    ["topics", "topics", t("Topics")],
     ["clients", "clients", t("Clients")],
+    ["rules", "rules", t("Rules")],
+    ["actions", "deliveries", t("Actions")],
+    ["messages", "messages", t("Messages")],
+    ["access", "access", t("Access")],
+    ["system", "system", t("System")],
   ];
   const links = sections.map(([name, symbol, label]) => h("a", { href: href(name) }, icon(symbol), label));
+  const alarms = links[0].appendChild(h("span", { class: "count" }));
   const [banner, content, node] = [h("div", { class: "banner" }), h("div"), h("div", { class: "node" })];
   const main = h("main", { tabindex: -1 }, banner, content);
   let current = "";
@@ -130,6 +112,7 @@ export function createShell(restart) {
   onStatus(life.signal, () => {
     const { overview } = status;
     patch(banner, warnings(current));
+    patch(alarms, alarmCount());
     patch(node, overview && [h("span", { class: "clip" }, overview.node), h("span", {}, `v${overview.version}`)]);
   });
   return {

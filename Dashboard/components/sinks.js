@@ -1,46 +1,27 @@
-// A sink's state in words, and a paged list of sinks.
+// A sink's state in words.
 
-import { get } from "../core/api.js";
-import { h } from "../core/dom.js";
-import { duration } from "../core/format.js";
+import { duration, number } from "../core/format.js";
 import { t } from "../core/i18n.js";
-import { filterBar, searchInput } from "./form.js";
-import { badge, emptyState, liveRegion, missingNodes } from "./states.js";
-import { pager, paging, table } from "./table.js";
+import { isBacklogKnown } from "../core/status.js";
+import { badge } from "./states.js";
 
 /** @param {Sink} sink */
-export function sinkState({ paused, status, queued, next_attempt_ms: next }) {
+export function sinkState({ enable, paused, status, queued, next_attempt_ms: next }) {
+  if (enable === false) return badge("neutral", t("Disabled"));
   if (paused) return badge("warning", t("Paused"));
-  if (status === "stopped") return badge("neutral", t("Disabled"));
+  if (status === "stopped") return badge("bad", t("Cannot run"));
   if (next != null && queued > 0) {
-    return badge(
-      "warning",
-      t("Retrying, next attempt in {delay}", { delay: duration(Math.ceil(next / 1000) * 1000 || 1000) }),
-    );
+    return badge("warning", t("Retry in {delay}", { delay: duration(Math.ceil(next / 1000) * 1000 || 1000) }));
   }
   if (status === "disconnected") return badge("bad", t("Failing"));
+  if (!isBacklogKnown()) return badge("neutral", t("Unknown"));
   return badge("good", queued ? t("Delivering") : t("Up to date"));
 }
 
 /**
- * @param {Page} page
- * @param {{ label: string, type?: string, columns: import("./table.js").Column<Sink>[], empty: () => Child }} options
+ * A number of queued rows or dead letters.
+ * @param {number} count
  */
-export function sinkList(page, { label, type, columns, empty }) {
-  /** @param {Listing<Sink>} sinks */
-  const view = (sinks) => {
-    if (sinks.data.length || paging(page).page > 1) {
-      return [missingNodes(sinks.meta.missing_nodes), table(label, sinks.data, columns), pager(page, sinks, refresh)];
-    }
-    return page.query.has("search")
-      ? emptyState("search", t("Nothing matches"), t("Search for a part of a name, a URL or a rule."))
-      : empty();
-  };
-  const list = liveRegion(
-    page.signal,
-    (signal) => get("sinks", { ...paging(page), type, search: page.query.get("search") }, signal),
-    view,
-  );
-  const refresh = () => list.refresh();
-  return h("div", {}, filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule"))), list.element);
+export function backlogCount(count) {
+  return isBacklogKnown() ? number(count) : t("Unknown");
 }

@@ -3,7 +3,7 @@
 import { h, replace, uniqueId } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { onEdit, textArea } from "./form.js";
-import { notice } from "./states.js";
+import { nodeMessage, notice } from "./states.js";
 
 /** @typedef {{ text: string, detail: string }} Completion */
 
@@ -46,12 +46,11 @@ function highlighted(sql, diagnostics, caret, atCaret) {
 }
 
 /** @param {Diagnostic} diagnostic */
-function describe({ severity, line, column, message, hint }) {
+function describe({ severity, code, line, column, message, hint }) {
   return notice(
     severity === "error" ? "bad" : "warning",
     h("strong", {}, t("Line {line}, column {column}: ", { line, column })),
-    h("span", { lang: "en" }, message),
-    hint && h("p", { lang: "en" }, hint),
+    nodeMessage(code, [message, hint && `\n${hint}`]),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import { h, patch } from "../core/dom.js";
 import { duration } from "../core/format.js";
-import { t } from "../core/i18n.js";
+import { meaningOf, t } from "../core/i18n.js";
 import { poll } from "../core/tasks.js";
 import { icon } from "./icon.js";
 
@@ -108,4 +108,28 @@ export function toast(tone, text) {
   document.querySelector(".toast")?.remove();
   (document.querySelector("dialog[open]") ?? document.body).append(element);
   setTimeout(() => element.remove(), tone === "good" ? 4000 : 12000);
+}
+
+/**
+ * A confirmation after a dialog's action. A toast would go away with the dialog that is still open.
+ * @param {string} text
+ */
+export function announce(text) {
+  setTimeout(() => toast("good", text));
+}
+
+/**
+ * One of the node's English messages, after the meaning of its code if the user reads another language.
+ * @param {string | undefined} code
+ * @param {Child} message
+ */
+export function nodeMessage(code, message) {
+  const meaning = meaningOf(code ?? "");
+  if (!meaning) return h("span", { lang: "en" }, message);
+  return [meaning, h("small", { class: "below", lang: "en" }, message)];
+}
+
+/** @param {string} problem in a definition, such as `KEY003: …` */
+export function problemNotice(problem) {
+  return notice("bad", nodeMessage(/^[A-Z]+\d+(?=:)/.exec(problem)?.[0], problem));
 }

@@ -1,6 +1,7 @@
 import { h } from "../core/dom.js";
 import { t } from "../core/i18n.js";
 import { setQuery } from "../core/router.js";
+import { liveRegion, missingNodes } from "./states.js";
 
 /**
  * @template Row
@@ -70,4 +71,29 @@ export function pager(page, { data, meta }, refresh) {
       h("button", { type: "button", disabled: !meta.hasnext, onclick: turn(1) }, t("Next")),
     ),
   );
+}
+
+/**
+ * A table that loads one page at a time, and keeps itself up to date.
+ * @template Row
+ * @param {Page} page
+ * @param {object} options
+ * @param {string} options.label
+ * @param {(query: Query, signal: AbortSignal) => Promise<Listing<Row>>} options.load
+ * @param {Column<Row>[]} options.columns
+ * @param {() => Child} options.empty
+ */
+export function pagedTable(page, { label, load, columns, empty }) {
+  const region = liveRegion(
+    page.signal,
+    (signal) => load(paging(page), signal),
+    (listing) => [
+      missingNodes(listing.meta.missing_nodes),
+      listing.data.length ? table(label, listing.data, columns) : empty(),
+      pager(page, listing, refresh),
+    ],
+    5000,
+  );
+  const refresh = () => region.refresh();
+  return { element: region.element, refresh };
 }

@@ -105,22 +105,42 @@ export function orNull(error) {
 }
 
 /**
- * Waits for the next message that matches a filter.
+ * Runs an operation. Names that may contain any character go in its body, never in a path.
+ * @param {string} name
+ * @param {unknown} body
+ * @param {AbortSignal} [signal]
+ */
+export function operate(name, body = {}, signal) {
+  return post(`operations/${name}`, body, signal);
+}
+
+/**
+ * Follows the messages that match a filter, until the signal is aborted or the caller stops reading. The first batch
+ * comes when the node has subscribed, and may be empty.
  * @param {string} filter
  * @param {AbortSignal} signal
- * @returns {Promise<LiveMessage>}
+ * @returns {AsyncGenerator<{ messages: LiveMessage[], skipped: number }>}
  */
-export async function nextMessage(filter, signal) {
+export async function* followMessages(filter, signal) {
   const response = await send("GET", `sse/subscribe${queryString({ topic: filter })}`, undefined, signal);
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  const ended = () => new APIError(0, "UNREACHABLE", t("The node does not answer."));
+  const read = () => reader?.read().catch((error) => Promise.reject(signal.aborted ? error : ended()));
+  const data = (/** @type {string} */ event) => JSON.parse(event.slice(event.indexOf("data: ") + "data: ".length));
   let text = "";
-  for (let chunk = await reader?.read(); chunk?.value; chunk = await reader?.read()) {
-    const events = (text + chunk.value).split("\n\n");
-    text = events.pop() ?? "";
-    const message = events.find((event) => event.startsWith("data: "));
-    if (!message) continue;
-    await reader?.cancel();
-    return JSON.parse(message.slice("data: ".length));
+  try {
+    for (let chunk = await read(); chunk?.value; chunk = await read()) {
+      const events = (text + chunk.value).split("\n\n");
+      text = events.pop() ?? "";
+      const skips = events.filter((event) => event.startsWith("event: skipped")).map(data);
+      yield {
+        messages: events.filter((event) => event.startsWith("data: ")).map(data),
+        skipped: skips.reduce((sum, { count }) => sum + count, 0),
+      };
+    }
+  } finally {
+    // It rejects only with the error that `read` has thrown.
+    await Promise.allSettled([reader?.cancel()]);
   }
-  throw new APIError(0, "UNREACHABLE", t("The node does not answer."));
+  throw ended();
 }

@@ -59,7 +59,8 @@ export function time(milliseconds) {
 
 /** @param {number} version */
 export function protocol(version) {
-  return `MQTT ${{ 3: "3.1", 4: "3.1.1", 5: "5.0" }[version]}`;
+  const name = { 3: "3.1", 4: "3.1.1", 5: "5.0" }[version];
+  return name ? `MQTT ${name}` : NONE;
 }
 
 /**
@@ -89,15 +90,4 @@ export function indentJSON(text) {
  */
 export function shellWord(text) {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
-/**
- * A topic that a filter matches.
- * @param {string} filter
- */
-export function exampleTopic(filter) {
-  return filter
-    .split("/")
-    .map((level) => (level === "+" || level === "#" ? "test" : level))
-    .join("/");
 }

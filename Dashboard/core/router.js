@@ -42,3 +42,12 @@ export function setQuery(page, changes) {
   page.query = new URLSearchParams(queryString(query));
   if (!page.signal.aborted) history.replaceState(null, "", href(currentRoute().name, page.id, query));
 }
+
+/**
+ * Renders a screen anew, without an entry in the browser's history.
+ * @param {string} url
+ */
+export function reopen(url = location.hash) {
+  history.replaceState(null, "", url || href(""));
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}

@@ -54,3 +54,8 @@ export function saveObstacle() {
   if (!session.isAdministrator) return t("Your role can only view.");
   return status.overview?.cluster.quorum === false ? t("Saving is disabled: the cluster has no quorum.") : "";
 }
+
+/** False while the rows and dead letters that the cores replicate cannot be counted. */
+export function isBacklogKnown() {
+  return !status.error && status.overview?.is_backlog_known !== false;
+}

@@ -53,7 +53,7 @@ export function poll(parent, milliseconds, work, onError) {
     }
   };
   start();
-  return start;
+  return () => void start();
 }
 
 /**

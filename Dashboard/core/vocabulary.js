@@ -118,32 +118,13 @@ export function outcome(code) {
   return outcomes[code] ?? ["neutral", code];
 }
 
-/** @param {string} name such as `node_down:n3@host` */
-export function alarmTitle(name) {
-  const [kind] = name.split(":");
-  const title = lookUp(
-    {
-      action: t("Deliveries are failing"),
-      rows_lost: t("Rows were not delivered"),
-      publishers_held: t("A full buffer is pausing publishers"),
-      dead_letters_dropped: t("Dead letters were dropped"),
-      archive_disk_low: t("The archive's disk is low"),
-      archive_maintenance: t("Archive files cannot be maintained"),
-      archive_copies: t("Archive files lack copies"),
-      archive_upload: t("Archive files cannot be uploaded"),
-      disk_full: t("The disk is full"),
-      storage_damaged: t("The store is damaged"),
-      storage_failed: t("The disk has failed"),
-      rules_not_loaded: t("Rule files were refused"),
-      rules_drift: t("Rule files differ between nodes"),
-      rules_incomplete: t("A node cannot run some rules"),
-      node_down: t("A node is down"),
-      cluster_no_quorum: t("The cluster has no quorum"),
-      cluster_excluded: t("The node was removed from its cluster"),
-      authentication: t("An authenticator is unavailable"),
-      authorization: t("An authorization source is unavailable"),
-    },
-    kind,
-  );
-  return title === kind ? name : title;
+/** @param {string} type */
+export function actionType(type) {
+  const names = { http: "Webhook", pgsql: "PostgreSQL", kafka_producer: "Kafka", mqtt: "MQTT" };
+  return lookUp({ ...names, file: t("File"), console: t("Console"), archive: t("Archive") }, type);
+}
+
+/** @param {string} role */
+export function roleName(role) {
+  return lookUp({ administrator: t("Administrator"), viewer: t("Viewer"), publisher: t("Publisher") }, role);
 }

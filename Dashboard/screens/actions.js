@@ -1,52 +1,97 @@
-// Dead letters and queues of all sinks.
+// All actions that queue rows, and their dead letters.
 
-import { session } from "../core/api.js";
+import { get, session } from "../core/api.js";
 import { h, replace } from "../core/dom.js";
-import { NONE, duration, number } from "../core/format.js";
+import { number } from "../core/format.js";
 import { t } from "../core/i18n.js";
-import { href } from "../core/router.js";
+import { ownerOf } from "../core/objects.js";
+import { currentRoute, href } from "../core/router.js";
+import { isBacklogKnown } from "../core/status.js";
+import { actionType } from "../core/vocabulary.js";
+import { enableSwitch } from "../components/changes.js";
+import { filterBar, searchInput, select } from "../components/form.js";
+import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
-import { failureCount, sinkLink } from "../components/links.js";
-import { sinkList, sinkState } from "../components/sinks.js";
+import { failureCount, originLabel, ruleLink, sinkLink } from "../components/links.js";
+import { backlogCount, sinkState } from "../components/sinks.js";
 import { emptyState } from "../components/states.js";
-import { deadLetterGroups } from "./deliveries/dead-letters.js";
+import { pagedTable } from "../components/table.js";
+import { deadLetterGroups } from "./action/dead-letters.js";
+
+const TYPES = ["http", "pgsql", "kafka_producer", "mqtt", "file", "archive"];
+
+/**
+ * An inline action runs when its rule does.
+ * @param {Sink} sink
+ * @param {() => void} refresh
+ */
+function enabled({ id, enable, origin }, refresh) {
+  const { key } = ownerOf(id);
+  return key.kind === "rule" ? ruleLink(key.name) : enableSwitch(key, { isEnabled: enable !== false, origin }, refresh);
+}
+
+/** @param {Sink} sink */
+function deadLetters({ id, dead_letters: count }) {
+  return isBacklogKnown() ? failureCount(count, href("actions", id, { tab: "dead-letters" })) : backlogCount(count);
+}
 
 /** @param {Page} page */
 export function render(page) {
-  const create = () =>
-    session.isAdministrator && h("a", { class: "button", href: href("new-webhook") }, t("New webhook"));
+  if (currentRoute().name === "webhooks") page.query.set("type", "http");
+  const newWebhook = () =>
+    session.isAdministrator &&
+    h("a", { class: "button primary", href: href("new-webhook") }, icon("add"), t("New webhook"));
+  const refresh = () => list.refresh();
+  /** @type {import("../components/table.js").Column<Sink>[]} */
+  const columns = [
+    [
+      t("Name"),
+      (sink) => [
+        h("strong", {}, sinkLink(sink.id, sink.name)),
+        sink.url && h("small", { class: "clip muted below" }, sink.url),
+      ],
+    ],
+    [t("Type"), (sink) => actionType(sink.type), "wide"],
+    [t("State"), sinkState],
+    [t("Queued"), (sink) => backlogCount(sink.queued), "number"],
+    [t("Delivered"), (sink) => number(sink.success), "number wide"],
+    [t("Dead letters"), deadLetters, "number wide"],
+    [t("Origin"), (sink) => originLabel(sink.origin), "wide"],
+    [t("Enabled"), (sink) => enabled(sink, refresh), "wide"],
+  ];
+  const list = pagedTable(page, {
+    label: t("Actions"),
+    columns,
+    load: (query, signal) =>
+      get("sinks", { ...query, type: page.query.get("type"), search: page.query.get("search") }, signal),
+    empty: () =>
+      page.query.has("search")
+        ? emptyState("search", t("Nothing matches"), t("Search for a part of a name, a URL or a rule."))
+        : emptyState(
+            "webhooks",
+            t("No actions yet"),
+            t("Choose a trigger and a URL, and messages arrive in your application."),
+            newWebhook(),
+          ),
+  });
+  const types = select([["", t("Any type")], ...TYPES.map((type) => [type, actionType(type)])], "", {
+    name: "type",
+    "aria-label": t("Type"),
+  });
   replace(
     page.root,
-    pageHeader(t("Deliveries")),
-    deadLetterGroups(page.signal),
+    pageHeader(t("Actions"), {
+      actions: [
+        session.isAdministrator && h("a", { class: "button", href: href("new-action") }, t("New action")),
+        newWebhook(),
+      ],
+    }),
     card(
-      t("Sinks"),
+      "",
       null,
-      sinkList(page, {
-        label: t("Sinks"),
-        empty: () =>
-          emptyState(
-            "deliveries",
-            t("Nothing is delivered yet"),
-            t("Webhooks, files and archives are listed here."),
-            create(),
-          ),
-        columns: [
-          [t("Name"), (sink) => h("strong", {}, sinkLink(sink.id, sink.name))],
-          [t("Type"), (sink) => h("span", { class: "muted" }, sink.type), "wide"],
-          [t("State"), sinkState],
-          [t("Queued"), (sink) => number(sink.queued), "number"],
-          [t("Oldest"), (sink) => (sink.queued ? duration(sink.oldest_age_ms) : NONE), "number wide"],
-          [t("Delivered"), (sink) => number(sink.success), "number wide"],
-          [
-            t("Failed"),
-            (sink) => failureCount(sink.failed, href("deliveries", sink.id, { outcome: "refused" })),
-            "number",
-          ],
-          ["p50", (sink) => duration(sink.p50_ms), "number wide"],
-          ["p99", (sink) => duration(sink.p99_ms), "number wide"],
-        ],
-      }),
+      filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule")), types),
+      list.element,
     ),
+    deadLetterGroups(page.signal),
   );
 }

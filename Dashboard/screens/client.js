@@ -5,11 +5,12 @@ import { h, patch, replace } from "../core/dom.js";
 import { NONE, bytes, duration, number, protocol, timestamp } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
+import { confirmBan, unbanButton } from "../components/bans.js";
 import { confirm } from "../components/dialog.js";
-import { button, field, input, select } from "../components/form.js";
+import { button } from "../components/form.js";
 import { card, figure, padded, pageHeader, properties } from "../components/layout.js";
 import { topicLink } from "../components/links.js";
-import { badge, liveRegion, missingNodes, toast } from "../components/states.js";
+import { badge, liveRegion, missingNodes } from "../components/states.js";
 import { table } from "../components/table.js";
 import { clientTimeline } from "./client/timeline.js";
 
@@ -30,39 +31,6 @@ function confirmKick(id, refresh) {
       t("This ends its connection and its session, and drops its queued messages. It can connect again."),
     ),
     action: () => post("clients/kickout/bulk", [id]).then(refresh),
-  });
-}
-
-/**
- * @param {string} id
- * @param {() => void} refresh
- */
-function confirmBan(id, refresh) {
-  const seconds = select(
-    [
-      ["3600", t("1 hour")],
-      ["86400", t("1 day")],
-      ["604800", t("7 days")],
-      ["", t("Forever")],
-    ],
-    "3600",
-  );
-  const reason = input();
-  confirm({
-    title: t("Ban {id}", { id }),
-    verb: t("Ban"),
-    isDestructive: true,
-    content: [
-      h("p", {}, t("This ends its session and refuses its connections.")),
-      field(t("Duration"), seconds),
-      field(t("Reason"), reason),
-    ],
-    async action() {
-      const until = seconds.value ? Math.round(Date.now() / 1000) + Number(seconds.value) : "infinity";
-      await post("banned", { as: "clientid", who: id, reason: reason.value, until });
-      refresh();
-      setTimeout(() => toast("good", t("Banned.")));
-    },
   });
 }
 
@@ -126,11 +94,12 @@ export function render(page) {
   const { root, id, signal } = page;
   const header = h("div", { class: "stack" });
   const timeline = clientTimeline(page);
-  /** @returns {Promise<[Listing<MQTTClient>, Listing<Subscription>]>} */
+  /** @returns {Promise<[Listing<MQTTClient>, Listing<Subscription>, Listing<Ban>]>} */
   const load = (/** @type {AbortSignal} */ run) =>
     Promise.all([
       get("clients", { clientid: id }, run),
       get("subscriptions", { clientid: id, limit: MAX_SUBSCRIPTIONS }, run),
+      get("banned", { clientid: id }, run),
     ]);
   const refresh = () => {
     current.refresh();
@@ -139,16 +108,18 @@ export function render(page) {
   /**
    * @param {Child} state
    * @param {MQTTClient} [client]
+   * @param {Ban} [ban]
    */
-  const drawHeader = (state, client) =>
+  const drawHeader = (state, client, ban) =>
     patch(
       header,
       pageHeader(id, {
         parent: [t("Clients"), href("clients")],
-        summary: state,
+        summary: h("span", { class: "row" }, state, ban && [badge("bad", t("Banned")), ban.reason]),
         actions: session.isAdministrator && [
           client && button(t("Kick"), () => confirmKick(id, refresh)),
-          button(t("Ban"), () => confirmBan(id, refresh)),
+          h("a", { class: "button", href: href("access", "", { tab: "check", clientid: id }) }, t("Check access")),
+          ban ? unbanButton(ban, refresh) : button(t("Ban"), () => confirmBan(id, refresh)),
         ],
       }),
       client && counters(client),
@@ -162,10 +133,12 @@ export function render(page) {
         meta,
       },
       subscriptions,
+      bans,
     ]) => {
       drawHeader(
         client?.connected ? badge("good", t("Connected")) : badge("neutral", client ? t("Offline") : t("No session")),
         client,
+        bans.data[0],
       );
       return [
         missingNodes(meta.missing_nodes),

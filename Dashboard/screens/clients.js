@@ -11,7 +11,7 @@ import { clientLink } from "../components/links.js";
 import { badge, emptyState, liveRegion, missingNodes } from "../components/states.js";
 import { pager, paging, table } from "../components/table.js";
 
-const FILTERS = ["like_clientid", "like_username", "conn_state"];
+const FILTERS = ["like_clientid", "like_username", "ip_address", "conn_state", "minutes"];
 
 /** @param {MQTTClient[]} clients */
 export function clientTable(clients) {
@@ -38,8 +38,8 @@ function noClients(query) {
     return emptyState(
       "clients",
       t("No clients"),
-      t("Connect one, and it appears here:"),
-      h("code", {}, "mosquitto_sub -t 'demo/#' -v"),
+      t("A device appears here when it connects."),
+      h("a", { class: "button", href: href("access") }, t("Connect a device")),
     );
   }
   const id = query.get("like_clientid");
@@ -53,12 +53,11 @@ function noClients(query) {
 
 /** @param {Page} page */
 export function render(page) {
-  const load = (/** @type {AbortSignal} */ signal) =>
-    get(
-      "clients",
-      { ...paging(page), ...Object.fromEntries(FILTERS.map((name) => [name, page.query.get(name)])) },
-      signal,
-    );
+  const load = (/** @type {AbortSignal} */ signal) => {
+    const { minutes, ...filters } = Object.fromEntries(FILTERS.map((name) => [name, page.query.get(name)]));
+    const since = Number(minutes) > 0 ? new Date(Date.now() - Number(minutes) * 60000).toISOString() : null;
+    return get("clients", { ...paging(page), ...filters, gte_connected_at: since }, signal);
+  };
   const list = liveRegion(
     page.signal,
     load,
@@ -71,6 +70,12 @@ export function render(page) {
   );
   const refresh = () => list.refresh();
   const states = { "": t("Any state"), connected: t("Connected"), disconnected: t("Offline") };
+  const periods = [
+    ["", t("Any time")],
+    ["15", t("Last 15 minutes")],
+    ["60", t("Last hour")],
+    ["1440", t("Last 24 hours")],
+  ];
   replace(
     page.root,
     pageHeader(t("Clients")),
@@ -82,7 +87,9 @@ export function render(page) {
         refresh,
         searchInput("like_clientid", t("Client id")),
         searchInput("like_username", t("User name")),
+        searchInput("ip_address", t("IP address")),
         select(states, "", { name: "conn_state", "aria-label": t("State") }),
+        select(periods, "", { name: "minutes", "aria-label": t("Connected since") }),
       ),
       list.element,
     ),

@@ -33,7 +33,8 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
   if (code === "dropped") return reason(text);
   if (code === "not recorded") return t("No outcome is recorded, and it is not queued.");
   if (code === "none") return t("The rules forwarded it.");
-  if (code === "republished") return [topicLink(text.slice(3, text.lastIndexOf(" as "))), " ", messageLink(message ?? "")];
+  if (code === "republished")
+    return [topicLink(text.slice(3, text.lastIndexOf(" as "))), " ", messageLink(message ?? "")];
   if (stage === "received" && message) return [t("Republished from"), " ", messageLink(message)];
   if (stage === "rule") {
     const cause = code === "failed" || code === "held back" ? text.split(/[,;]/)[0] : "";
@@ -43,7 +44,7 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
   if (text === "the client is offline") return t("the client is offline");
   const [, attempt, result] = (stage === "sink" && /^attempt (\d+), (.*)/s.exec(text)) || [];
   return attempt
-    ? `${t("Attempt {n}", { n: Number(attempt) })} · ${result}`
+    ? `${t("Attempt {n}", { n: Number(attempt) })} · ${result.replace(/, number \d+$/, "")}`
     : text.replace(/^qos/, "QoS").replace(/, number \d+$/, "");
 }
 
@@ -65,14 +66,9 @@ function stepView(step) {
   );
 }
 
-/** @param {string} howToRecord */
+/** @param {Child} howToRecord */
 function notRecorded(howToRecord) {
-  const row = h(
-    "div",
-    { class: "row" },
-    badge("neutral", t("Not recorded")),
-    h("span", { class: "muted" }, howToRecord),
-  );
+  const row = h("div", { class: "row" }, badge("neutral", t("Not recorded")), h("p", { class: "muted" }, howToRecord));
   return h("div", { class: "step" }, row);
 }
 
@@ -104,12 +100,16 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
             t("Rule results are not recorded. These come from evaluating the active rules again."),
           )),
     ],
-    ["sink", t("Sinks"), none("sink", t("No rule passed it to an action."))],
+    ["sink", t("Actions"), none("sink", t("No rule passed it to an action."))],
     [
       "subscriber",
       t("Subscribers"),
       isNoted(NOTES.noDeliveries)
-        ? notRecorded(t('To record deliveries, give the archive deliveries: ["{topic}"].', { topic }))
+        ? notRecorded([
+            t("To record deliveries, add {topic} to an archive's deliveries.", { topic }),
+            " ",
+            h("a", { href: href("archives") }, t("Archives")),
+          ])
         : none("subscriber", t("No delivery is recorded so far.")),
     ],
   ];
@@ -185,7 +185,7 @@ export async function render({ root, id, signal }) {
         ? traceView(found)
         : emptyState(
             "search",
-            t("Nothing is known of this message"),
+            t("This message was not found"),
             t("No archive recorded it, or its retention has ended."),
             h("a", { href: href("messages") }, t("Messages")),
           ),

@@ -6,11 +6,12 @@ import { t } from "../core/i18n.js";
 import { setQuery } from "../core/router.js";
 import { onStatus, status } from "../core/status.js";
 import { latestOnly, sleep } from "../core/tasks.js";
-import { createArchivePrompt, searchArchive, searchWarnings } from "../components/archive.js";
+import { archiveTabs, createArchivePrompt, searchArchive, searchWarnings } from "../components/archive.js";
 import { button } from "../components/form.js";
 import { card, pageHeader } from "../components/layout.js";
 import { exportRows } from "../components/progress.js";
-import { emptyState, errorState, loadingState } from "../components/states.js";
+import { emptyState, errorState, loadingState, messageOf, notice } from "../components/states.js";
+import { coverage, followUnarchived } from "./messages/coverage.js";
 import { archiveQuery, filterForm } from "./messages/filters.js";
 import { histogram } from "./messages/histogram.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
@@ -56,7 +57,7 @@ function results(page) {
       draw(
         [t("{n} row|{n} rows", { n: rows.length }), scanned].filter(Boolean).join(" · "),
         isRunning ? button(t("Stop"), stop) : next && button(t("Load older rows"), () => void search(next)),
-        found.meta && searchWarnings(found.meta),
+        [coverage(page.query), found.meta && searchWarnings(found.meta)],
         isRunning
           ? undefined
           : emptyState("search", t("Nothing matches"), t("Widen the time range, or remove a filter.")),
@@ -88,14 +89,26 @@ function results(page) {
         warnings,
         emptyState("messages", t("Waiting for messages"), t("New rows that match the filters appear here.")),
       );
+    /** @type {ArchiveRow[]} */
+    const unarchived = [];
+    const collect = (/** @type {ArchiveRow[]} */ batch, /** @type {number} */ skipped) => {
+      unarchived.push(...batch);
+      tail.skipped += skipped + unarchived.splice(0, Math.max(0, unarchived.length - MAX_ROWS)).length;
+    };
+    /** @type {Child} */
+    let failure;
+    followUnarchived(page.query, signal, collect).catch((error) => (failure = notice("warning", messageOf(error))));
     await guarded(signal, async () => {
       while (!signal.aborted) {
         /** @type {ArchivePage} */
         const { data, meta } = await post("archive/query", { ...filter, cursor: tail.cursor }, signal);
-        const all = [...data.reverse(), ...rows];
+        const arrived = [...data, ...unarchived.splice(0)]
+          .reverse()
+          .sort((one, other) => other.timestamp - one.timestamp);
+        const all = [...arrived, ...rows];
         Object.assign(tail, { cursor: meta.cursor, skipped: tail.skipped + Math.max(0, all.length - MAX_ROWS) });
         rows = all.slice(0, MAX_ROWS);
-        show(false, searchWarnings(meta));
+        show(false, [failure, searchWarnings(meta)]);
         await sleep(data.length >= MAX_ROWS ? 100 : 1000, signal);
       }
     });
@@ -160,6 +173,7 @@ function searchScreen(page) {
         session.isAdministrator && button(t("Replay"), replay),
       ],
     }),
+    archiveTabs("messages"),
     card("", null, filters, chart.element, list.element),
   ];
 }
@@ -177,7 +191,9 @@ export function render(page) {
     wasArchived = isArchived;
     replace(
       page.root,
-      isArchived ? searchScreen(page) : [pageHeader(t("Messages")), card("", null, createArchivePrompt())],
+      isArchived
+        ? searchScreen(page)
+        : [pageHeader(t("Messages")), archiveTabs("messages"), card("", null, createArchivePrompt())],
     );
   });
 }

@@ -1,17 +1,18 @@
 // The cluster at a glance.
 
+import { alarmGroups } from "../core/alarms.js";
 import { get, session } from "../core/api.js";
 import { h, patch, replace } from "../core/dom.js";
 import { duration, number } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
-import { onStatus, status } from "../core/status.js";
+import { isBacklogKnown, onStatus, status } from "../core/status.js";
 import { poll } from "../core/tasks.js";
-import { alarmTitle } from "../core/vocabulary.js";
+import { alarmItem } from "../components/alarms.js";
 import { PERIOD, lineChart, sparkline } from "../components/chart.js";
 import { button } from "../components/form.js";
 import { card, figure, pageHeader } from "../components/layout.js";
-import { sinkLink } from "../components/links.js";
+import { backlogCount } from "../components/sinks.js";
 import { errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
 import { members, verdict } from "./overview/health.js";
 import { nodeTable, showJoinCommand } from "./overview/nodes.js";
@@ -19,6 +20,7 @@ import { topology } from "./overview/topology.js";
 
 /** Counters are sampled every 10 s. */
 const PER_SECOND = 0.1;
+const MAX_ALARMS = 4;
 
 /**
  * @param {MonitorSample[]} samples
@@ -34,57 +36,45 @@ function points(samples, name, scale = 1) {
  * @param {MonitorSample[]} samples
  */
 function figures({ connections, rates, queued, oldest_age_ms: age, dead_letters: deadLetters }, samples) {
-  const chart = (/** @type {string} */ name, colour = "first") => sparkline(points(samples, name), colour);
-  const note = t("per second");
-  const drops = href("messages", "", { event: "message.dropped", range: "1h" });
+  const counted = samples.filter((sample) => !sample.backlog_unknown);
+  const chart = (/** @type {string} */ name, colour = "first", from = samples) => sparkline(points(from, name), colour);
+  const current = (/** @type {number} */ value) => (status.error ? t("Unknown") : number(value));
+  const note = !status.error && "/s";
   return [
-    figure(t("Connections"), number(connections), { chart: chart("live_connections"), href: href("clients") }),
-    figure(t("Messages in"), number(rates.received), { note, chart: chart("received"), href: href("messages") }),
-    figure(t("Messages out"), number(rates.sent), { note, chart: chart("sent", "second") }),
-    figure(t("Dropped"), number(rates.dropped), { note, chart: chart("dropped", "third"), href: drops }),
-    figure(t("Queued deliveries"), number(queued), {
-      note: queued > 0 && age != null && t("oldest {age}", { age: duration(age) }),
-      chart: chart("queued"),
-      href: href("deliveries"),
+    figure(t("Connections"), current(connections), { chart: chart("live_connections"), href: href("clients") }),
+    figure(t("Messages in"), current(rates.received), { note, chart: chart("received"), href: href("topics") }),
+    figure(t("Messages out"), current(rates.sent), { note, chart: chart("sent", "second") }),
+    figure(t("No subscribers"), current(rates.no_subscribers), { note, chart: chart("no_subscribers", "faint") }),
+    figure(t("Lost"), current(rates.lost), {
+      note,
+      chart: chart("lost", "third"),
+      href: href("messages", "", { event: "delivery.dropped", range: "1h" }),
     }),
-    figure(t("Dead letters"), number(deadLetters), {
-      chart: chart("dead_letters", deadLetters ? "failing" : "first"),
-      href: href("deliveries"),
+    figure(t("Queued rows"), backlogCount(queued), {
+      note: isBacklogKnown() && queued > 0 && age != null && t("oldest {age}", { age: duration(age) }),
+      chart: chart("queued", "first", counted),
+      href: href("actions"),
+    }),
+    figure(t("Dead letters"), backlogCount(deadLetters), {
+      chart: chart("dead_letters", deadLetters ? "failing" : "first", counted),
+      href: href("actions"),
     }),
   ];
 }
 
-/**
- * Every node raises some alarms, so they are grouped by name.
- * @param {Alarm[]} alarms
- */
-function alarmList(alarms) {
-  const names = [...new Set(alarms.map(({ name }) => name))];
+/** @param {Alarm[]} alarms */
+function alarmCard(alarms) {
+  const groups = alarmGroups(alarms);
+  const label = groups.length > MAX_ALARMS ? t("All {n} alarms", { n: groups.length }) : t("History");
   return (
-    names.length > 0 &&
+    groups.length > 0 &&
     card(
       t("Alarms"),
-      null,
+      h("a", { href: href("system", "", { tab: "alarms" }) }, label),
       h(
         "ul",
         { class: "alarms" },
-        names.map((name) => {
-          const raised = alarms.filter((alarm) => alarm.name === name);
-          const sink = /^(?:action|rows_lost|publishers_held):(.*)/.exec(name)?.[1];
-          const since = Math.min(...raised.map((alarm) => Date.parse(alarm.activate_at)));
-          const nodes = raised.map(({ node }) => node).join(", ");
-          return h(
-            "li",
-            {},
-            h("div", { class: "row" }, h("strong", {}, alarmTitle(name)), sink && sinkLink(sink)),
-            h("p", { lang: "en" }, raised[0].message),
-            h(
-              "small",
-              { class: "muted" },
-              t("For {age}, on {nodes}", { age: duration(Math.max(0, Date.now() - since)), nodes }),
-            ),
-          );
-        }),
+        groups.slice(0, MAX_ALARMS).map(({ raised }) => alarmItem(raised)),
       ),
     )
   );
@@ -113,21 +103,22 @@ export function render({ root, signal }) {
     if (!overview) return error && patch(summary, errorState(error, status.refresh));
     const nodes = members(overview);
     const unexplained = overview.missing_nodes?.filter((name) => !nodes.some(({ node }) => node === name));
-    const showAlarms = () => details.querySelector(".alarms")?.scrollIntoView({ block: "center" });
     patch(
       summary,
-      verdict(overview, showAlarms),
-      missingNodes(unexplained),
+      verdict(overview),
       h("div", { class: "figures" }, figures(overview, samples)),
+      missingNodes(unexplained),
+      alarmCard(overview.alarms),
     );
     patch(drawing, topology(nodes));
     const add = session.isAdministrator && button(t("Add a node"), () => showJoinCommand(overview));
-    patch(details, card(t("Nodes"), add, nodeTable(overview)), alarmList(overview.alarms));
-    charts.hidden = false;
+    patch(details, card(t("Nodes"), add, nodeTable(overview)));
+    // The nodes' last known states would look like their present ones.
+    charts.hidden = details.hidden = !!error;
     chart.set([
       { label: t("In"), colour: "first", points: points(samples, "received", PER_SECOND) },
       { label: t("Out"), colour: "second", points: points(samples, "sent", PER_SECOND) },
-      { label: t("Dropped"), colour: "third", points: points(samples, "dropped", PER_SECOND) },
+      { label: t("Lost"), colour: "third", points: points(samples, "lost", PER_SECOND) },
     ]);
   }
 

@@ -1,62 +1,30 @@
 // One rule in the SQL playground: the statement on the left, an input and its result on the right.
 
-import { APIError, get, post, request, session } from "../core/api.js";
+import { get, post, session } from "../core/api.js";
 import { h, patch, replace } from "../core/dom.js";
-import { number, time } from "../core/format.js";
+import { draftOf, handover } from "../core/drafts.js";
 import { t } from "../core/i18n.js";
-import { href, queryString } from "../core/router.js";
+import { keyOf, loadForms, loadObject } from "../core/objects.js";
+import { href, reopen } from "../core/router.js";
 import { debounced } from "../core/tasks.js";
+import { change, copyButtons, draftControls } from "../components/changes.js";
 import { codeBlock, copy } from "../components/code.js";
-import { confirm } from "../components/dialog.js";
 import { diffView } from "../components/diff.js";
 import { button, field, guardedSave, input, onEdit } from "../components/form.js";
 import { apiCommand } from "../components/http.js";
-import { card, figure, fold, padded, pageHeader } from "../components/layout.js";
+import { card, fold, padded, pageHeader } from "../components/layout.js";
 import { previewView } from "../components/preview.js";
+import { bound } from "../components/schema-form.js";
 import { sqlEditor } from "../components/sql-editor.js";
-import { emptyState, liveRegion, loadingState, messageOf, notice, toast } from "../components/states.js";
+import { announce, emptyState, loadingState, messageOf, notice } from "../components/states.js";
 import { actionsEditor } from "./rule/actions.js";
 import { tryOnArchive } from "./rule/archive-trial.js";
 import { completions } from "./rule/completions.js";
+import { ruleHealth } from "./rule/health.js";
+import { showHelp } from "./rule/help.js";
 import { showHistory } from "./rule/history.js";
 import { archivedSample, recentSample, sampleEditor } from "./rule/sample.js";
 import { stateCard } from "./rule/state.js";
-
-/** What the API adds to a rule's definition. */
-const DERIVED = [
-  "id",
-  "from",
-  "origin",
-  "problems",
-  "created_at",
-  "last_modified_at",
-  "metadata",
-  "kind",
-  "object_name",
-  "sinks",
-  "revision",
-  "last_error",
-  "metrics",
-  "rate",
-  "state_kind",
-];
-
-/** @param {Rule} rule */
-function definitionOf(rule) {
-  const isDefault = (/** @type {string} */ key, /** @type {unknown} */ value) =>
-    value === "" || (key === "enable" && value === true) || (key === "name" && value === rule.id);
-  return Object.fromEntries(
-    Object.entries(rule).filter(([key, value]) => !DERIVED.includes(key) && !isDefault(key, value)),
-  );
-}
-
-/**
- * A PUT keeps the members that it is not given.
- * @param {Definition} definition
- */
-function replacing(definition) {
-  return { ...definition, description: definition.description ?? "" };
-}
 
 /** @param {Definition} definition */
 function asText({ sql, description, actions }) {
@@ -72,144 +40,109 @@ function firstStatement(sample) {
 }
 
 /**
- * @param {Rule} rule
+ * The input that the URL names: an archived message, or the one that the topic explorer has handed over.
+ * @param {URLSearchParams} query
  * @param {AbortSignal} signal
+ * @returns {Promise<Sample | null>}
  */
-function counters(rule, signal) {
-  const load = (/** @type {AbortSignal} */ run) => get(`rules/${encodeURIComponent(rule.id)}/metrics`, {}, run);
-  return liveRegion(signal, load, ({ metrics }) =>
-    h(
-      "div",
-      { class: "figures" },
-      figure(t("Matched"), number(metrics.matched), { note: `${number(metrics["matched.rate"])}/s` }),
-      figure(t("Passed"), number(metrics.passed)),
-      figure(t("Filtered out"), number(metrics["failed.no_result"])),
-      figure(t("Errors"), number(metrics["failed.exception"])),
-    ),
-  ).element;
-}
-
-/** @param {Rule} rule */
-function notices({ origin, kind, problems, last_error: error }) {
-  return [
-    origin !== "API" &&
-      notice(
-        "neutral",
-        t("This rule is defined in {origin}, so it is read-only. You can try changes here and copy them as YAML.", {
-          origin,
-        }),
-      ),
-    origin === "API" &&
-      kind !== "rule" &&
-      notice("neutral", t("This rule belongs to a webhook or an archive, so it is read-only here.")),
-    problems.map((problem) => notice("bad", problem)),
-    error &&
-      notice(
-        "warning",
-        t("Last error, at {time}: {error}", { time: time(error.at), error: error.message || error.error }),
-      ),
-  ];
-}
-
-/** @param {string} id */
-function reopen(id) {
-  history.replaceState(null, "", href("rules", id));
-  dispatchEvent(new HashChangeEvent("hashchange"));
+async function linkedSample(query, signal) {
+  const [id, topic] = [query.get("message"), query.get("topic")];
+  if (id) return archivedSample(id, signal);
+  if (!topic) return null;
+  return handover.sample?.topic === topic ? handover.sample : { event_type: "message.publish", topic };
 }
 
 /**
- * @param {Rule | null} rule
- * @param {string} id
- * @param {Definition} definition
+ * @param {Rule} rule
+ * @param {boolean} isEditable
  */
-function confirmSave(rule, id, definition) {
-  confirm({
-    title: t("Save {name}", { name: id }),
-    verb: t("Save"),
-    content: diffView(rule ? asText(definitionOf(rule)) : "", asText(definition)),
-    async action() {
-      const path = `rules/${encodeURIComponent(id)}${queryString({ revision: rule?.revision })}`;
-      const saving = rule ? request("PUT", path, replacing(definition)) : post("rules", { id, ...definition });
-      await saving.catch((error) => {
-        const isConflict = error instanceof APIError && error.code === "CONFLICT";
-        throw isConflict
-          ? new Error(t("Someone else has changed this rule. Copy your SQL, then reload the page."))
-          : error;
-      });
-      reopen(id);
-      toast("good", t("Saved."));
-    },
-  });
-}
-
-/** @param {Rule} rule */
-function confirmDelete(rule) {
-  confirm({
-    title: t("Delete {name}", { name: rule.object_name }),
-    verb: t("Delete"),
-    isDestructive: true,
-    content: h("p", {}, t("It stops on all nodes. History can bring it back.")),
-    async action() {
-      await request("DELETE", `rules/${encodeURIComponent(rule.id)}`);
-      location.hash = href("rules");
-    },
-  });
+function savedControls({ id, state_kind: stateKind }, isEditable) {
+  const key = keyOf("rule", id);
+  const remove = () =>
+    change({
+      title: t("Delete {name}", { name: id }),
+      verb: t("Delete"),
+      isDestructive: true,
+      edits: [{ verb: "delete", key }],
+      content: h("p", {}, t("It stops on all nodes. History can bring back its settings.")),
+      done: () => (location.hash = href("rules")),
+    });
+  return [
+    button(t("History"), () => showHistory(id, () => reopen())),
+    isEditable &&
+      session.isAdministrator && [
+        copyButtons(key, (name) => href("rules", name), !!stateKind),
+        button(t("Delete"), remove),
+      ],
+  ];
 }
 
 /** @param {Page} page */
 export async function render({ root, id, query, signal }) {
   replace(root, loadingState());
-  const messageId = query.get("message");
-  /** @type {[Rule | null, RuleEvent[], RuleFunction[], Sample | null]} */
-  const [rule, events, functions, linked] = await Promise.all([
+  /** @type {[Rule | null, StoredObject | null, RuleEvent[], RuleFunction[], Forms, Sample | null]} */
+  const [rule, stored, events, functions, forms, linked] = await Promise.all([
     id ? get(`rules/${encodeURIComponent(id)}`, {}, signal) : null,
+    id ? loadObject(keyOf("rule", id), signal) : null,
     get("rule_events", {}, signal),
     get("rule_functions", {}, signal),
-    messageId ? archivedSample(messageId, signal) : null,
+    loadForms(signal),
+    linkedSample(query, signal),
   ]);
+  if (rule && rule.kind !== "rule") return reopen(href("actions", rule.id, { tab: "settings" }));
   const given = linked ?? (rule && session.isAdministrator ? await recentSample(rule.sql, signal) : null);
-  const isEditable = !rule || (rule.origin === "API" && rule.kind === "rule");
-  const name = input({ value: rule?.id ?? `rule-${Date.now().toString(36).slice(-5)}`, readonly: !!rule });
-  const description = input({ value: rule?.description });
-  const editor = sqlEditor(rule?.sql.trimEnd() ?? firstStatement(given), (prefix) =>
+  const isEditable = !stored?.origin;
+  const { metadata, ...written } = stored?.definition ?? { sql: firstStatement(given) };
+  /** @type {Definition} */
+  const saved = {
+    ...written,
+    sql: String(written.sql ?? rule?.sql).trimEnd(),
+    actions: [written.actions ?? []].flat(),
+  };
+  const start = { name: rule?.id ?? `rule-${Date.now().toString(36).slice(-5)}`, definition: saved };
+  const draft = draftOf(`rule:${id}?${query}`, start, stored?.revision);
+  const { definition } = draft.value;
+  const ruleId = () => draft.value.name ?? "";
+  const editor = sqlEditor(definition.sql, (prefix) =>
     completions(prefix, editor.value(), events, functions, sample.value()),
   );
-  const actions = actionsEditor(rule?.kind === "rule" ? rule.actions : [], () => evaluate());
-  const sample = sampleEditor({ events, given, signal, sql: editor.value, onChange: () => evaluate() });
+  const update = () => {
+    definition.sql = editor.value();
+    draft.keep();
+    evaluate();
+  };
+  const actions = actionsEditor(definition.actions, { ruleId: rule?.id, forms, onChange: update });
+  const sample = sampleEditor({
+    events,
+    given,
+    signal,
+    sql: editor.value,
+    onChange: () => evaluate(),
+    hasSequence: true,
+  });
   const [result, exports] = [
     h("div", { class: "stack", "aria-live": "polite" }, loadingState()),
     h("div", { class: "stack" }),
   ];
-  const ruleId = () => name.value.trim();
-  const definition = () => ({
-    ...(rule && definitionOf(rule)),
-    description: description.value || undefined,
-    sql: editor.value(),
-    actions: actions.value(),
-  });
   const preview = (/** @type {AbortSignal} */ run) =>
     /** @type {Promise<Preview>} */ (
-      post(
-        "preview",
-        { kind: "rule", name: ruleId(), definition: definition(), context: sample.value(), later: sample.later() },
-        run,
-      )
+      post("preview", { kind: "rule", name: ruleId(), definition, context: sample.value(), later: sample.later() }, run)
     );
   const evaluate = debounced(
     signal,
     async (run) => {
-      if (!session.isAdministrator) {
+      if (!session.isAdministrator)
         return patch(
           result,
           emptyState("rules", t("Your role can only view."), t("Only administrators can evaluate SQL.")),
         );
-      }
       const answer = await preview(run);
       editor.setDiagnostics(answer.diagnostics);
       patch(result, previewView(answer));
+      // A PUT keeps the members that it is not given.
       const call = rule
-        ? apiCommand("PUT", `rules/${rule.id}`, replacing(definition()))
-        : apiCommand("POST", "rules", { id: ruleId(), ...definition() });
+        ? apiCommand("PUT", `rules/${rule.id}`, { description: "", ...definition })
+        : apiCommand("POST", "rules", { id: ruleId(), ...definition });
       patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(call));
     },
     (error) => patch(result, notice("bad", messageOf(error))),
@@ -221,43 +154,68 @@ export async function render({ root, id, query, signal }) {
       throw new Error(t("Fix the errors in the SQL first."));
     await copy(yaml);
   };
-  const save = button(t("Save"), () => confirmSave(rule, ruleId(), definition()), { class: "primary" });
+  const save = () =>
+    change({
+      title: t("Save {name}", { name: ruleId() }),
+      verb: t("Save"),
+      edits: [
+        {
+          verb: rule ? "update" : "create",
+          key: keyOf("rule", ruleId()),
+          definition: { ...definition, metadata },
+          revision: draft.revision,
+        },
+      ],
+      content: diffView(rule ? asText(saved) : "", asText(definition)),
+      done() {
+        draft.discard();
+        reopen(href("rules", ruleId()));
+        announce(t("Saved."));
+      },
+    });
+  const tools = [
+    button(t("SQL help"), () => showHelp(events, functions), { class: "plain" }),
+    session.isAdministrator &&
+      button(t("Try on the last 1,000 archived messages"), () => tryOnArchive(editor.value(), rule), {
+        class: "plain",
+      }),
+  ];
+  const names = [
+    field(t("Rule id"), bound(input({ readonly: !!rule }), draft.value, ["name"])),
+    field(t("Description"), bound(input(), definition, ["description"])),
+  ];
   const left = h(
     "div",
     { class: "stack" },
-    card(
-      "SQL",
-      session.isAdministrator &&
-        button(t("Try on the last 1,000 archived messages"), () => tryOnArchive(editor.value(), rule), {
-          class: "plain",
-        }),
-      editor.element,
-    ),
+    card("SQL", tools, editor.element),
     card(t("Actions"), actions.addButton, actions.element),
     card(
       "",
       null,
-      padded(
-        h("div", { class: "fields" }, field(t("Rule id"), name), field(t("Description"), description)),
-        session.isAdministrator && fold(t("YAML and curl"), exports),
-      ),
+      padded(h("div", { class: "fields" }, names), session.isAdministrator && fold(t("YAML and curl"), exports)),
     ),
   );
-  onEdit(left, evaluate);
+  onEdit(left, update);
+  const { notice: restored, button: discard } = draftControls(draft);
   replace(
     root,
-    pageHeader(rule?.object_name ?? t("New rule"), {
+    pageHeader(rule?.id ?? t("New rule"), {
       parent: [t("Rules"), href("rules")],
       actions: [
-        rule && button(t("History"), () => showHistory(rule.id, () => reopen(rule.id))),
-        session.isAdministrator && [
-          rule?.origin === "API" && button(t("Delete"), () => confirmDelete(rule)),
-          button(t("Copy as YAML with test"), copyYAML),
-        ],
-        isEditable && guardedSave(save, signal),
+        rule && savedControls(rule, isEditable),
+        session.isAdministrator && [button(t("Copy as YAML with test"), copyYAML), discard],
+        isEditable && guardedSave(button(t("Save"), save, { class: "primary" }), signal),
       ],
     }),
-    rule && [notices(rule), counters(rule, signal), rule.state_kind && stateCard(rule, signal)],
+    restored,
+    stored?.origin &&
+      notice(
+        "neutral",
+        t("This rule is defined in {origin}, so it is read-only. You can try changes here and copy them as YAML.", {
+          origin: stored.origin,
+        }),
+      ),
+    rule && [ruleHealth(rule, signal), rule.state_kind && stateCard(rule, signal)],
     h(
       "div",
       { class: "columns" },

@@ -1,11 +1,12 @@
 // The list of rules.
 
-import { get, post, session } from "../core/api.js";
+import { get, session } from "../core/api.js";
 import { h, joined, replace } from "../core/dom.js";
 import { NONE, number } from "../core/format.js";
 import { t } from "../core/i18n.js";
+import { keyOf } from "../core/objects.js";
 import { href } from "../core/router.js";
-import { saveObstacle } from "../core/status.js";
+import { enableSwitch } from "../components/changes.js";
 import { shareBar } from "../components/chart.js";
 import { button, filterBar, searchInput } from "../components/form.js";
 import { icon } from "../components/icon.js";
@@ -26,30 +27,10 @@ function results({ metrics }) {
 
 /** @param {Rule} rule */
 function actions({ kind, sinks, actions: written }) {
-  if (kind === "archive") return h("a", { href: href("messages") }, t("Archive"));
+  if (kind === "archive") return t("Archive");
   const republishes = JSON.stringify(written).includes('"republish"') && t("Republish");
   const all = joined([...sinks.slice(0, 2).map((id) => sinkLink(id)), sinks.length > 2 && "…", republishes], ", ");
   return all.length ? all : NONE;
-}
-
-/**
- * @param {Rule} rule
- * @param {() => void} refresh
- */
-function enableSwitch(rule, refresh) {
-  const obstacle = rule.origin === "API" ? saveObstacle() : t("Defined in {origin}", { origin: rule.origin });
-  const toggle = () =>
-    post("operations/objects.enable", { key: { kind: "rule", type: "", name: rule.id }, enable: !rule.enable }).then(
-      refresh,
-    );
-  return button(null, toggle, {
-    class: "switch",
-    role: "switch",
-    "aria-checked": String(rule.enable),
-    disabled: !!obstacle,
-    title: obstacle || null,
-    "aria-label": t("Enable {name}", { name: rule.object_name }),
-  });
 }
 
 /**
@@ -68,11 +49,15 @@ function ruleTable(rules, refresh) {
     ],
     [t("Topics"), (rule) => topicList(rule.from), "wide"],
     [t("Actions"), actions, "wide"],
-    [t("Matched/s"), (rule) => number(rule.rate), "number"],
+    [t("Matched/s"), (rule) => number(rule.rate), "number wide"],
     [t("Passed / filtered out / error"), results, "wide"],
     [t("Errors"), (rule) => failureCount(rule.metrics["failed.exception"], href("rules", rule.id)), "number"],
     [t("Origin"), (rule) => originLabel(rule.origin), "wide"],
-    [t("Enabled"), (rule) => enableSwitch(rule, refresh)],
+    [
+      t("Enabled"),
+      (rule) =>
+        enableSwitch(keyOf(rule.kind, rule.object_name), { isEnabled: rule.enable, origin: rule.origin }, refresh),
+    ],
   ]);
 }
 

@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect, sync_playwright
 
 from scene import RULES
-from support.api import PASSWORD, brokers, serve_cluster, shared_cluster
+from support.api import PASSWORD, brokers, serve, serve_cluster, shared_cluster
 from support.cluster import starter
 from support.http_receiver import FaultyReceiver
 from support.waiting import HANG_TIMEOUT
@@ -37,6 +37,13 @@ def nodes():
     """Three cores with an archive, shared by the tests that leave them running."""
     with shared_cluster(rules=RULES) as started:
         yield started
+
+
+@pytest.fixture
+def lone_node():
+    """A standalone node without rules or access control."""
+    with brokers() as start:
+        yield serve(start)
 
 
 @pytest.fixture

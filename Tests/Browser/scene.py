@@ -16,6 +16,7 @@ rules:
         args: {topic: "alerts/${clientid}", payload: "${.}"}
 """
 }
+MARKUP = "<img src=x onerror=alert(1)><u>markup</u>"
 REFUSAL = (400, {"Content-Type": "application/json"}, b'{"error": "the field item is missing"}')
 
 

@@ -8,17 +8,20 @@ from urllib.parse import quote, urlencode
 from playwright.sync_api import BrowserContext, Locator, expect
 
 from support.api import PASSWORD
-from translations import translate
+from translations import CHINESE, translate
 
 LANGUAGES = ("en", "zh-CN")
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => console.error(`CSP violation: ${event.violatedDirective} ${event.blockedURI}`))"""
 
+REPORT_MARKUP = """new MutationObserver(() => document.querySelector("u, img[src=x]") && console.error("markup became an element"))
+    .observe(document, {childList: true, subtree: true})"""
+
 
 class Tab:
     """Finds controls by their English text, in the open dialog if there is one.
 
-    `faults` collects console errors, CSP violations, page errors and requests to anything but `url`.
+    `faults` collects console errors, CSP violations, page errors, elements made of `MARKUP`, and requests to anything but `url`.
     """
 
     def __init__(self, context: BrowserContext, url: str, language: str):
@@ -27,6 +30,7 @@ class Tab:
         self._allowed_statuses: set[int] = set()
         context.add_init_script(REPORT_VIOLATIONS)
         context.on("request", self._check_request)
+        context.add_init_script(REPORT_MARKUP)
         self.page = context.new_page()
         self.page.on("console", self._check_console)
         self.page.on("pageerror", lambda error: self.faults.append(f"page error: {error.stack or error}"))
@@ -73,17 +77,38 @@ class Tab:
         return self._scope().get_by_role("link", name=self.t(text), exact=True).first
 
     def field(self, label: str) -> Locator:
-        name = label if label in ("URL", "SQL") else self.t(label)
+        name = self.t(label) if label in CHINESE else label
         return self._scope().get_by_label(name, exact=True).and_(self.page.locator("input, textarea, select"))
+
+    def row(self, text: str) -> Locator:
+        return self.rows.filter(has_text=text)
+
+    def fill(self, values: dict[str, str]) -> None:
+        for label, value in values.items():
+            self.field(label).fill(value)
+
+    def figure(self, label: str) -> Locator:
+        return self.main.locator(".figure", has=self.page.get_by_text(self.t(label), exact=True)).locator("strong")
 
     def click(self, text: str) -> None:
         self.button(text).click()
+
+    def click_in(self, row: Locator, text: str) -> None:
+        """Clicks a row's button that opens a dialog."""
+        row.get_by_role("button", name=self.t(text), exact=True).click()
+        expect(self.dialog).to_be_visible()
 
     def open_dialog(self, text: str) -> None:
         dialogs = self.page.locator("dialog[open]")
         count = dialogs.count()
         self.click(text)
         expect(dialogs).to_have_count(count + 1)
+
+    def submit(self, opener: str, values: dict[str, str], verb: str = "Save") -> None:
+        """Opens a dialog, fills it in and confirms it."""
+        self.open_dialog(opener)
+        self.fill(values)
+        self.confirm(verb)
 
     def confirm(self, text: str) -> None:
         """Clicks the dialog's button, and waits until the dialog has closed."""

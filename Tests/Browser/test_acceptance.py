@@ -44,7 +44,7 @@ def test_from_the_setup_link_to_a_delivered_message(own_nodes, open_tab, flask, 
     latecomer.sign_in()
     latecomer.shows("All nodes are running")
 
-    tab.link("Webhooks").click()
+    tab.link("Actions").click()
     tab.link("New webhook").click()
     tab.field("Topic filters").fill("sensors/+/temperature")
     tab.field("URL").fill(f"{flask.url}/readings")
@@ -55,6 +55,7 @@ def test_from_the_setup_link_to_a_delivered_message(own_nodes, open_tab, flask, 
     assert [request.path for request in flask.requests] == ["/readings"]
 
     tab.click("Save")
+    tab.shows("No requests yet")
     tab.open_dialog("Publish a test message")
     tab.field("Payload").fill('{"temp": 19}')
     tab.confirm("Publish")
@@ -62,7 +63,7 @@ def test_from_the_setup_link_to_a_delivered_message(own_nodes, open_tab, flask, 
     expect(tab.rows).to_contain_text(tab.t("Delivered"))
     expect(tab.rows).to_contain_text("sensors/test/temperature")
     assert json.loads(flask.requests[1].body)["payload"] == '{"temp": 19}'
-    tab.rows.get_by_role("button").click()
+    tab.rows.get_by_role("button").first.click()
     expect(tab.dialog).to_contain_text(flask.requests[1].headers["Webhook-Id"])
 
 
@@ -73,7 +74,7 @@ def test_one_replay_empties_a_group_of_dead_letters(nodes, open_tab, receiver, l
     for node, count in zip(nodes, (600, 404, 200), strict=True):
         publish(node, f"{webhook}/new", ["{}"] * count)
     tab = open_tab(nodes[0], language)
-    tab.go("deliveries")
+    tab.go("actions")
     group = tab.main.locator(".dead-letters li", has_text=webhook)
     expect(group).to_contain_text("HTTP 400 × 1,204")
     expect(group).to_contain_text("the field item is missing")
@@ -82,6 +83,7 @@ def test_one_replay_empties_a_group_of_dead_letters(nodes, open_tab, receiver, l
     receiver.fault = lambda *_: None
     group.get_by_role("button", name=tab.t("Replay")).click()
     expect(tab.dialog).to_contain_text("1,204")
+    expect(tab.dialog).to_contain_text(receiver.url)
     tab.confirm("Replay")
     tab.shows("Queued {n} row again.|Queued {n} rows again.", n="1,204")
     tab.confirm("Done")
@@ -97,9 +99,8 @@ def test_the_overview_reports_a_dead_node(own_nodes, open_tab, language):
     own_nodes[2].kill()
     tab.shows("{nodes} is down|{nodes} are down", nodes=name(own_nodes[2]), n=1)
     tab.shows(
-        "{counts}; survives the loss of {n} more core node.|{counts}; survives the loss of {n} more core nodes.",
+        "{counts}. If another core node fails, the quorum is lost.",
         counts=tab.t("{alive} of {n} core node|{alive} of {n} core nodes", alive=2, n=3),
-        n=0,
     )
     own_nodes[2].start()
     tab.shows("All nodes are running")

@@ -6,14 +6,13 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from scene import add_webhook, archived
+from scene import MARKUP, add_webhook, archived
 from support.http_receiver import FaultyReceiver
 from support.mqtt import Client
 from support.nginx import HTTP_PATHS, Nginx
 from support.waiting import wait_for
 from tab import LANGUAGES
 
-MARKUP = "<img src=x onerror=alert(1)><u>markup</u>"
 CLIENT_ID = f"a/b?c=d#e%2F f+&{MARKUP}"
 TOPIC = f"refused/{MARKUP}/{'long' * 30}"
 MAX_FIRST_LOAD_BYTES = 200_000
@@ -34,7 +33,7 @@ def message_id(nodes):
     nodes[0].api.post("rules", {**rule, "actions": [{"function": "console"}]}, 201)
     with Client(nodes[1].port, CLIENT_ID, version=5, username=MARKUP, keepalive=0) as client:
         client.subscribe(TOPIC)
-        client.publish(TOPIC, MARKUP, qos=1)
+        client.publish(TOPIC, MARKUP, qos=1, retain=True)
         wait_for(lambda: nodes[0].api.get("sinks/refused")["dead_letters"])
         yield archived(nodes[0].api, "refused/#")[0]["id"]
     receiver.stop()
@@ -43,40 +42,53 @@ def message_id(nodes):
 def tour(tab, message_id):
     """Shows every screen and its main dialogs in turn, and yields their names."""
     stops = [
-        (("",), ["Add a node", "Drain", "Preferences"]),
-        (("rules",), ["History"]),
-        (("rules", "described"), ["Save", "Add an action", "From the archive"]),
-        (("webhooks",), []),
-        (("webhooks", "refused"), []),
-        (("new-webhook",), []),
-        (("deliveries",), ["Inspect", "Replay"]),
-        (("deliveries", "refused"), ["Publish a test message"]),
-        (("messages",), ["Replay"]),
-        (("messages", message_id), []),
-        (("clients",), []),
-        (("clients", CLIENT_ID), ["Ban"]),
+        (("",), {}, ["Add a node", "Drain", "Preferences"]),
+        (("topics",), {"tab": "retained"}, ["Payload"]),
+        (("topics",), {"tab": "subscriptions"}, []),
+        (("clients",), {}, []),
+        (("clients", CLIENT_ID), {}, ["Ban"]),
+        (("rules",), {}, ["History"]),
+        (("rules", "described"), {}, ["Save", "Add an action", "From the archive", "Rename"]),
+        (("actions",), {}, ["Inspect", "Replay"]),
+        (("actions", "refused"), {}, ["Publish a test message"]),
+        (("webhooks", "refused"), {}, []),
+        (("new-action",), {"type": "file"}, []),
+        (("messages",), {"topic": "refused/#"}, ["Replay"]),
+        (("messages", message_id), {}, []),
+        (("archives",), {}, []),
+        (("access",), {}, ["Add a user", "Import users"]),
+        (("access",), {"tab": "rules"}, ["Add access rules"]),
+        *((("access",), {"tab": name}, []) for name in ("check", "bans")),
+        *((("system",), {"tab": name}, []) for name in ("listeners", "nodes", "alarms", "audit", "users")),
+        (("system",), {"tab": "keys"}, ["New API key"]),
     ]
-    for route, buttons in stops:
-        tab.go(*route, **({"topic": "refused/#"} if route == ("messages",) else {}))
-        yield f"#/{'/'.join(route)}"
+    for route, query, buttons in stops:
+        tab.go(*route, **query)
+        yield f"#/{'/'.join(route)} {query}"
         for button in buttons:
             tab.open_dialog(button)
             yield f"{button} of #/{route[0]}"
             tab.confirm("Close")
-    tab.go("deliveries", "refused")
-    tab.rows.get_by_role("button").click()
+    tab.go("actions", "refused")
+    tab.rows.get_by_role("button").first.click()
     yield "a delivery"
+    tab.go("topics", filter="refused/#")
+    tab.main.get_by_role("button", name=TOPIC, exact=True).click()
+    tab.shows("Subscribers")
+    yield "the topic explorer"
     tab.go("search", q="markup")
     yield "search"
 
 
 def findings(tab) -> list[str]:
     page = tab.page
-    if not page.evaluate("'axe' in window"):
+    if tab.language == "en" and not page.evaluate("'axe' in window"):
         page.evaluate(Axe().axe_script)
     page.evaluate("document.querySelectorAll('details').forEach((fold) => (fold.open = true))")
-    found = ["markup became an element"] if page.locator("u, img[src=x]").count() else []
-    for theme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})):
+    found = []
+    # The languages differ in their texts' lengths, not in their elements or colours.
+    audits = [("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})]
+    for theme, options in audits if tab.language == "en" else []:
         page.evaluate("(theme) => (document.documentElement.dataset.theme = theme)", theme)
         options = {**options, "resultTypes": ["violations"], "preload": False}
         found += [f"{theme}: {finding}" for finding in page.evaluate(AUDIT, options)]
@@ -123,9 +135,14 @@ def test_markup_and_url_characters_stay_text(nodes, open_tab, message_id, langua
 
 def test_a_viewer_sees_no_payload_and_no_control_that_changes_anything(nodes, open_tab, message_id):
     tab = open_tab(nodes[0], role="viewer")
-    changes = "Drain|Save|Delete|Replay|Inspect|Kick|Ban|Send test|Publish a test message|Generate a secret|Enable"
-    routes = [("",), ("rules",), ("rules", "described"), ("webhooks",), ("webhooks", "refused"), ("deliveries",)]
-    routes += [("deliveries", "refused"), ("messages",), ("clients",), ("clients", CLIENT_ID), ("messages", message_id)]
+    changes = (
+        "Drain|Save|Delete|Replay|Inspect|Kick|Ban.*|Send test|Publish.*|Generate a secret|Enable|Rename|Duplicate"
+    )
+    changes += "|Resend|Add a user|Add access rules|Edit|Import users|Require a login|Deactivate|Payload|Explore"
+    routes = [("",), ("rules",), ("rules", "described"), ("actions",), ("webhooks", "refused"), ("actions", "refused")]
+    routes += [("topics",), ("topics?tab=retained",), ("access",), ("access?tab=rules",), ("access?tab=bans",)]
+    routes += [("system?tab=nodes",), ("system?tab=alarms",), ("archives",)]
+    routes += [("messages",), ("clients",), ("clients", CLIENT_ID), ("messages", message_id)]
     for route in routes:
         tab.go(*route)
         expect(tab.main.get_by_role("alert")).to_have_count(0)

@@ -4,8 +4,7 @@ import json
 
 from playwright.sync_api import expect
 
-from scene import add_webhook, archived, publish
-from support.api import brokers, serve
+from scene import MARKUP, add_webhook, archived, publish
 from support.mqtt import Client, unique
 from support.waiting import wait_for
 
@@ -102,28 +101,45 @@ def test_the_search_box_leads_to_a_topic(nodes, tab):
     expect(tab.rows.filter(has_text="needle")).to_have_count(1)
 
 
-def test_a_new_node_has_empty_screens_and_offers_an_archive(open_tab):
-    with brokers() as start:
-        node = serve(start)
-        tab = open_tab(node)
-        for screen, text in (
-            ("", "The node is running"),
-            ("rules", "No rules yet"),
-            ("webhooks", "No webhooks yet"),
-            ("deliveries", "Nothing is delivered yet"),
-            ("clients", "No clients"),
-        ):
-            tab.go(screen)
-            tab.shows(text)
-        tab.search("nobody")
-        tab.shows("No client or rule matches")
-        tab.go("clients", "nobody")
-        tab.shows("Messages are not archived")
-        tab.go("messages")
-        tab.click("Create an archive")
-        tab.shows("Nothing matches")
-        publish(node, "first", ["archived"])
-        archived(node.api, "first")
-        tab.click("Search")
-        expect(tab.rows.filter(has_text="archived")).to_have_count(1)
-        tab.page.close()
+def test_a_new_node_has_empty_screens_and_gets_an_archive(lone_node, open_tab):
+    tab = open_tab(lone_node)
+    for screen, text in (
+        ("", "The node is running"),
+        ("rules", "No rules yet"),
+        ("actions", "No actions yet"),
+        ("clients", "No clients"),
+    ):
+        tab.go(screen)
+        tab.shows(text)
+    tab.search("nobody")
+    tab.shows("No client or rule matches")
+    tab.go("clients", "nobody")
+    tab.shows("Messages are not archived")
+    tab.go("messages")
+    tab.link("Create an archive").click()
+    tab.fill({"Name": "flow", "trigger": "first/#"})
+    tab.click("Save")
+    expect(tab.page.locator("h1")).to_have_text("flow")
+    publish(lone_node, "first", ["archived"])
+    archived(lone_node.api, "first")
+    tab.go("messages")
+    expect(tab.row("archived")).to_have_count(1)
+    tab.shows("Only messages on these topics are archived: {topics}.", topics="first/#")
+
+    with tab.page.expect_response("**/sse/subscribe*"):
+        tab.main.get_by_role("switch").click()
+    for topic in ("second", "first"):
+        publish(lone_node, topic, [f"{topic} {MARKUP}"])
+        expect(tab.row(f"{topic} {MARKUP}")).to_have_count(1)
+
+    tab.link("Archives").click()
+    tab.rows.get_by_role("link", name="flow").click()
+    tab.fill({"trigger": f"first/#\n{MARKUP}/#", "deliveries": "first/#", "retention.max_age": "2d"})
+    tab.click("Save")
+    wait_for(lambda: lone_node.api.get("overview")["archives"][0]["retention"].startswith("2d"))
+    publish(lone_node, MARKUP, ["more"])
+    archived(lone_node.api, MARKUP)
+    tab.wait_until_loaded()
+    tab.allow_status(404)  # a poll may follow the deletion
+    tab.submit("Delete", {}, "Delete")
+    tab.shows("Messages are not archived")

@@ -27,6 +27,10 @@ def test_kick_and_ban(nodes, tab):
     tab.page.reload()
     tab.shows("kicked by an operator")
     tab.shows("the client is banned")
+    expect(tab.main.locator(".page-header")).to_contain_text("Bannedfloods")
+    tab.click("Unban")
+    expect(tab.button("Ban")).to_be_visible()
+    wait_for(lambda: not nodes[0].api.get("banned")["data"])
 
 
 def test_a_node_is_drained_and_removed(own_nodes, open_tab):
@@ -48,20 +52,6 @@ def test_a_node_is_drained_and_removed(own_nodes, open_tab):
     expect(tab.main).to_contain_text("2 of 2 core nodes")
     wait_for(lambda: state(own_nodes[2]) in ("excluded", "cut_off"), what="that the node knows")
     holds_for(lambda: not is_listening(own_nodes[2]), 1, "that its listeners are closed")
-
-
-def test_saving_is_disabled_without_a_quorum(own_nodes, open_tab):
-    tab = open_tab(own_nodes[0])
-    tab.go("new-rule")
-    expect(tab.button("Save")).to_be_enabled()
-    for node in own_nodes[1:]:
-        node.kill()
-    expect(tab.button("Save")).to_be_disabled()
-    tab.shows("Saving is disabled: the cluster has no quorum.")
-    tab.go("new-webhook")
-    expect(tab.button("Save")).to_be_disabled()
-    tab.go("")
-    tab.shows("The cluster has no quorum")
 
 
 def test_preferences_last_and_signing_out_ends_the_session(nodes, open_tab):

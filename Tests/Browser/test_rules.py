@@ -62,7 +62,7 @@ def test_the_copied_yaml_passes_its_test(tab, tmp_path):
     tab.go("new-rule")
     tab.open_dialog("Add an action")
     tab.confirm("Republish")
-    tab.card("Actions").get_by_label("Topic").fill("alerts/${clientid}")
+    tab.field("topic").fill("alerts/${clientid}")
     expect(tab.card("Result")).to_contain_text("alerts/device-1")
     tab.click("Copy as YAML with test")
     (tmp_path / "copied.yaml").write_text(tab.copied())
@@ -113,9 +113,10 @@ def test_saving_is_refused_if_the_rule_has_changed(nodes, tab, rule):
     nodes[0].api.put(f"rules/{rule}", {"sql": SQL.format(rule, 50)})
     tab.field("SQL").fill(SQL.format(rule, 60))
     tab.allow_status(409)
-    tab.open_dialog("Save")
+    tab.go("rules")
+    tab.go("rules", rule)
     tab.click("Save")
-    tab.shows("Someone else has changed this rule. Copy your SQL, then reload the page.")
+    tab.shows("Someone else has changed it since you began. Copy your changes, then discard them.")
     assert nodes[0].api.get(f"rules/{rule}")["sql"] == SQL.format(rule, 50)
 
 

@@ -1,6 +1,9 @@
 """Every text has a Chinese translation."""
 
-from translations import CHINESE, PLACEHOLDER, used_texts
+import re
+
+from support.broker import ROOT
+from translations import CHINESE, FOLDER, PLACEHOLDER, used_texts
 
 
 def test_every_text_is_translated_and_every_translation_is_used():
@@ -13,3 +16,13 @@ def test_every_text_is_translated_and_every_translation_is_used():
 def test_translations_have_the_placeholders_of_their_texts():
     for text, translation in CHINESE.items():
         assert set(PLACEHOLDER.findall(translation)) == set(PLACEHOLDER.findall(text)), text
+
+
+def test_every_alarm_has_a_title_and_every_alarm_and_sql_code_a_chinese_meaning():
+    rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/guide/alarms.md").read_text(), re.MULTILINE)
+    kinds = {kind for row in rows for kind in re.findall(r"(?:^|, )`(\w+)", row)}
+    assert "node_down" in kinds
+    assert set(re.findall(r'^    \["(\w+)"', (FOLDER / "core/alarms.js").read_text(), re.MULTILINE)) == kinds
+    codes = set(re.findall(r"^### (SQL\d+)", (ROOT / "docs/reference/diagnostics.md").read_text(), re.MULTILINE))
+    explained = set(re.findall(r"^  (\w+):", (FOLDER / "locales/zh-codes.js").read_text(), re.MULTILINE))
+    assert (kinds | codes) - explained == set()

@@ -27,6 +27,7 @@ def test_an_edit_keeps_secrets_and_keys_that_have_no_field(nodes, tab, receiver)
     assert secret not in tab.page.content()
     tab.unfold("Condition")
     tab.field("Send only when").fill("payload.temp > 1")
+    tab.field("Payload").fill('{"temp": 5}')
     tab.click("Send test")
     expect(tab.main).to_contain_text("HTTP 200")
     tab.click("Save")
@@ -39,6 +40,20 @@ def test_an_edit_keeps_secrets_and_keys_that_have_no_field(nodes, tab, receiver)
     for request in receiver.seen:
         assert request.headers["Authorization"] == "Bearer s3cret"
         Webhook(secret).verify(request.body, request.headers)
+
+
+def test_the_input_feeds_the_preview_and_the_test_request(tab, receiver):
+    tab.go("new-webhook")
+    tab.fill({"Topic filters": "door/+", "URL": "example.com/door"})
+    expect(tab.main.get_by_text("The URL must begin with http:// or https://.")).to_have_count(1)
+    tab.unfold("Condition")
+    tab.unfold("Method, headers and body")
+    tab.fill({"URL": receiver.url, "Send only when": "payload.state = 'open'", "Body": '{"s": "${payload.state}"}'})
+    tab.shows("No row: the condition filtered it out.")
+    tab.field("Payload").fill('{"state": "open"}')
+    expect(tab.card("Request")).to_contain_text('"s": "open"')
+    tab.click("Send test")
+    assert wait_for(lambda: receiver.seen)[0].json == {"s": "open"}
 
 
 def test_a_failed_test_is_explained(tab):
@@ -56,7 +71,7 @@ def test_dead_letters_are_exported_replayed_singly_and_purged(nodes, tab, receiv
     add_webhook(nodes, name, receiver.url)
     for node in nodes:
         publish(node, f"{name}/a", ["{}"])
-    tab.go("deliveries", name)
+    tab.go("actions", name, tab="dead-letters")
     expect(tab.main).to_contain_text("HTTP 400 × 3")
     tab.open_dialog("Inspect")
     assert len(tab.export()) == 3
@@ -96,7 +111,7 @@ def test_a_webhook_is_created_by_keyboard_alone(nodes, tab, receiver):
         raise AssertionError(f"Tab does not reach {control}")
 
     tab.go("")
-    for link in ("Webhooks", "New webhook"):
+    for link in ("Actions", "New webhook"):
         move_to(tab.link(link))
         keyboard.press("Enter")
     expect(tab.field("Topic filters")).to_be_focused()
@@ -108,10 +123,10 @@ def test_a_webhook_is_created_by_keyboard_alone(nodes, tab, receiver):
     expect(tab.field("Topic")).to_be_focused()
     keyboard.press("Enter")
     expect(tab.rows).to_contain_text("Delivered")
-    move_to(tab.rows.get_by_role("button"))
+    move_to(tab.rows.get_by_role("button").first)
     keyboard.press("Space")
     expect(tab.dialog).to_contain_text("HTTP 200")
     keyboard.press("Escape")
-    expect(tab.rows.get_by_role("button")).to_be_focused()
+    expect(tab.rows.get_by_role("button").first).to_be_focused()
     keyboard.type("/overheating\n")
     expect(tab.page.locator("h1")).to_have_text("overheating")

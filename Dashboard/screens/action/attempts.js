@@ -1,10 +1,10 @@
 // A webhook's latest requests. The nodes keep a bounded number, so the browser filters them.
 
-import { get } from "../../core/api.js";
+import { get, post, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE, duration, time } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
-import { setQuery } from "../../core/router.js";
+import { queryString, setQuery } from "../../core/router.js";
 import { outcome } from "../../core/vocabulary.js";
 import { copy } from "../../components/code.js";
 import { openDialog } from "../../components/dialog.js";
@@ -12,7 +12,7 @@ import { button, filterBar, searchInput, select } from "../../components/form.js
 import { curlCommand, requestView, responseView } from "../../components/http.js";
 import { card, properties } from "../../components/layout.js";
 import { clientLink, messageLink, timeLabel, topicLink } from "../../components/links.js";
-import { badge, emptyState, liveRegion, missingNodes, notice } from "../../components/states.js";
+import { badge, emptyState, liveRegion, missingNodes, notice, toast } from "../../components/states.js";
 import { PAGE_SIZE, pager, paging, table } from "../../components/table.js";
 
 /**
@@ -62,6 +62,32 @@ function showDelivery(page, attempts) {
 }
 
 /**
+ * A refused row is taken from the dead letters, so that a later replay does not send it a third time.
+ * @param {string} sinkId
+ * @param {Attempt} attempt
+ */
+async function resend(sinkId, { id, node, outcome: code }) {
+  /** @type {{ replayed: number }[]} */
+  const replays = code === "refused" ? (await post("dead_letters/replay", { sink: sinkId, id })).data : [];
+  if (replays.some(({ replayed }) => replayed)) return toast("good", t("Queued again."));
+  const { response } = await post(`actions/${encodeURIComponent(sinkId)}/resend${queryString({ node })}`, {
+    webhook_id: id,
+  });
+  openDialog(t("Response"), responseView(response, true));
+}
+
+/**
+ * A row that is being retried is sent again anyway.
+ * @param {string} sinkId
+ * @param {Attempt} attempt
+ * @param {() => void} refresh
+ */
+function resendButton(sinkId, attempt, refresh) {
+  const isOffered = session.isAdministrator && attempt.outcome !== "retry";
+  return isOffered && button(t("Resend"), () => resend(sinkId, attempt).finally(refresh), { class: "plain" });
+}
+
+/**
  * @param {Attempt[]} attempts
  * @param {URLSearchParams} query
  */
@@ -80,8 +106,9 @@ function filtered(attempts, query) {
 /**
  * @param {Page} page
  * @param {string} sinkId
+ * @param {() => boolean} isRunning a disabled action has no log
  */
-export function attemptLog(page, sinkId) {
+export function attemptLog(page, sinkId, isRunning) {
   let linked = page.query.get("delivery");
   /** @param {Listing<Attempt>} log */
   const view = ({ data, meta }) => {
@@ -116,8 +143,8 @@ export function attemptLog(page, sinkId) {
             [t("Client"), (attempt) => clientLink(attempt.clientid), "wide"],
             [t("Message"), (attempt) => messageLink(attempt.message_id), "wide"],
             [t("Attempt"), (attempt) => attempt.attempt, "number wide"],
-            [t("Duration"), (attempt) => duration(attempt.timings_ms.total), "number"],
-            [t("Node"), (attempt) => h("span", { class: "muted" }, attempt.node), "wide"],
+            [t("Duration"), (attempt) => duration(attempt.timings_ms.total), "number wide"],
+            [t("Operations"), (attempt) => resendButton(sinkId, attempt, refresh), "actions"],
           ])
         : emptyState("search", t("Nothing matches"), t("Change the filters.")),
       pager(page, { data: shown, meta: { count: matches.length, hasnext: end < matches.length } }, refresh),
@@ -132,7 +159,8 @@ export function attemptLog(page, sinkId) {
   };
   const log = liveRegion(
     page.signal,
-    (signal) => get(`actions/${encodeURIComponent(sinkId)}/deliveries`, {}, signal),
+    async (signal) =>
+      isRunning() ? get(`actions/${encodeURIComponent(sinkId)}/deliveries`, {}, signal) : { data: [], meta: {} },
     view,
     2000,
   );

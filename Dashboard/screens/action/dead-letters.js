@@ -4,6 +4,7 @@ import { get, post, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { number, time } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
+import { isBacklogKnown } from "../../core/status.js";
 import { highlightedJSON, preformatted } from "../../components/code.js";
 import { confirm, openDialog } from "../../components/dialog.js";
 import { button } from "../../components/form.js";
@@ -11,7 +12,7 @@ import { icon } from "../../components/icon.js";
 import { card, fold } from "../../components/layout.js";
 import { messageLink, sinkLink, timeLabel } from "../../components/links.js";
 import { exportRows } from "../../components/progress.js";
-import { liveRegion, missingNodes, toast } from "../../components/states.js";
+import { announce, liveRegion, missingNodes, toast } from "../../components/states.js";
 import { groupSource } from "./group-source.js";
 import { requestDetails } from "./attempts.js";
 import { confirmReplay, forEachFilter, replayOne, selection } from "./replay.js";
@@ -56,8 +57,7 @@ function confirmPurge(group, refresh) {
       refresh();
       const outcome = t("Purged {n} dead letter.|Purged {n} dead letters.", { n: purged });
       if (failures.length) throw new Error([outcome, ...failures].join(" "));
-      // A toast goes away with the dialog that is open.
-      setTimeout(() => toast("good", outcome));
+      announce(outcome);
     },
   });
 }
@@ -171,7 +171,6 @@ export function deadLetterGroups(signal, sink) {
   /** @param {{ data: DeadLetterGroup[], meta: { missing_nodes?: string[] } }} listing */
   const view = ({ data, meta }) => {
     const groups = merged(data);
-    if (sink && !groups.length) return missingNodes(meta.missing_nodes);
     const all =
       session.isAdministrator &&
       groups.length > 1 &&
@@ -189,7 +188,9 @@ export function deadLetterGroups(signal, sink) {
         : h(
             "p",
             { class: "padded muted" },
-            t("None. A row that is refused or runs out of attempts is kept here for replay."),
+            isBacklogKnown()
+              ? t("None. A row that is refused or runs out of attempts is kept here for replay.")
+              : t("Unknown: the cores that count them are not available."),
           ),
       groups.length > MAX_LISTED &&
         h(

@@ -1,6 +1,6 @@
 // Replays dead letters in batches, so that there is progress to show and a point at which to cancel.
 
-import { post } from "../../core/api.js";
+import { get, post } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { parseTimestamp } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
@@ -85,10 +85,32 @@ function replay(filters, total) {
 }
 
 /**
+ * Where the groups' actions send at present.
+ * @param {DeadLetterGroup[]} groups
+ */
+async function destinations(groups) {
+  /** @type {Listing<Sink>} */
+  const { data } = await get("sinks", { limit: 10000 });
+  const names = new Map(groups.map(({ sink, sink_name: name }) => [sink, name]));
+  const line = (/** @type {[string, string]} */ [id, name]) => {
+    const sink = data.find((other) => other.id === id);
+    return h(
+      "li",
+      {},
+      h("strong", {}, name),
+      " ",
+      sink ? h("span", { class: "mono" }, sink.url) : t("It was removed. Define it again first."),
+    );
+  };
+  return h("ul", { class: "wrap" }, [...names].map(line));
+}
+
+/**
  * @param {DeadLetterGroup[]} groups
  * @param {() => void} refresh
  */
-export function confirmReplay(groups, refresh) {
+export async function confirmReplay(groups, refresh) {
+  const receivers = await destinations(groups);
   const since = input({ type: "datetime-local" });
   const summary = h("p", { role: "status" });
   let total = 0;
@@ -100,7 +122,7 @@ export function confirmReplay(groups, refresh) {
   const announce = (/** @type {number} */ n) => {
     total = n;
     summary.textContent = t(
-      "{n} row goes to its original sink again, with the same webhook-id.|{n} rows go to their original sink again, with the same webhook-id.",
+      "{n} row is sent again, with the same webhook-id, to:|{n} rows are sent again, with the same webhook-id, to:",
       { n },
     );
   };
@@ -118,7 +140,7 @@ export function confirmReplay(groups, refresh) {
   confirm({
     title: t("Replay dead letters"),
     verb: t("Replay"),
-    content: [summary, field(t("Only those since"), since, t("Leave it empty to replay all."))],
+    content: [summary, receivers, field(t("Only those since"), since, t("Leave it empty to replay all."))],
     action: () => void replay(filters(), total).then(refresh),
   });
 }

@@ -1,5 +1,4 @@
 import { h, replace } from "../../core/dom.js";
-import { exampleTopic } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { choice, field, textArea } from "../../components/form.js";
 
@@ -68,14 +67,10 @@ export function triggerField(definition, events, onChange) {
       h("div", { class: "row between" }, h("h2", {}, t("Trigger")), modes),
       details,
     ),
-    /** @returns {Sample} an event that sets off the trigger */
-    context() {
-      const [first = "#"] = chosen();
-      const event = events.find(({ topic }) => topic === first);
-      if (event) return { event_type: event.event, ...event.example };
-      return first.startsWith("$events/")
-        ? {}
-        : { topic: exampleTopic(first), clientid: "device-1", payload: '{"temp": 41.5}' };
-    },
+    /** A statement with the same sources, from which an example input is derived. */
+    statement: () =>
+      `SELECT * FROM ${chosen()
+        .map((source) => `"${source}"`)
+        .join(", ")}`,
   };
 }

@@ -1,11 +1,12 @@
 // The folded parts of the webhook form. A field writes its key only when the user changes it.
 
 import { h, replace } from "../../core/dom.js";
-import { indentJSON } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
+import { write } from "../../core/objects.js";
 import { codeBlock } from "../../components/code.js";
 import { button, field, input, select, textArea } from "../../components/form.js";
 import { fold } from "../../components/layout.js";
+import { CODECS, bound, foldedFields } from "../../components/schema-form.js";
 import { notice } from "../../components/states.js";
 
 const RECEIVER = `# pip install flask standardwebhooks
@@ -28,53 +29,11 @@ def receive(path):
     print(row, flush=True)
     return "", 204`;
 
-/**
- * Sets or removes a key such as `retry.max`, and removes a parent that becomes empty.
- * @param {Definition} definition
- * @param {string} path
- * @param {unknown} value
- */
-function write(definition, path, value) {
-  const [key, ...rest] = path.split(".");
-  let result = value;
-  if (rest.length) {
-    const parent = { ...definition[key] };
-    write(parent, rest.join("."), value);
-    result = Object.keys(parent).length ? parent : "";
-  }
-  if (result === "") delete definition[key];
-  else definition[key] = result;
-}
-
-/** @typedef {{ read: (value: any) => string, write: (text: string) => unknown }} Codec */
-
-/** @type {Record<string, Codec>} */
-export const CODECS = {
-  text: { read: String, write: (text) => text.trim() },
-  count: { read: String, write: (text) => (/^\d+$/.test(text) ? Number(text) : text) },
-  headers: {
-    read: (headers) =>
-      Object.entries(headers)
-        .map(([name, value]) => `${name}: ${value}`)
-        .join("\n"),
-    write: (text) =>
-      text.trim() &&
-      Object.fromEntries(
-        text
-          .split("\n")
-          .filter((line) => line.trim())
-          .map((line) => {
-            const [name, ...value] = line.split(":");
-            return [name.trim(), value.join(":").trim()];
-          }),
-      ),
-  },
-  // As a mapping, the values are escaped and keep their types.
-  body: {
-    read: (body) => (typeof body === "string" ? body : JSON.stringify(body, null, 2)),
-    write: (text) => (/^[{[]/.test(indentJSON(text) ?? "") && !/\d{16}/.test(text) ? JSON.parse(text) : text),
-  },
-};
+/** The keys that have their own fields in the webhook form. */
+const OWN_KEYS =
+  "url method headers body enable sign.secret batch.max_messages batch.max_wait retry.max_attempts buffer.max_age".split(
+    " ",
+  );
 
 /**
  * @param {Definition} definition
@@ -83,7 +42,7 @@ export const CODECS = {
 function signing(definition, onChange) {
   const element = h("div", { class: "stack" });
   const change = (/** @type {string} */ secret) => {
-    write(definition, "sign", secret && { ...definition.sign, secret });
+    write(definition, ["sign"], secret && { ...definition.sign, secret });
     draw(secret);
     onChange();
   };
@@ -116,28 +75,20 @@ function signing(definition, onChange) {
 
 /**
  * @param {Definition} definition
+ * @param {FormKey[]} keys
  * @param {() => void} onChange for changes that raise no input event
  */
-export function optionFields(definition, onChange) {
-  /**
-   * @template {import("../../components/form.js").Control} Control
-   * @param {Control} control
-   * @param {string} path
-   */
-  function bound(control, path, codec = CODECS.text) {
-    const value = path.split(".").reduce((parent, key) => parent?.[key], definition);
-    if (value != null) control.value = codec.read(value);
-    control.oninput = () => {
-      write(definition, path, codec.write(control.value));
-      summarize();
-    };
-    return control;
-  }
+export function optionFields(definition, keys, onChange) {
+  const bind = (
+    /** @type {import("../../components/form.js").Control} */ control,
+    /** @type {string} */ path,
+    codec = CODECS.text,
+  ) => bound(control, definition, path.split("."), codec);
   const summary = h("p", { class: "muted" });
   const summarize = () =>
     replace(
       summary,
-      t("A row waits on disk for up to {age}, is retried, then becomes a dead letter.", {
+      t("A row is queued on disk and retried for up to {age}. Then it becomes a dead letter.", {
         age: definition.buffer?.max_age ?? "24h",
       }),
     );
@@ -151,24 +102,21 @@ export function optionFields(definition, onChange) {
   return [
     h(
       "div",
-      { class: "folds" },
+      { class: "folds", oninput: summarize },
       fold(
         t("Condition"),
-        field(t("Send only when"), bound(short("payload.temp > 40"), "when"), t("An SQL condition, as after WHERE.")),
+        field(t("Send only when"), bind(short("payload.temp > 40"), "when"), t("An SQL condition, as after WHERE.")),
       ),
       fold(
         t("Method, headers and body"),
-        field(t("Method"), bound(method, "method", { ...CODECS.text, read: (name) => name.toLowerCase() })),
-        field(
-          t("Headers"),
-          bound(textArea("", { rows: 2, placeholder: "x-site: plant-1" }), "headers", CODECS.headers),
-        ),
+        field(t("Method"), bind(method, "method", { ...CODECS.text, read: (name) => name.toLowerCase() })),
+        field(t("Headers"), bind(textArea("", { rows: 2, placeholder: "x-site: plant-1" }), "headers", CODECS.map)),
         field(
           t("Body"),
-          bound(
+          bind(
             textArea("", { placeholder: '{"device": "${clientid}", "temp": "${payload.temp}"}' }),
             "body",
-            CODECS.body,
+            CODECS.any,
           ),
           t("Leave it empty to send the whole event as JSON."),
         ),
@@ -179,8 +127,8 @@ export function optionFields(definition, onChange) {
         h(
           "div",
           { class: "fields" },
-          field(t("Rows per request"), bound(short("1"), "batch.max_messages", CODECS.count)),
-          field(t("Wait for more rows"), bound(short("0ms"), "batch.max_wait")),
+          field(t("Rows per request"), bind(short("1"), "batch.max_messages", CODECS.number)),
+          field(t("Wait for more rows"), bind(short("0ms"), "batch.max_wait")),
         ),
       ),
       fold(
@@ -188,10 +136,11 @@ export function optionFields(definition, onChange) {
         h(
           "div",
           { class: "fields" },
-          field(t("Maximum attempts"), bound(short("unlimited"), "retry.max_attempts", CODECS.count)),
-          field(t("Maximum age"), bound(short("24h"), "buffer.max_age")),
+          field(t("Maximum attempts"), bind(short("unlimited"), "retry.max_attempts", CODECS.number)),
+          field(t("Maximum age"), bind(short("24h"), "buffer.max_age")),
         ),
       ),
+      fold(t("All options"), foldedFields(keys, definition, OWN_KEYS)),
     ),
     summary,
   ];

@@ -1,31 +1,30 @@
 // One form that creates or changes a webhook, beside the request that it will send.
 
-import { APIError, get, post, request, session } from "../core/api.js";
-import { h, patch, replace } from "../core/dom.js";
-import { t } from "../core/i18n.js";
-import { href, queryString } from "../core/router.js";
-import { status } from "../core/status.js";
-import { debounced } from "../core/tasks.js";
-import { codeBlock, copy } from "../components/code.js";
-import { confirm } from "../components/dialog.js";
-import { button, field, form, guardedSave, input, onEdit } from "../components/form.js";
-import { apiCommand, requestView, responseView } from "../components/http.js";
-import { card, fold, padded, pageHeader } from "../components/layout.js";
-import { whyNoRow } from "../components/preview.js";
-import { emptyState, loadingState, messageOf, notice, toast } from "../components/states.js";
-import { optionFields } from "./webhook/options.js";
-import { triggerField } from "./webhook/trigger.js";
-
-/** What the API adds to a webhook's definition. */
-const DERIVED = ["id", "name", "origin", "status", "status_reason", "node_status", "revision"];
+import { get, post, session } from "../../core/api.js";
+import { h, patch, replace } from "../../core/dom.js";
+import { draftOf } from "../../core/drafts.js";
+import { t } from "../../core/i18n.js";
+import { keyOf, shortFormSink } from "../../core/objects.js";
+import { href, reopen } from "../../core/router.js";
+import { status } from "../../core/status.js";
+import { debounced } from "../../core/tasks.js";
+import { change, draftControls } from "../../components/changes.js";
+import { codeBlock, copy } from "../../components/code.js";
+import { button, field, form, guardedSave, input, onEdit } from "../../components/form.js";
+import { apiCommand, requestView, responseView } from "../../components/http.js";
+import { card, fold, padded } from "../../components/layout.js";
+import { whyNoRow } from "../../components/preview.js";
+import { announce, emptyState, messageOf, notice, problemNotice } from "../../components/states.js";
+import { sampleEditor } from "../rule/sample.js";
+import { triggerField } from "./trigger.js";
+import { optionFields } from "./webhook-options.js";
 
 /**
  * In the one spelling that the form edits.
  * @param {Definition} stored
  */
 function definitionOf({ parameters, topics, ...rest }) {
-  const entries = Object.entries({ trigger: topics ?? "all", ...parameters, ...rest });
-  return Object.fromEntries(entries.filter(([key]) => !DERIVED.includes(key)));
+  return /** @type {Definition} */ ({ trigger: topics ?? "all", ...parameters, ...rest });
 }
 
 /** @param {string} url */
@@ -84,129 +83,142 @@ async function sendTest(name, definition, preview) {
   return [h("h3", {}, t("Response")), responseView(response, true), why && notice("warning", why)];
 }
 
-/** @param {string} name */
-function confirmDelete(name) {
-  confirm({
-    title: t("Delete {name}", { name }),
-    verb: t("Delete"),
-    isDestructive: true,
-    content: h("p", {}, t("It stops on all nodes. History can bring it back.")),
-    async action() {
-      await request("DELETE", `webhooks/${encodeURIComponent(name)}`);
-      location.hash = href("webhooks");
-    },
+/**
+ * The URL and the name, which follows the URL until the user types another.
+ * @param {{ name: string, definition: Definition }} value
+ * @param {boolean} isNew
+ */
+function addressFields(value, isNew) {
+  const name = input({ value: value.name, required: true, oninput: () => (value.name = name.value.trim()) });
+  const url = input({
+    class: "mono",
+    value: value.definition.url,
+    required: true,
+    placeholder: "http://127.0.0.1:5000/",
   });
+  const problem = h("span", { class: "failures" });
+  url.oninput = () => {
+    const isProposed = isNew && (!value.name || value.name === proposedName(value.definition.url));
+    value.definition.url = url.value.trim();
+    if (isProposed) name.value = value.name = proposedName(value.definition.url);
+  };
+  /** @returns {boolean} whether the URL can be sent to the node */
+  function checkURL() {
+    const isValid = /^(https?:\/\/.|\$\{)/i.test(url.value.trim());
+    problem.textContent = isValid || !url.value ? "" : t("The URL must begin with http:// or https://.");
+    url.setAttribute("aria-invalid", String(!!problem.textContent));
+    return isValid;
+  }
+  return { fields: [field("URL", url, problem), isNew && field(t("Name"), name)], checkURL };
 }
 
-/** @param {Page} page */
-export async function render({ root, id, signal }) {
-  replace(root, loadingState());
-  /** @type {[Definition | null, RuleEvent[]]} */
-  const [stored, events] = await Promise.all([
-    id ? get(`webhooks/${encodeURIComponent(id)}`, {}, signal) : null,
-    get("rule_events", {}, signal),
-  ]);
-  const definition = stored ? definitionOf(stored) : { trigger: [], url: "" };
-  const isEditable = !stored || stored.origin === "API";
-  const name = input({ value: id, required: true, readonly: !!stored });
-  const url = input({ class: "mono", value: definition.url, required: true, placeholder: "http://127.0.0.1:5000/" });
-  url.oninput = () => {
-    const isProposed = !stored && (!name.value || name.value === proposedName(definition.url));
-    definition.url = url.value.trim();
-    if (isProposed) name.value = proposedName(definition.url);
-  };
+/**
+ * @param {StoredObject} webhook without a name for a new one
+ * @param {import("./editors.js").Context} context
+ */
+export async function webhookEditor(webhook, { forms, signal }) {
+  /** @type {RuleEvent[]} */
+  const events = await get("rule_events", {}, signal);
+  const draft = draftOf(
+    `webhook:${webhook.name}`,
+    { name: webhook.name, definition: definitionOf(webhook.definition) },
+    webhook.revision,
+  );
+  const { value } = draft;
+  const { definition } = value;
+  const [isNew, isEditable] = [!webhook.name, !webhook.origin];
+  const address = addressFields(value, isNew);
   const [preview, response, exports] = [1, 2, 3].map(() => h("div", { class: "stack" }));
-  const [method, path] = stored ? ["PUT", `webhooks/${encodeURIComponent(id)}`] : ["POST", "webhooks"];
-  const body = () => ({ name: name.value.trim(), ...definition });
-  const isComplete = () => !!definition.url && definition.trigger.length > 0;
+  const isComplete = () => address.checkURL() && definition.trigger.length > 0;
   const loadPreview = (/** @type {AbortSignal} */ run) =>
     /** @type {Promise<Preview>} */ (
-      post("preview", { kind: "webhook", name: body().name, definition, context: trigger.context() }, run)
+      post("preview", { kind: "webhook", name: value.name, definition, context: sample.value() }, run)
     );
 
-  const update = debounced(
+  const showPreview = debounced(
     signal,
     async (run) => {
       if (!session.isAdministrator) return patch(preview, notice("neutral", t("Your role can only view.")));
-      if (!isComplete()) {
+      if (!isComplete())
         return patch(preview, emptyState("webhooks", t("The request appears here"), t("Enter a trigger and a URL.")));
-      }
+      sample.follow();
       const answer = await loadPreview(run);
-      patch(
-        preview,
-        answer.problems.map((problem) => notice("bad", problem)),
-        whyNoRow(answer),
-        answer.unrendered.map(({ reason }) => notice("bad", reason)),
-        answer.requests.map(requestView),
-      );
-      patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(apiCommand(method, path, body())));
+      const problems = [...new Set([...answer.problems, ...answer.unrendered.map(({ reason }) => reason)])];
+      patch(preview, problems.map(problemNotice), whyNoRow(answer), answer.requests.map(requestView));
+      const call = apiCommand(isNew ? "POST" : "PUT", isNew ? "webhooks" : `webhooks/${value.name}`, {
+        name: value.name,
+        ...definition,
+      });
+      patch(exports, answer.yaml && codeBlock(answer.yaml), isEditable && codeBlock(call));
     },
     (error) => patch(preview, notice("bad", messageOf(error))),
   );
-
-  const test = async () => {
+  const update = () => {
+    if (isEditable) draft.keep();
+    showPreview();
+  };
+  const requireComplete = () => {
     if (!isComplete()) throw new Error(t("Enter a trigger and a URL."));
-    replace(response, await sendTest(id, definition, await loadPreview(signal)));
+    sample.follow();
+  };
+  const test = async () => {
+    requireComplete();
+    replace(response, await sendTest(webhook.name, definition, await loadPreview(signal)));
   };
   const save = async () => {
     if (!isEditable) return copy((await loadPreview(signal)).yaml);
-    if (!isComplete()) throw new Error(t("Enter a trigger and a URL."));
-    const saved = await request(method, path + queryString({ revision: stored?.revision }), body()).catch((error) => {
-      const isConflict = stored && error instanceof APIError && error.code === "CONFLICT";
-      throw isConflict
-        ? new Error(t("Someone else has changed this webhook. Note your changes, then reload the page."))
-        : error;
+    requireComplete();
+    await change({
+      title: t("Save {name}", { name: value.name }),
+      verb: t("Save"),
+      edits: [
+        { verb: isNew ? "create" : "update", key: keyOf("webhook", value.name), definition, revision: draft.revision },
+      ],
+      done() {
+        draft.discard();
+        reopen(href("actions", shortFormSink("webhook", value.name)));
+        announce(t("Saved."));
+      },
     });
-    location.hash = saved.enable ? href("deliveries", saved.name) : href("rules");
-    toast("good", t("Saved."));
   };
+
   const trigger = triggerField(definition, events, update);
+  const sample = sampleEditor({
+    events,
+    given: null,
+    sql: trigger.statement,
+    onChange: showPreview,
+    signal,
+    hasSequence: false,
+  });
+  const { notice: restored, button: discard } = draftControls(draft);
   const submit = h("button", { class: "primary" }, isEditable ? t("Save") : t("Copy as YAML"));
   const fields = form(
     save,
     trigger.element,
-    field("URL", url),
-    field(t("Name"), name),
-    optionFields(definition, update),
+    address.fields,
+    optionFields(definition, forms.webhook, update),
     h(
       "div",
       { class: "row end" },
-      session.isAdministrator && button(t("Send test"), test),
+      session.isAdministrator && [isEditable && discard, button(t("Send test"), test)],
       isEditable ? guardedSave(submit, signal) : session.isAdministrator && submit,
     ),
   );
   onEdit(fields, update);
-  replace(
-    root,
-    pageHeader(id || t("New webhook"), {
-      parent: [t("Webhooks"), href("webhooks")],
-      actions: stored && [
-        h("a", { class: "button", href: href("deliveries", id) }, t("Deliveries")),
-        isEditable && session.isAdministrator && button(t("Delete"), () => confirmDelete(id)),
-      ],
-    }),
-    !isEditable &&
-      notice(
-        "neutral",
-        t("This webhook is defined in {origin}, so it is read-only. You can try changes here and copy them as YAML.", {
-          origin: stored?.origin,
-        }),
-      ),
+  showPreview();
+  const result = padded(
+    h("div", { role: "status" }, response),
+    preview,
+    session.isAdministrator && fold(t("YAML and curl"), exports),
+  );
+  return [
+    restored,
     h(
       "div",
       { class: "columns" },
       card("", null, padded(fields)),
-      card(
-        t("Preview with an example message"),
-        null,
-        padded(
-          h("div", { role: "status" }, response),
-          preview,
-          session.isAdministrator && fold(t("YAML and curl"), exports),
-        ),
-      ),
+      h("div", { class: "stack" }, session.isAdministrator && sample.element, card(t("Request"), null, result)),
     ),
-  );
-  if (!stored) fields.querySelector("textarea")?.focus();
-  update();
+  ];
 }

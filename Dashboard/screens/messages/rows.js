@@ -18,7 +18,7 @@ export function messageTable(rows) {
     [t("Time"), (row) => timeLabel(row.timestamp)],
     [t("Event"), (row) => badge(...eventOf(row))],
     [t("Message"), (row) => messageLink(row.id)],
-    [t("Client"), (row) => clientLink(row.clientid)],
+    [t("Client"), (row) => clientLink(row.clientid), "wide"],
     [t("Topic"), (row) => topicLink(row.topic)],
     [t("Payload or reason"), content, "fill"],
   ]);

@@ -1,8 +1,9 @@
 // What the state of the nodes means, and what to do about it.
 
+import { alarmGroups } from "../../core/alarms.js";
 import { h, joined } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
-import { button } from "../../components/form.js";
+import { status } from "../../core/status.js";
 import { icon } from "../../components/icon.js";
 
 /** @typedef {Member & { status?: NodeStatus, isDown: boolean }} ClusterNode */
@@ -23,9 +24,15 @@ export function members({ cluster, nodes, node: self, version }) {
         state: node === self ? "up" : "down",
       }));
   return known.map((member) => {
-    const status = nodes.find(({ node }) => node === member.node);
-    const state = status || member.state === "down" ? member.state : "silent";
-    return { ...member, status, state, alive: member.alive && !!status, isDown: !member.alive || state === "down" };
+    const answer = nodes.find(({ node }) => node === member.node);
+    const state = answer || member.state === "down" ? member.state : "silent";
+    return {
+      ...member,
+      status: answer,
+      state,
+      alive: member.alive && !!answer,
+      isDown: !member.alive || state === "down",
+    };
   });
 }
 
@@ -45,6 +52,18 @@ export function votes({ part }) {
 export function tolerance(nodes, voters) {
   const alive = nodes.filter((node) => votes(node) && node.alive).length;
   return Math.min(alive, voters) - (Math.floor(voters / 2) + 1);
+}
+
+/**
+ * @param {string} counts
+ * @param {number} spare
+ */
+function resilience(counts, spare) {
+  if (spare < 1) return t("{counts}. If another core node fails, the quorum is lost.", { counts });
+  return t(
+    "{counts}. The cluster survives the loss of {n} core node.|{counts}. The cluster survives the loss of {n} core nodes.",
+    { counts, n: spare },
+  );
 }
 
 /**
@@ -80,9 +99,9 @@ function assess(overview) {
     return {
       tone: "bad",
       title: t("The cluster has no quorum"),
-      text: t("{counts}. Messages still flow, but changes are refused.", { counts }),
+      text: t("{counts}. Persistent sessions, their messages and all changes are refused.", { counts }),
       next: [
-        t("Start the core nodes that are down. If most of them are lost for good, stop a survivor and run on it: "),
+        t("Start the core nodes that are down. If most of them are permanently lost, stop a survivor and run on it: "),
         h("code", {}, "sluice ctl cluster recover --inspect"),
       ],
     };
@@ -91,7 +110,7 @@ function assess(overview) {
     return {
       tone: "bad",
       title: t("The cluster has no quorum"),
-      text: t("The core nodes have no leader."),
+      text: t("The core nodes have no leader, so all changes are refused."),
       next: cluster.advice,
     };
   }
@@ -106,41 +125,50 @@ function assess(overview) {
     return {
       tone: spare ? "warning" : "bad",
       title: t("{nodes} is down|{nodes} are down", names(down)),
-      text: t(
-        "{counts}; survives the loss of {n} more core node.|{counts}; survives the loss of {n} more core nodes.",
-        { counts, n: spare },
-      ),
+      text: resilience(counts, spare),
       next: t(
-        "Start it again. If it is lost for good, remove it in the node table and add another.|Start them again. If one is lost for good, remove it in the node table and add another.",
+        "Start it again. If it is permanently lost, remove it in the node table and add another.|Start them again. If one is permanently lost, remove it in the node table and add another.",
         { n: down.length },
       ),
     };
   }
-  const text = t("{counts}; survives the loss of {n} core node.|{counts}; survives the loss of {n} core nodes.", {
-    counts,
-    n: Math.max(0, spare),
-  });
   return {
     tone: "good",
     title: t("All nodes are running"),
-    text,
+    text: resilience(counts, spare),
     next: spare < 1 && t("Three core nodes survive the loss of one."),
   };
 }
 
 /**
+ * The state of the nodes; or if they all run, the worst alarm.
  * @param {Overview} overview
- * @param {() => void} showAlarms
+ * @returns {ReturnType<typeof assess>}
  */
-export function verdict(overview, showAlarms) {
-  const { tone, title, text, next } = assess(overview);
-  const alarms = new Set(overview.alarms.map(({ name }) => name)).size;
-  const shown = tone === "good" && alarms ? "warning" : tone;
+function headline(overview) {
+  if (status.error) {
+    return {
+      tone: "bad",
+      title: t("The state of the cluster is unknown"),
+      text: t("{node}, which serves this page, does not answer. Open the dashboard of another node.", {
+        node: overview.node,
+      }),
+    };
+  }
+  const nodes = assess(overview);
+  const [worst] = alarmGroups(overview.alarms);
+  return nodes.tone === "good" && worst
+    ? { tone: worst.tone, title: worst.title, text: `${nodes.title}${t(": ")}${nodes.text}` }
+    : nodes;
+}
+
+/** @param {Overview} overview */
+export function verdict(overview) {
+  const { tone, title, text, next } = headline(overview);
   return h(
     "div",
-    { class: `verdict ${shown}`, role: "status" },
-    icon(shown),
+    { class: `verdict ${tone}`, role: "status" },
+    icon(tone),
     h("div", {}, h("strong", {}, title), h("p", {}, joined([text, next], " "))),
-    alarms > 0 && button(t("{n} alarm|{n} alarms", { n: alarms }), showAlarms),
   );
 }

@@ -15,6 +15,11 @@ import { members, tolerance, votes } from "./health.js";
 
 /** @typedef {import("./health.js").ClusterNode} ClusterNode */
 
+/** @param {number | null | undefined} n of a log */
+export function entries(n) {
+  return n == null ? NONE : t("{n} entry|{n} entries", { n });
+}
+
 /** @param {ClusterNode} node */
 function isDraining(node) {
   return !!node.status && node.status.drain.state !== "disabled";
@@ -52,11 +57,7 @@ function drain(node) {
     title: t("Drain {node}", { node: node.node }),
     verb: t("Drain"),
     action: () => runOn("node.drain", node, { close_listeners: true }),
-    content: h(
-      "p",
-      {},
-      t("Its clients move to the other nodes. It accepts no clients until you end the drain."),
-    ),
+    content: h("p", {}, t("Its clients move to the other nodes. It accepts no clients until you end the drain.")),
   });
 }
 
@@ -134,15 +135,19 @@ export function nodeTable(overview) {
         node.role === "core" ? t("Core") : t("Replicant"),
         node.leader && node.alive && h("span", { class: "muted" }, ` · ${t("Leader")}`),
       ],
+      "wide",
     ],
     [t("Version"), (node) => node.version, "wide"],
     [t("Uptime"), (node) => duration(node.status?.uptime_ms), "number wide"],
-    [t("Connections"), (node) => number(node.status?.connections), "number"],
-    ["CPU", (node) => (node.status?.cpu_percent == null ? NONE : `${Math.round(node.status.cpu_percent)} %`), "number"],
-    [t("Memory"), (node) => bytes(node.status?.memory), "number"],
-    [t("Free disk"), (node) => bytes(node.status?.disk_free), "number"],
-    [t("Lag"), (node) => number(node.alive ? node.lag : null), "number"],
-    [t("Replication lag"), (node) => number(node.status?.session_log?.lag), "number"],
+    [t("Connections"), (node) => number(node.status?.connections), "number wide"],
+    [
+      "CPU",
+      (node) => (node.status?.cpu_percent == null ? NONE : `${Math.round(node.status.cpu_percent)} %`),
+      "number wide",
+    ],
+    [t("Memory"), (node) => bytes(node.status?.memory), "number wide"],
+    [t("Free disk"), (node) => bytes(node.status?.disk_free), "number wide"],
+    [t("Sessions behind by"), (node) => entries(node.status?.session_log?.lag), "number wide"],
     [t("Operations"), actions, "actions"],
   ]);
 }

@@ -1,83 +1,110 @@
-// Edits a rule's actions. Keys that have no field here stay as they are.
+// Edits a rule's actions.
 
 import { get } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
+import { indexOfInline, loadObject, ownerOf } from "../../core/objects.js";
+import { actionType } from "../../core/vocabulary.js";
+import { askForName } from "../../components/changes.js";
 import { openDialog } from "../../components/dialog.js";
-import { button, field, input, select, textArea } from "../../components/form.js";
+import { button, field, select } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
-import { sinkLink } from "../../components/links.js";
-import { CODECS } from "../webhook/options.js";
+import { itemFields } from "./action-fields.js";
 
-/**
- * @template {import("../../components/form.js").Control} Control
- * @param {Control} control
- * @param {Definition} object
- * @param {string} key
- * @param {import("../webhook/options.js").Codec} codec
- */
-function bound(control, object, key, codec = { read: String, write: String }) {
-  control.value = codec.read(object[key] ?? "");
-  control.oninput = () => Object.assign(object, { [key]: codec.write(control.value) || undefined });
-  return control;
+/** @returns {[label: string, item: Definition][]} */
+function templates() {
+  /** @type {[string, Definition][]} */
+  const servers = ["pgsql", "kafka_producer", "mqtt", "file"].map((type) => [actionType(type), { [type]: {} }]);
+  return [
+    ["Webhook", { webhook: {} }],
+    [t("Republish"), { function: "republish", args: { payload: "${.}" } }],
+    ...servers,
+    [t("Console"), { function: "console" }],
+  ];
 }
 
 /**
- * @param {string | Definition} action
- * @returns {[string, Child]} its title and its fields
+ * Gives a webhook or another rule's inline action a name, under which any rule can use it.
+ * @param {Sink} sink
+ * @param {(id: string) => void} use
  */
-function describe(action) {
-  if (typeof action === "string") return [t("Action"), sinkLink(action, action)];
-  if ("webhook" in action) {
-    const [object, key] = typeof action.webhook === "string" ? [action, "webhook"] : [action.webhook, "url"];
-    return [
-      "Webhook",
-      field("URL", bound(input({ class: "mono", placeholder: "http://127.0.0.1:5000/" }), object, key)),
-    ];
-  }
-  const republish = action.function === "republish" ? action.args : action.republish;
-  if (typeof republish === "object") {
-    // A payload that is written as text stays text.
-    const codec = typeof republish.payload === "object" ? CODECS.body : undefined;
-    return [
-      t("Republish"),
-      [
-        field(t("Topic"), bound(input({ class: "mono", placeholder: "alerts/${clientid}" }), republish, "topic")),
-        field(t("Payload"), bound(textArea("", { rows: 2 }), republish, "payload", codec)),
-      ],
-    ];
-  }
-  if (action.function === "console")
-    return [t("Console"), h("p", { class: "muted" }, t("Prints each row on the node."))];
-  return [t("Action"), h("code", {}, JSON.stringify(action))];
+async function reuse(sink, use) {
+  const { key, position } = ownerOf(sink.id);
+  if (key.kind === "action") return use(sink.id);
+  const index = position && indexOfInline([(await loadObject(key)).definition.actions].flat(), position);
+  askForName(
+    { verb: "share", key, index },
+    {
+      title: t("Reuse {name}", { name: sink.name }),
+      verb: t("Reuse"),
+      proposal: `${key.name}-action`,
+      text: position
+        ? t("It becomes an action with a name, which both rules use.")
+        : t(
+            "An action with this webhook's settings and secrets is created, which any rule can use. The webhook stays as it is.",
+          ),
+      done: (name) => use(`${sink.type}:${name}`),
+    },
+  );
 }
 
 /**
- * @param {(string | Definition)[]} written
- * @param {() => void} onChange called when an action is added or removed
+ * @param {string | undefined} ruleId whose own inline actions are not offered
+ * @param {(item: ActionItem) => void} add
  */
-export function actionsEditor(written, onChange) {
-  /** @type {(string | Definition)[]} */
-  const actions = structuredClone(written);
+async function chooseAction(ruleId, add) {
+  /** @type {Listing<Sink>} */
+  const { data } = await get("sinks", { limit: 1000 });
+  const sinks = data.filter(({ id, type, origin }) => {
+    const { kind, name } = ownerOf(id).key;
+    if (type === "console") return false;
+    return kind === "action" || (origin === "API" && (kind === "webhook" || (kind === "rule" && name !== ruleId)));
+  });
+  const use = (/** @type {ActionItem} */ item) => {
+    dialog.close();
+    add(item);
+  };
+  const existing = select(
+    sinks.map(({ name, type }, index) => [String(index), `${name} (${actionType(type)})`]),
+    null,
+  );
+  const dialog = openDialog(t("Add an action"), [
+    h(
+      "div",
+      { class: "row" },
+      templates().map(([label, item]) => button(label, () => use(item))),
+    ),
+    sinks.length > 0 &&
+      h(
+        "div",
+        { class: "row bottom" },
+        field(t("Or an existing action"), existing),
+        button(t("Use"), () => reuse(sinks[Number(existing.value)], use)),
+      ),
+  ]);
+}
+
+/**
+ * @param {ActionItem[]} actions edited in place
+ * @param {{ ruleId?: string, forms: Forms, onChange: () => void }} options `onChange` is called when one is added or removed
+ */
+export function actionsEditor(actions, { ruleId, forms, onChange }) {
   const element = h("div", { class: "action-list" });
 
   function draw() {
     replace(
       element,
       actions.map((action, index) => {
-        const [title, fields] = describe(action);
+        const { title, fields } = itemFields(action, forms);
         const remove = () => change(() => actions.splice(index, 1));
-        return h(
+        const label = t("Remove action {n}", { n: index + 1 });
+        const heading = h(
           "div",
-          { class: "padded stack tight" },
-          h(
-            "div",
-            { class: "row between" },
-            h("strong", {}, title),
-            button(icon("close"), remove, { class: "plain", "aria-label": t("Remove action {n}", { n: index + 1 }) }),
-          ),
-          fields,
+          { class: "row between" },
+          h("strong", {}, title),
+          button(icon("close"), remove, { class: "plain", "aria-label": label }),
         );
+        return h("div", { class: "padded stack tight" }, heading, fields);
       }),
       !actions.length && h("p", { class: "padded muted" }, t("Without an action, the rule only counts its rows.")),
     );
@@ -90,41 +117,13 @@ export function actionsEditor(written, onChange) {
     onChange();
   }
 
-  async function choose() {
-    /** @type {Listing<Sink>} */
-    const sinks = await get("sinks", { limit: 1000 });
-    const named = sinks.data.filter(({ id }) => !id.includes("~"));
-    const add = (/** @type {string | Definition} */ action) => {
-      dialog.close();
-      change(() => actions.push(action));
-      element.lastElementChild?.querySelector("input")?.focus();
-    };
-    const existing = select(
-      named.map(({ id }) => [id, id]),
-      null,
-    );
-    const dialog = openDialog(t("Add an action"), [
-      h(
-        "div",
-        { class: "row" },
-        button("Webhook", () => add({ webhook: { url: "" } })),
-        button(t("Republish"), () => add({ function: "republish", args: { topic: "", payload: "${.}" } })),
-        button(t("Console"), () => add({ function: "console" })),
-      ),
-      named.length > 0 &&
-        h(
-          "div",
-          { class: "row bottom" },
-          field(t("Or an existing action"), existing),
-          button(t("Use"), () => add(existing.value)),
-        ),
-    ]);
-  }
-
+  const add = (/** @type {ActionItem} */ item) => {
+    change(() => actions.push(item));
+    element.lastElementChild?.querySelector("input")?.focus();
+  };
   draw();
   return {
     element,
-    value: () => actions,
-    addButton: button([icon("add"), t("Add an action")], choose, { class: "plain" }),
+    addButton: button([icon("add"), t("Add an action")], () => chooseAction(ruleId, add), { class: "plain" }),
   };
 }

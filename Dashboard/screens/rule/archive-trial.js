@@ -36,10 +36,12 @@ function report({
     changed != null &&
       notice(
         changed ? "warning" : "good",
-        t(
-          "{n} message gives other rows than with the saved rule.|{n} messages give other rows than with the saved rule.",
-          { n: changed },
-        ),
+        changed
+          ? t(
+              "The result differs from the saved rule's for {n} message.|The result differs from the saved rule's for {n} messages.",
+              { n: changed },
+            )
+          : t("The result is the same as the saved rule's for every message."),
       ),
     changes.map(({ id, topic, before, after }) =>
       h(
@@ -68,7 +70,7 @@ export async function tryOnArchive(sql, rule) {
           "messages",
           t("Messages are not archived"),
           "",
-          h("a", { href: href("messages") }, t("Create an archive")),
+          h("a", { href: href("new-archive") }, t("Create an archive")),
         ),
     "drawer",
   );

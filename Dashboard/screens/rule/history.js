@@ -8,7 +8,7 @@ import { saveObstacle } from "../../core/status.js";
 import { confirm, openDialog } from "../../components/dialog.js";
 import { button } from "../../components/form.js";
 import { displayName } from "../../components/links.js";
-import { emptyState, toast } from "../../components/states.js";
+import { announce, emptyState } from "../../components/states.js";
 import { table } from "../../components/table.js";
 
 /** @param {string[]} ids such as `rule:alerts` */
@@ -61,7 +61,7 @@ export async function showHistory(ruleId, onRollback) {
         await post("operations/rules.rollback", { generation });
         dialog.close();
         onRollback();
-        setTimeout(() => toast("good", t("Rolled back.")));
+        announce(t("Rolled back."));
       },
     });
   const content = shown.length

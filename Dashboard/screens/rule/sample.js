@@ -1,10 +1,11 @@
 // The playground's input: typed, an event's example, the next live message, or an archived one.
 
-import { nextMessage, post, session } from "../../core/api.js";
+import { followMessages, post, session } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
-import { exampleTopic, indentJSON } from "../../core/format.js";
+import { indentJSON } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { latestOnly } from "../../core/tasks.js";
+import { exampleTopic } from "../../core/topics.js";
 import { openDialog } from "../../components/dialog.js";
 import { button, field, input, onEdit, select, textArea } from "../../components/form.js";
 import { card, padded } from "../../components/layout.js";
@@ -20,14 +21,15 @@ const MESSAGE = "message.publish";
  * @param {LiveMessage | ArchiveRow} message
  * @returns {Sample}
  */
-function sampleOf(message) {
+export function sampleOf(message) {
   const { topic, qos, payload, payload_encoding: encoding } = message;
-  const client = "clientid" in message && { clientid: message.clientid, username: message.username || undefined };
+  const username = "username" in message && message.username;
   return {
     event_type: MESSAGE,
     topic,
     qos,
-    ...client,
+    clientid: message.clientid,
+    username: username || undefined,
     [encoding === "base64" ? "payload_base64" : "payload"]: payload,
   };
 }
@@ -100,7 +102,7 @@ function messageFields(sample) {
     h(
       "div",
       { class: "fields" },
-      field(t("Topic"), bound(input({ class: "mono", placeholder: t("One that FROM matches") }), "topic")),
+      field(t("Topic"), bound(input({ class: "mono", placeholder: t("Any that matches") }), "topic")),
       field(t("Client id"), bound(input({ class: "mono" }), "clientid")),
     ),
     field(key === "payload" ? t("Payload") : t("Payload (base64)"), bound(textArea("", { rows: 4 }), key)),
@@ -129,8 +131,9 @@ function eventFields(sample) {
  * @param {() => string} options.sql
  * @param {() => void} options.onChange
  * @param {AbortSignal} options.signal
+ * @param {boolean} options.hasSequence whether later messages can be added
  */
-export function sampleEditor({ events, given, sql, onChange, signal }) {
+export function sampleEditor({ events, given, sql, onChange, signal, hasSequence }) {
   const example = (/** @type {string} */ name) =>
     name === MESSAGE
       ? { event_type: name, clientid: "device-1", payload: '{"temp": 41.5}' }
@@ -172,7 +175,12 @@ export function sampleEditor({ events, given, sql, onChange, signal }) {
         ),
       ),
     );
-    use(sampleOf(await nextMessage(filter, nextWait()).finally(() => replace(waiting))));
+    try {
+      for await (const { messages } of followMessages(filter, nextWait()))
+        if (messages.length) return use(sampleOf(messages[0]));
+    } finally {
+      replace(waiting);
+    }
   }
 
   draw();
@@ -183,8 +191,19 @@ export function sampleEditor({ events, given, sql, onChange, signal }) {
   ];
   const sequence = sequenceEditor(() => sample, onChange);
   return {
-    element: card(t("Input"), pickers, padded(waiting, field(t("Event"), kind), fields, sequence.element)),
+    element: card(
+      t("Input"),
+      pickers,
+      padded(waiting, field(t("Event"), kind), fields, hasSequence && sequence.element),
+    ),
     value: () => sample,
     later: sequence.value,
+    /** Takes another example if the statement no longer listens to the input's event. */
+    follow() {
+      const wanted = eventsOf(sql(), events).map(({ event }) => event);
+      if (!wanted.length || wanted.includes(String(sample.event_type))) return;
+      sample = example(wanted[0]);
+      draw();
+    },
   };
 }

@@ -1,0 +1,52 @@
+import { classify } from "../core/alarms.js";
+import { h } from "../core/dom.js";
+import { duration, timestamp } from "../core/format.js";
+import { t } from "../core/i18n.js";
+import { icon } from "./icon.js";
+import { displayName, ruleLink, sinkLink } from "./links.js";
+import { nodeMessage } from "./states.js";
+
+/**
+ * @param {string} kind
+ * @param {string} subject
+ */
+function subjectOf(kind, subject) {
+  if (["action", "rows_lost", "publishers_held", "destination_failing", "row_stuck"].includes(kind))
+    return sinkLink(subject);
+  if (["rule_failing", "rule_state_unavailable"].includes(kind)) return ruleLink(subject);
+  return h("span", { class: "muted" }, displayName(subject));
+}
+
+/**
+ * @param {Alarm[]} raised one alarm, on the nodes that have raised it
+ * @param {Child} [control]
+ */
+export function alarmItem(raised, control) {
+  const [{ name, message, activated, duration: lasted }] = raised;
+  const { kind, subject, tone, title } = classify(name);
+  const since = Math.min(...raised.map((alarm) => Date.parse(alarm.activate_at)));
+  const nodes = raised.map(({ node }) => node).join(", ");
+  return h(
+    "li",
+    { class: activated ? tone : "neutral" },
+    icon(activated ? tone : "neutral"),
+    h(
+      "div",
+      {},
+      h("div", { class: "row" }, h("strong", {}, title), subjectOf(kind, subject)),
+      h("p", {}, nodeMessage(kind, message)),
+      h(
+        "small",
+        { class: "muted" },
+        activated
+          ? t("For {age}, on {nodes}", { age: duration(Math.max(0, Date.now() - since)), nodes })
+          : t("From {time} for {age}, on {nodes}", {
+              time: timestamp(since).slice(0, 19),
+              age: duration(lasted),
+              nodes,
+            }),
+      ),
+    ),
+    control,
+  );
+}

@@ -1,0 +1,151 @@
+// Edits the built-in access rules of a user, a client or all clients. Keys that have no field here stay as they are.
+
+import { get, operate } from "../../core/api.js";
+import { h, replace } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { confirm } from "../../components/dialog.js";
+import { button, field, input, select } from "../../components/form.js";
+import { icon } from "../../components/icon.js";
+import { announce } from "../../components/states.js";
+
+const BASE = "authorization/sources/built_in_database/rules";
+const EDITED = ["permission", "action", "topic"];
+
+/** @returns {Record<string, string>} */
+export function subjectKinds() {
+  return { username: t("User name"), clientid: t("Client id"), all: t("All clients") };
+}
+
+/**
+ * @param {string} kind
+ * @param {Query & { search?: string | null }} query
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Listing<AccessList>>}
+ */
+export async function loadLists(kind, { search, ...query }, signal) {
+  if (kind !== "all")
+    return get(`${BASE}/${kind === "username" ? "users" : "clients"}`, { ...query, [`like_${kind}`]: search }, signal);
+  const list = await get(`${BASE}/all`, {}, signal);
+  return { data: list.rules.length ? [list] : [], meta: { hasnext: false } };
+}
+
+const permissions = () => ({ allow: t("Allow"), deny: t("Deny") });
+const actions = () => ({ publish: t("Publish"), subscribe: t("Subscribe"), all: t("Publish and subscribe") });
+
+/** @param {Definition} rule */
+function otherKeys(rule) {
+  const others = Object.entries(rule).filter(([key, value]) => !EDITED.includes(key) || typeof value !== "string");
+  return others.map(([key, value]) => `${key}: ${JSON.stringify(value)}`).join(", ");
+}
+
+/** @param {Definition} rule */
+export function ruleText(rule) {
+  /** @type {Record<string, string>} */
+  const words = { ...permissions(), ...actions() };
+  return [
+    h("strong", {}, words[rule.permission] ?? rule.permission),
+    ` · ${words[rule.action] ?? rule.action} · `,
+    typeof rule.topic === "string" && h("span", { class: "mono" }, rule.topic, " "),
+    h("small", { class: "muted" }, otherKeys(rule)),
+  ];
+}
+
+/**
+ * @param {Definition} rule edited in place
+ * @param {number} index
+ * @param {(step: number | null) => void} move null removes it
+ */
+function ruleRow(rule, index, move) {
+  const bind = (
+    /** @type {HTMLSelectElement | HTMLInputElement} */ control,
+    /** @type {string} */ key,
+    /** @type {string} */ label,
+  ) => {
+    control.setAttribute("aria-label", label);
+    control.oninput = () => (rule[key] = control.value);
+    return control;
+  };
+  const hasTopic = typeof rule.topic === "string";
+  return h(
+    "div",
+    { role: "group", "aria-label": t("Rule {n}", { n: index + 1 }) },
+    bind(select(permissions(), rule.permission), "permission", t("Permission")),
+    bind(select({ [rule.action]: rule.action, ...actions() }, rule.action), "action", t("Operation")),
+    hasTopic &&
+      bind(
+        input({ class: "mono", value: rule.topic, required: true, placeholder: "devices/${clientid}/#" }),
+        "topic",
+        t("Topic filter"),
+      ),
+    button(icon("up"), () => move(-1), { class: "plain", "aria-label": t("Move up"), disabled: index === 0 }),
+    button(icon("close"), () => move(null), { class: "plain", "aria-label": t("Remove") }),
+    otherKeys(rule) && h("small", { class: "muted wrap" }, otherKeys(rule)),
+  );
+}
+
+/**
+ * @param {string} kind
+ * @param {string} name
+ * @returns {Promise<Definition[]>}
+ */
+async function rulesOf(kind, name) {
+  for (let page = 1; ; page++) {
+    const { data, meta } = await loadLists(kind, { search: name, page, limit: 1000 });
+    const found = data.find((list) => (list.username ?? list.clientid ?? "") === name);
+    if (found || !meta.hasnext) return found?.rules ?? [];
+  }
+}
+
+/**
+ * @param {string} kind
+ * @param {string | null} name null asks for one that has no rules yet
+ * @param {() => void} refresh
+ */
+export async function editRules(kind, name, refresh) {
+  const blank = () => ({ permission: "allow", action: "all", topic: "" });
+  const stored = name === null ? [] : await rulesOf(kind, name);
+  const rules = stored.length ? [...stored] : [blank()];
+  const [list, subject] = [h("div", { class: "access-rules" }), input({ class: "mono", required: true })];
+  const draw = () =>
+    replace(
+      list,
+      rules.map((rule, index) =>
+        ruleRow(rule, index, (step) => {
+          rules.splice(index, 1);
+          if (step) rules.splice(index + step, 0, rule);
+          draw();
+        }),
+      ),
+    );
+  const add = () => {
+    rules.push(blank());
+    draw();
+    list.lastElementChild?.querySelector("input")?.focus();
+  };
+  draw();
+  confirm({
+    title: name === null ? t("Add access rules") : t("Access rules of {name}", { name: name || t("All clients") }),
+    verb: t("Save"),
+    content: [
+      name === null && field(subjectKinds()[kind], subject),
+      h("p", { class: "muted" }, [
+        t("The first rule that applies decides. A filter may contain: "),
+        h("code", {}, "${clientid}"),
+        " ",
+        h("code", {}, "${username}"),
+      ]),
+      list,
+      h("div", { class: "row" }, button([icon("add"), t("Add a rule")], add)),
+    ],
+    async action() {
+      const mode = !stored.length ? "create" : rules.length ? "replace" : "remove";
+      if (rules.length || stored.length)
+        await operate("acl.change", {
+          mode: kind === "all" ? "replace" : mode,
+          lists: [{ kind, name: name ?? subject.value, rules }],
+        });
+      refresh();
+      announce(t("Saved."));
+    },
+  });
+}

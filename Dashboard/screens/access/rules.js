@@ -1,0 +1,129 @@
+// The built-in access rules, and what happens if none applies.
+
+import { get, post, request, session } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { confirm } from "../../components/dialog.js";
+import { button, filterBar, searchInput, select } from "../../components/form.js";
+import { card } from "../../components/layout.js";
+import { shortened } from "../../components/links.js";
+import { emptyState, liveRegion, notice } from "../../components/states.js";
+import { pagedTable } from "../../components/table.js";
+import { editRules, loadLists, ruleText, subjectKinds } from "./rule-editor.js";
+
+const BUILT_IN = "built_in_database";
+const MAX_SHOWN = 10;
+
+/**
+ * @param {Definition[]} sources
+ * @param {() => void} refresh
+ */
+function sourceState(sources, refresh) {
+  const enabled = sources.filter(({ enable }) => enable !== false).map(({ type }) => type);
+  if (enabled.includes(BUILT_IN))
+    return notice("good", t("These rules apply. Sources, in order: {names}.", { names: enabled.join(", ") }));
+  const disabled = sources.find(({ type }) => type === BUILT_IN);
+  const enable = () =>
+    (disabled
+      ? request("PUT", `authorization/sources/${BUILT_IN}`, { ...disabled, enable: true })
+      : post("authorization/sources", { type: BUILT_IN })
+    ).then(refresh);
+  return notice(
+    "warning",
+    h(
+      "div",
+      { class: "row between" },
+      t("These rules have no effect yet."),
+      session.isAdministrator && button(t("Apply these rules"), enable),
+    ),
+  );
+}
+
+/**
+ * @param {boolean} allows
+ * @param {() => void} refresh
+ */
+function defaultState(allows, refresh) {
+  const verb = allows ? t("Deny by default") : t("Allow by default");
+  const toggle = () =>
+    confirm({
+      title: verb,
+      verb,
+      content: h(
+        "p",
+        {},
+        allows
+          ? t("Clients, also connected ones, can then do only what a rule allows.")
+          : t("Clients can then do all that no rule denies."),
+      ),
+      action: () => request("PUT", "authorization/settings", { no_match: allows ? "deny" : "allow" }).then(refresh),
+    });
+  const text = allows
+    ? t("If no rule applies, the request is allowed.")
+    : t("If no rule applies, the request is denied.");
+  return notice("neutral", h("div", { class: "row between" }, text, session.isAdministrator && button(verb, toggle)));
+}
+
+/** @param {AccessList} list */
+function summary({ rules }) {
+  const more = rules.length - MAX_SHOWN;
+  return h(
+    "ol",
+    { class: "wrap" },
+    rules.slice(0, MAX_SHOWN).map((rule) => h("li", {}, ruleText(rule))),
+    more > 0 && h("li", {}, t("and {n} more", { n: more })),
+  );
+}
+
+/** @param {Page} page */
+export function ruleLists(page) {
+  const kind = () => ["clientid", "all"].find((known) => known === page.query.get("kind")) ?? "username";
+  const nameOf = (/** @type {AccessList} */ { username, clientid }) => username ?? clientid ?? "";
+  const refresh = () => {
+    list.refresh();
+    state.refresh();
+  };
+  const state = liveRegion(
+    page.signal,
+    (signal) => Promise.all([get("authorization/sources", {}, signal), get("authorization/settings", {}, signal)]),
+    ([{ sources }, settings]) => [sourceState(sources, refresh), defaultState(settings.no_match === "allow", refresh)],
+    10000,
+  );
+  const edit = (/** @type {AccessList} */ each) =>
+    editRules(each.username ? "username" : each.clientid ? "clientid" : "all", nameOf(each), refresh);
+  /** @type {import("../../components/table.js").Column<AccessList>[]} */
+  const columns = [
+    [t("Name"), (each) => h("strong", {}, shortened(nameOf(each) || t("All clients")))],
+    [t("Access rules"), summary, "grow"],
+    [
+      t("Operations"),
+      (each) => session.isAdministrator && button(t("Edit"), () => edit(each), { class: "plain" }),
+      "actions",
+    ],
+  ];
+  const list = pagedTable(page, {
+    label: t("Access rules"),
+    columns,
+    load: (query, signal) => loadLists(kind(), { ...query, search: page.query.get("search") }, signal),
+    empty: () =>
+      emptyState(
+        "access",
+        t("No access rules"),
+        t("A client's own rules are asked first, then its user's, then those for all clients."),
+      ),
+  });
+  const add = () => editRules(kind(), kind() === "all" ? "" : null, refresh);
+  const filters = filterBar(
+    page,
+    refresh,
+    searchInput("search", t("Search by name")),
+    select(subjectKinds(), "username", { name: "kind", "aria-label": t("Rules for") }),
+  );
+  return card(
+    t("Access rules"),
+    session.isAdministrator && button(t("Add access rules"), add, { class: "primary" }),
+    state.element,
+    filters,
+    list.element,
+  );
+}

@@ -1,0 +1,50 @@
+// Which topics the archives record, and live messages of the others.
+
+import { followMessages, session } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { href } from "../../core/router.js";
+import { archivedTopics, isArchived } from "../../components/archive.js";
+import { notice } from "../../components/states.js";
+
+const MAX_PAYLOAD = 200;
+
+/**
+ * Names the archived topics if the search goes beyond them.
+ * @param {URLSearchParams} query
+ */
+export function coverage(query) {
+  const topic = query.get("topic");
+  if (isArchived(topic ?? "#")) return null;
+  return notice(
+    topic ? "warning" : "neutral",
+    t("Only messages on these topics are archived: {topics}.", { topics: archivedTopics().join(", ") || t("None") }),
+    session.isAdministrator && [" ", h("a", { href: href("new-archive", "", { topic }) }, t("Archive more topics"))],
+  );
+}
+
+/**
+ * Follows the published messages that match the page's filters and that no archive records. An SQL condition needs the archive.
+ * @param {URLSearchParams} query
+ * @param {AbortSignal} signal
+ * @param {(rows: ArchiveRow[], skipped: number) => void} collect
+ */
+export async function followUnarchived(query, signal, collect) {
+  const [filter, client, text] = [query.get("topic") ?? "#", query.get("client"), query.get("text") ?? ""];
+  const wantsMessages = (query.get("event") ?? "message.publish") === "message.publish" && !query.has("where");
+  if (!session.isAdministrator || !wantsMessages || isArchived(filter)) return;
+  const blank = { event: "message.publish", username: "", peerhost: "", reason: "", node: "" };
+  for await (const { messages, skipped } of followMessages(filter, signal)) {
+    const rows = messages
+      .filter(({ topic, clientid }) => !isArchived(topic) && (client ?? clientid) === clientid)
+      .filter(({ topic, payload }) => payload.includes(text) || topic.includes(text))
+      // A slice would keep the whole payload in memory.
+      .map((message) => ({
+        ...blank,
+        clientid: "",
+        ...message,
+        payload: structuredClone(message.payload.slice(0, MAX_PAYLOAD + 1)),
+      }));
+    collect(rows, skipped);
+  }
+}

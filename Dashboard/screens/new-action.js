@@ -1,0 +1,40 @@
+// The forms that create a webhook, an archive or a named action.
+
+import { replace } from "../core/dom.js";
+import { t } from "../core/i18n.js";
+import { loadForms } from "../core/objects.js";
+import { currentRoute, href } from "../core/router.js";
+import { actionType } from "../core/vocabulary.js";
+import { pageHeader, tabs } from "../components/layout.js";
+import { loadingState } from "../components/states.js";
+import { archiveEditor, namedEditor } from "./action/editors.js";
+import { webhookEditor } from "./action/webhook.js";
+
+const TYPES = ["http", "pgsql", "kafka_producer", "mqtt", "file"];
+
+/** @param {Page} page */
+export async function render({ root, query, signal }) {
+  replace(root, loadingState());
+  const kind = currentRoute().name.replace("new-", "");
+  const context = { forms: await loadForms(signal), signal };
+  const blank = (/** @type {Definition} */ definition, type = "") => ({ kind, type, name: "", id: "", definition });
+  /** @type {[string, string]} */
+  const parent = kind === "archive" ? [t("Archives"), href("archives")] : [t("Actions"), href("actions")];
+  if (kind === "webhook") {
+    const editor = await webhookEditor(blank({ trigger: [], url: "" }), context);
+    replace(root, pageHeader(t("New webhook"), { parent }), editor);
+    root.querySelector("textarea")?.focus();
+  } else if (kind === "archive") {
+    const definition = { trigger: query.get("topic") ?? "#", retention: { max_age: "7d", max_bytes: "10GB" } };
+    replace(root, pageHeader(t("New archive"), { parent }), archiveEditor(blank(definition), context));
+  } else {
+    const type = TYPES.find((known) => known === query.get("type")) ?? TYPES[0];
+    const editor = await namedEditor(blank({}, type), context);
+    replace(
+      root,
+      pageHeader(t("New action"), { parent, summary: t("Any number of rules can send their rows to it.") }),
+      tabs(TYPES.map((other) => [actionType(other), href("new-action", "", { type: other }), other === type])),
+      editor,
+    );
+  }
+}

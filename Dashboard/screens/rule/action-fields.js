@@ -1,0 +1,54 @@
+// The fields of one entry of a rule's `actions`, in whichever form it is written.
+
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { inlineFormOf, referenceOf } from "../../core/objects.js";
+import { actionType } from "../../core/vocabulary.js";
+import { field, input } from "../../components/form.js";
+import { sinkLink } from "../../components/links.js";
+import { bound, schemaFields } from "../../components/schema-form.js";
+
+/**
+ * A webhook that is written as its URL becomes a mapping at its first edit, and not sooner, so that its secret is kept.
+ * @param {Definition} item
+ * @param {string} key
+ * @param {FormKey[]} keys
+ */
+function mappingFields(item, key, keys) {
+  const definition = typeof item[key] === "string" ? { url: item[key] } : (item[key] ?? {});
+  return h("div", { class: "stack", oninput: () => (item[key] = definition) }, schemaFields(keys, definition));
+}
+
+/**
+ * @param {ActionItem} item edited in place
+ * @param {Forms} forms
+ * @returns {{ title: Child, fields: Child }}
+ */
+export function itemFields(item, forms) {
+  const reference = referenceOf(item);
+  if (typeof item === "string" || reference) {
+    const title = [
+      actionType(reference?.split(":")[0] ?? ""),
+      " ",
+      sinkLink(reference ?? "", reference?.replace(/^\w+:/, "")),
+    ];
+    return { title, fields: typeof item !== "string" && condition(item) };
+  }
+  const inline = inlineFormOf(item, forms);
+  if (inline) {
+    const fields = [mappingFields(item, inline.key, forms[`inline:${inline.type}`]), condition(item)];
+    return { title: actionType(inline.type), fields };
+  }
+  if (item.function === "republish" || "republish" in item) {
+    return {
+      title: t("Republish"),
+      fields: [mappingFields(item, item.function ? "args" : "republish", forms.republish), condition(item)],
+    };
+  }
+  return { title: t("Console"), fields: h("p", { class: "muted" }, t("Prints each row on the node.")) };
+}
+
+/** @param {Definition} item */
+function condition(item) {
+  return field(t("Send only when"), bound(input({ class: "mono", placeholder: t("Always") }), item, ["when"]));
+}

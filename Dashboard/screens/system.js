@@ -1,0 +1,22 @@
+// The nodes and their listeners, alarms, the audit log, and who may use the API.
+
+import { session } from "../core/api.js";
+import { t } from "../core/i18n.js";
+import { tabbedScreen } from "../components/tabbed.js";
+import { keyList } from "./system/api-keys.js";
+import { alarmLists, auditLog } from "./system/history.js";
+import { listenerList, nodeDetails } from "./system/nodes.js";
+import { accountList } from "./system/users.js";
+
+/** @param {Page} page */
+export function render(page) {
+  const { isAdministrator } = session;
+  tabbedScreen(page, t("System"), {
+    listeners: [t("Listeners"), listenerList],
+    nodes: [t("Nodes"), nodeDetails],
+    alarms: [t("Alarms"), alarmLists],
+    audit: isAdministrator && [t("Audit log"), auditLog],
+    keys: isAdministrator && [t("API keys"), keyList],
+    users: isAdministrator && [t("Dashboard users"), accountList],
+  });
+}

@@ -1,0 +1,102 @@
+// Retained messages.
+
+import { get, operate, orNull, session } from "../../core/api.js";
+import { h } from "../../core/dom.js";
+import { t } from "../../core/i18n.js";
+import { payloadViewer } from "../../components/code.js";
+import { confirm, openDialog } from "../../components/dialog.js";
+import { button, filterBar, searchInput } from "../../components/form.js";
+import { card } from "../../components/layout.js";
+import { clientLink, shortened, timeLabel } from "../../components/links.js";
+import { emptyState } from "../../components/states.js";
+import { pagedTable } from "../../components/table.js";
+
+/**
+ * @param {string} base64
+ * @returns {string | null} null unless the bytes are UTF-8
+ */
+function decoded(base64) {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(
+      Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0)),
+    );
+  } catch (error) {
+    if (error instanceof TypeError) return null;
+    throw error;
+  }
+}
+
+/**
+ * @param {string} topic
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<LiveMessage | null>}
+ */
+export async function loadRetained(topic, signal) {
+  // The browser would log each "not found" as an error.
+  if (!(await get("mqtt/retainer/messages", { topic }, signal)).data.length) return null;
+  /** @type {(RetainedMessage & { payload: string }) | null} */
+  const found = await operate("retainer.show", { id: topic }, signal).catch(orNull);
+  if (!found) return null;
+  const text = decoded(found.payload);
+  const payload = { payload: text ?? found.payload, payload_encoding: text === null ? "base64" : "plain" };
+  return {
+    id: found.msgid,
+    topic,
+    qos: found.qos,
+    retain: true,
+    timestamp: Date.parse(found.publish_at),
+    clientid: found.from_clientid,
+    ...payload,
+  };
+}
+
+/**
+ * @param {string} topic
+ * @param {() => void} refresh
+ */
+export function confirmDeleteRetained(topic, refresh) {
+  confirm({
+    title: t("Delete the retained message"),
+    verb: t("Delete"),
+    isDestructive: true,
+    content: h("p", { class: "wrap" }, t("New subscribers of {topic} will not receive it.", { topic })),
+    action: () => operate("retainer.clean", { id: topic }).then(refresh),
+  });
+}
+
+/** @param {string} topic */
+async function showPayload(topic) {
+  const message = await loadRetained(topic);
+  if (!message) throw new Error(t("The message has been deleted."));
+  openDialog(topic, payloadViewer(message.payload, message.payload_encoding));
+}
+
+/** @param {Page} page */
+export function retainedList(page) {
+  const refresh = () => list.refresh();
+  const controls = (/** @type {RetainedMessage} */ { topic }) =>
+    session.isAdministrator && [
+      button(t("Payload"), () => showPayload(topic), { class: "plain" }),
+      button(t("Delete"), () => confirmDeleteRetained(topic, refresh), { class: "plain" }),
+    ];
+  /** @type {import("../../components/table.js").Column<RetainedMessage>[]} */
+  const columns = [
+    [t("Topic"), ({ topic }) => h("span", { class: "mono" }, shortened(topic))],
+    ["QoS", ({ qos }) => qos, "number wide"],
+    [t("Client"), (message) => clientLink(message.from_clientid), "wide"],
+    [t("Time"), (message) => timeLabel(Date.parse(message.publish_at)), "wide"],
+    [t("Operations"), controls, "actions"],
+  ];
+  const list = pagedTable(page, {
+    label: t("Retained messages"),
+    columns,
+    load: (query, signal) => get("mqtt/retainer/messages", { ...query, topic: page.query.get("topic") }, signal),
+    empty: () =>
+      emptyState(
+        "topics",
+        t("No retained messages"),
+        t("The last message of a topic is retained if its publisher asks for that."),
+      ),
+  });
+  return card("", null, filterBar(page, refresh, searchInput("topic", t("Topic filter"))), list.element);
+}

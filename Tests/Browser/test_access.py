@@ -1,0 +1,88 @@
+"""A first device, without a terminal: its address, its user, its access rules, and a ban."""
+
+import csv
+import io
+
+import pytest
+from playwright.sync_api import expect
+
+from scene import MARKUP
+from support.mqtt import Client
+
+USER = f"meter {MARKUP}"
+
+
+def connect(node, username=USER, password=MARKUP):
+    return Client(node.port, MARKUP, version=5, username=username, password=password)
+
+
+def import_file(tab, rows):
+    text = io.StringIO()
+    csv.writer(text).writerows([("user_id", "password", "is_superuser"), *rows])
+    tab.field("File").set_input_files({"name": "users.csv", "mimeType": "text/csv", "buffer": text.getvalue().encode()})
+
+
+def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
+    tab = open_tab(lone_node)
+    tab.go("clients")
+    tab.link("Connect a device").click()
+    expect(tab.card("Connect a device")).to_contain_text(f"mqtt://127.0.0.1:{lone_node.port}")
+    tab.submit("Add a user", {"User name": USER, "Password": MARKUP})
+    tab.submit("Require a login", {}, "Require a login")
+    with pytest.raises(AssertionError, match="CONNACK 0x86"):
+        connect(lone_node, password="wrong")
+
+    tab.allow_status(400)
+    tab.open_dialog("Import users")
+    import_file(tab, [("传感器,1", "pw", "false"), ("no-password", "", "false")])
+    tab.click("Import")
+    expect(tab.dialog.get_by_role("alert")).to_contain_text("line 3")
+    import_file(tab, [("传感器,1", "pw", "false"), (USER, "other", "true")])
+    tab.confirm("Import")
+    tab.shows("Added: {added}. Replaced: {replaced}. Skipped: {skipped}.", added=1, replaced=0, skipped=1)
+    connect(lone_node, "传感器,1", "pw").close()
+
+    tab.click_in(tab.row(USER), "Access rules")
+    tab.field("Topic filter").fill("own/#")
+    tab.click("Add a rule")
+    second = tab.dialog.get_by_role("group", name="Rule 2")
+    second.get_by_label("Topic filter").fill(f"own/{MARKUP}")
+    second.get_by_label("Permission").select_option("deny")
+    second.get_by_role("button", name="Move up").click()
+    tab.confirm("Save")
+    tab.link("Access rules").click()
+    expect(tab.row(USER)).to_contain_text(f"Deny · Publish and subscribe · own/{MARKUP}")
+    tab.click("Apply these rules")
+    tab.shows("These rules apply. Sources, in order: {names}.", names="built_in_database")
+    tab.submit("Deny by default", {}, "Deny by default")
+
+    with connect(lone_node) as device:
+        tab.go("clients", MARKUP)
+        tab.link("Check access").click()
+        for topic, is_allowed, reason in (
+            ("own/a", True, f"Rule 2 of the user {USER} decides."),
+            (f"own/{MARKUP}", False, f"Rule 1 of the user {USER} decides."),
+            ("other", False, "No rule applies, so the default decides."),
+        ):
+            tab.field("Topic").fill(topic)
+            tab.click("Check")
+            expect(tab.main.get_by_role("status")).to_contain_text(f"{'Allowed' if is_allowed else 'Denied'}{reason}")
+            assert (device.publish(topic, "x", qos=1) < 0x80) == is_allowed
+
+        tab.link("Bans").click()
+        tab.open_dialog("Ban clients")
+        tab.field("Ban by").select_option("username")
+        tab.fill({"Value": USER, "Reason": MARKUP})
+        tab.confirm("Ban")
+        device.wait_closed()
+    with pytest.raises(AssertionError, match="CONNACK 0x8a"):
+        connect(lone_node)
+    tab.row(USER).get_by_role("button", name="Unban").click()
+    tab.shows("No bans")
+
+    with connect(lone_node) as device:
+        tab.link("MQTT users").click()
+        tab.click_in(tab.row(USER), "Delete")
+        tab.confirm("Delete")
+        device.wait_closed()
+    expect(tab.rows).to_have_count(1)
