@@ -1,0 +1,38 @@
+"""The READMEs' first rule and its request."""
+
+import re
+import select
+import shlex
+import subprocess
+import sys
+
+from support.broker import ROOT, free_port
+from support.cluster import rule_ids
+from support.waiting import HANG_TIMEOUT, wait_for
+
+
+def blocks(name: str, language: str) -> list[str]:
+    return re.findall(rf"```{language}\n(.*?)```", (ROOT / name).read_text(), re.DOTALL)
+
+
+def test_both_languages_have_the_same_examples_tables_and_links():
+    english, chinese = ((ROOT / name).read_text() for name in ("README.md", "README.zh-CN.md"))
+    for language in ("yaml", "console"):
+        assert blocks("README.md", language) == blocks("README.zh-CN.md", language)
+    for pattern in (r"^\| ", r"^#+ ", r"^- ", r"\((?:docs|rules)/[^)]*\)", r"[\d.]+ µs"):
+        assert re.findall(pattern, english, re.MULTILINE) == re.findall(pattern, chinese, re.MULTILINE), pattern
+
+
+def test_the_request_arrives_when_the_receiver_runs(sluice):
+    node, port = sluice(), str(free_port())
+    node.write_rules("door.yaml", blocks("README.md", "yaml")[0].replace("5000", port))
+    wait_for(lambda: rule_ids(node))
+    publish, receive, printed = (line.removeprefix("$ ") for line in blocks("README.md", "console")[0].splitlines())
+    subprocess.run([*shlex.split(publish), "-p", str(node.port)], check=True, timeout=HANG_TIMEOUT)
+    command = [sys.executable, shlex.split(receive)[1], port]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as receiver:
+        try:
+            assert select.select([receiver.stdout], [], [], HANG_TIMEOUT)[0]
+            assert receiver.stdout.readline().strip() == printed
+        finally:
+            receiver.terminate()
