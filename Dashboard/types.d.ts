@@ -106,6 +106,8 @@ interface Edit {
   key: ObjectKey;
   definition?: Definition;
   revision?: string;
+  /** For `update`: the object as it was when the edit began. */
+  base?: StoredObject;
   name?: string;
   index?: number;
 }

@@ -2,12 +2,14 @@
 
 import { APIError, operate } from "../core/api.js";
 import { h } from "../core/dom.js";
+import { discardDrafts, hasDraft } from "../core/drafts.js";
 import { t } from "../core/i18n.js";
+import { loadObject } from "../core/objects.js";
 import { reopen } from "../core/router.js";
-import { saveObstacle } from "../core/status.js";
+import { saveObstacle, status } from "../core/status.js";
 import { confirm } from "./dialog.js";
 import { button, field, input, toggleSwitch } from "./form.js";
-import { notice } from "./states.js";
+import { missingNodes, notice } from "./states.js";
 
 /** @param {BacklogEffect} change */
 function effectNotice({ name, effect, rows: n }) {
@@ -48,6 +50,22 @@ function run(operation, edits) {
 }
 
 /**
+ * Gives an update the revision that it may replace. Using the object's switch meanwhile is no conflict.
+ * @param {Edit} edit
+ * @returns {Promise<Edit>}
+ */
+async function rebased({ base, ...edit }) {
+  if (!base?.name) return edit;
+  const current = await loadObject(edit.key);
+  const settings = (/** @type {StoredObject} */ { definition }) =>
+    JSON.stringify({ ...definition, enable: undefined, enabled: undefined });
+  if (current.revision === base.revision || settings(current) !== settings(base))
+    return { ...edit, revision: base.revision };
+  const { enable, enabled } = current.definition;
+  return { ...edit, revision: current.revision, definition: { ...edit.definition, enable, enabled } };
+}
+
+/**
  * Saves edits in one commit. It asks first if there is `content` to show, or if queued rows are affected.
  * @param {object} options
  * @param {string} options.title
@@ -58,14 +76,25 @@ function run(operation, edits) {
  * @param {() => unknown} options.done
  */
 export async function change({ title, verb, edits, content, isDestructive, done }) {
+  const checked = await Promise.all(edits.map(rebased));
   /** @type {BacklogEffect[]} */
-  const effects = await run("objects.plan", edits);
-  const action = () => run("objects.edit", edits).then(done);
+  const effects = await run("objects.plan", checked);
+  const action = async () => {
+    await run("objects.edit", checked);
+    for (const { key } of edits.filter((edit) => edit.verb === "delete")) discardDrafts(key);
+    done();
+  };
   if (!content && !effects.length) return void (await action());
   const backlog = effects.length
     ? effects.map(effectNotice)
     : h("p", { class: "muted" }, t("No queued rows are affected."));
-  confirm({ title, verb, isDestructive, content: [content, backlog], action });
+  confirm({
+    title,
+    verb,
+    isDestructive,
+    content: [content, backlog, missingNodes(status.overview?.missing_nodes)],
+    action,
+  });
 }
 
 /**
@@ -141,7 +170,11 @@ export function copyButtons(key, urlOf, hasState) {
         done: (name) => (location.hash = urlOf(name)),
       },
     );
-  return [button(t("Rename"), rename), button(t("Duplicate"), duplicate)];
+  const whenSaved = (/** @type {() => void} */ action) => () => {
+    if (hasDraft(key)) throw new Error(t("Save or discard your changes first."));
+    action();
+  };
+  return [button(t("Rename"), whenSaved(rename)), button(t("Duplicate"), whenSaved(duplicate))];
 }
 
 /**

@@ -72,9 +72,9 @@ export function bound(control, definition, path, codec = CODECS.text) {
  * Where a definition has a key: under its name or an alias, and for an inline action also in `parameters`.
  * @param {Definition} definition
  * @param {string[]} parent
- * @param {FormKey} key
+ * @param {{ name: string, aliases?: string[] }} key
  */
-function locate(definition, parent, { name, aliases = [] }) {
+export function locate(definition, parent, { name, aliases = [] }) {
   const places = [name, ...aliases].map((spelling) => [...parent, spelling]);
   if (!parent.length) places.push(["parameters", name]);
   return places.find((path) => read(definition, path) != null) ?? places[0];

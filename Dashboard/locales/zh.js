@@ -416,8 +416,8 @@ export default {
   "Only messages on these topics are archived: {topics}.": "只有这些主题的消息会被归档：{topics}。",
   "Only published messages can be replayed. Change the event filter first.":
     "只能重放已发布的消息。请先更改事件筛选条件。",
-  "Only the broker's own machine reaches these addresses. For other machines, change a listener's bind in sluice.yaml.":
-    "只有 Broker 所在的机器能访问这些地址。如需从其他机器连接，请修改 sluice.yaml 中监听器的 bind。",
+  "Only the broker's own machine reaches these addresses. For other machines, set a listener's bind and authentication in sluice.yaml.":
+    "只有 Broker 所在的机器能访问这些地址。如需从其他机器连接，请在 sluice.yaml 中设置监听器的 bind 和 authentication。",
   "Only the first {n} characters are shown.": "只显示前 {n} 个字符。",
   "Only those since": "仅限此时间之后",
   "Open in the playground": "在 SQL 调试中打开",
@@ -549,6 +549,7 @@ export default {
   "Rules for": "规则对象",
   Running: "运行中",
   Save: "保存",
+  "Save or discard your changes first.": "请先保存或放弃你的修改。",
   "Save {name}": "保存 {name}",
   "Saved.": "已保存。",
   "Saving is disabled: the cluster has no quorum.": "集群没有多数派，暂时无法保存。",
@@ -584,6 +585,8 @@ export default {
   "Some stay dead letters: {reason}": "部分仍为死信：{reason}",
   "Someone else has changed it since you began. Copy your changes, then discard them.":
     "在你编辑期间，其他人已修改了它。请先复制你的修改，再点击“放弃修改”。",
+  "Someone else has changed these rules. Close the dialog, and open it again.":
+    "其他人已修改这些规则。请关闭对话框后重新打开。",
   "SQL changed since": "SQL 此后已修改",
   "SQL condition": "SQL 条件",
   "SQL help": "SQL 帮助",
@@ -629,6 +632,7 @@ export default {
   "the client is offline": "客户端离线",
   "The cluster has no quorum": "集群没有多数派",
   "the connection closed without a DISCONNECT": "连接关闭，未收到 DISCONNECT",
+  "The connector changes for these too: {names}.": "连接器的修改也会影响：{names}。",
   "The copy has the same settings and secrets. It is disabled until you enable it.":
     "副本具有相同的设置和密钥，在你启用之前保持停用。",
   "The copy has the same settings and secrets. No rule uses it yet.": "副本具有相同的设置和密钥，暂时没有规则使用它。",
@@ -658,6 +662,8 @@ export default {
   "the node stopped": "节点已停止",
   "The node was removed from its cluster": "节点已被移出集群",
   "The password is changed. Sign in with it.": "密码已修改，请用新密码登录。",
+  "The payload is too long to be copied. Use the next live message as the input.":
+    "消息内容过长，未能复制。请改用下一条实时消息作为输入。",
   "the queue for a down node was full": "宕机节点的队列已满",
   "The quorum is not affected.": "不影响多数派。",
   "The request appears here": "请求会显示在这里",

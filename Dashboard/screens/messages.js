@@ -121,6 +121,7 @@ function results(page) {
   function guarded(signal, work) {
     return work().catch((error) => {
       if (signal.aborted) return;
+      nextRun();
       patch(bar);
       patch(body, errorState(error, start));
     });

@@ -100,7 +100,7 @@ export async function render({ root, id, query, signal }) {
     actions: [written.actions ?? []].flat(),
   };
   const start = { name: rule?.id ?? `rule-${Date.now().toString(36).slice(-5)}`, definition: saved };
-  const draft = draftOf(`rule:${id}?${query}`, start, stored?.revision);
+  const draft = draftOf(stored ?? { ...keyOf("rule", ""), id, definition: {} }, start, String(query));
   const { definition } = draft.value;
   const ruleId = () => draft.value.name ?? "";
   const editor = sqlEditor(definition.sql, (prefix) =>
@@ -163,7 +163,7 @@ export async function render({ root, id, query, signal }) {
           verb: rule ? "update" : "create",
           key: keyOf("rule", ruleId()),
           definition: { ...definition, metadata },
-          revision: draft.revision,
+          base: draft.base,
         },
       ],
       content: diffView(rule ? asText(saved) : "", asText(definition)),

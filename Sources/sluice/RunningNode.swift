@@ -215,7 +215,8 @@ struct RunningNode {
             say("No rule files in \(configuration.rules.paths.joined(separator: ", ")).")
         } else {
             say("Rules:")
-            for rule in rules.ruleStatuses { say("  \(ShortForm.naming(rule.id))  (\(rule.origin))") }
+            let shown = ShortForm.naming(among: rules.ruleStatuses.map(\.id))
+            for rule in rules.ruleStatuses { say("  \(shown(rule.id))  (\(rule.origin))") }
         }
         if configuration.durability == .none {
             say("Nothing is stored: a restart discards sessions, retained and delayed messages (durability: none).")

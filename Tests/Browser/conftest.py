@@ -48,9 +48,11 @@ def lone_node():
 
 @pytest.fixture
 def own_nodes():
-    """Three cores without a user, which the test may kill."""
+    """Three cores without a user, which the test may kill. The first one's `start_peer` starts more nodes."""
     with brokers() as start:
-        started = serve_cluster(starter(start), rules=RULES)
+        start_peer = starter(start)
+        started = serve_cluster(start_peer, rules=RULES)
+        started[0].start_peer = start_peer
         yield started
         for node in started:
             if not node.alive():

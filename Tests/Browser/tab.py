@@ -14,14 +14,16 @@ LANGUAGES = ("en", "zh-CN")
 REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation",
     (event) => console.error(`CSP violation: ${event.violatedDirective} ${event.blockedURI}`))"""
 
-REPORT_MARKUP = """new MutationObserver(() => document.querySelector("u, img[src=x]") && console.error("markup became an element"))
-    .observe(document, {childList: true, subtree: true})"""
+REPORT_MARKUP = """new MutationObserver(
+    () => document.querySelector("u, img[src=x]") && console.error("markup became an element")
+).observe(document, {childList: true, subtree: true})"""
 
 
 class Tab:
     """Finds controls by their English text, in the open dialog if there is one.
 
-    `faults` collects console errors, CSP violations, page errors, elements made of `MARKUP`, and requests to anything but `url`.
+    `faults` collects console errors, CSP violations, page errors, elements made of `MARKUP`, and requests to
+    anything but `url`.
     """
 
     def __init__(self, context: BrowserContext, url: str, language: str):

@@ -72,7 +72,7 @@ def test_a_rule_gets_actions_with_their_options_and_shares_one(lone_node, open_t
     tab.link("Settings").click()
     tab.field("parameters.body").fill("changed")
     tab.click("Save")
-    tab.shows("Saved.")
+    expect(tab.button("Discard changes")).to_be_hidden()
     publish(lone_node, "second/a", ["{}"])
     wait_for(lambda: receiver.seen[-1].body == b"changed")
 
@@ -129,6 +129,15 @@ def test_the_backlog_is_shown_before_each_change_and_follows_a_rename(nodes, ope
     tab.submit("Duplicate", {}, "Duplicate")
     expect(tab.page.locator("h1")).to_have_text(f"{renamed}-copy")
     expect(switch).not_to_be_checked()
+    tab.field("URL").fill(f"{receiver.url}/copy")
+    tab.click("Rename")
+    tab.shows("Save or discard your changes first.")
+    switch.click()
+    expect(switch).to_be_checked()
+    tab.click("Save")
+    tab.shows("No requests yet")
+    copy = nodes[0].api.get(f"webhooks/{renamed}-copy")
+    assert (copy["url"], copy["enable"]) == (f"{receiver.url}/copy", True)
 
 
 def test_a_rule_shows_its_failing_action_and_its_last_error(nodes, tab, receiver):
@@ -146,6 +155,9 @@ def test_a_rule_shows_its_failing_action_and_its_last_error(nodes, tab, receiver
     tab.click("Resend")
     expect(tab.row("Delivered")).to_have_count(1)
     wait_for(lambda: nodes[0].api.get(f"sinks/{name}")["dead_letters"] == 0)
+    tab.allow_status(404)  # its dead letter is gone
+    tab.click_in(tab.row("Refused"), "Resend")
+    expect(tab.dialog).to_contain_text("HTTP 200")
 
 
 def test_a_draft_outlasts_a_link_the_language_and_the_login(nodes, tab):

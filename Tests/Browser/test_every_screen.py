@@ -74,7 +74,7 @@ def tour(tab, message_id):
     yield "a delivery"
     tab.go("topics", filter="refused/#")
     tab.main.get_by_role("button", name=TOPIC, exact=True).click()
-    tab.shows("Subscribers")
+    expect(tab.main.locator(".properties")).to_contain_text(tab.t("Subscribers"))
     yield "the topic explorer"
     tab.go("search", q="markup")
     yield "search"

@@ -3,10 +3,13 @@
 from playwright.sync_api import expect
 
 from scene import MARKUP, REFUSAL, add_webhook, publish
+from support.api import serve
 from support.waiting import wait_for
 
 
 def test_the_overview_does_not_guess(own_nodes, open_tab, receiver):
+    replicant = serve(own_nodes[0].start_peer, "r4", role="replicant")
+    replicant.ask("cluster join", own_nodes[0].mesh, timeout=60)
     receiver.fault = lambda request, _: REFUSAL if request.path == "/refused" else (503, {}, MARKUP.encode())
     for name, count in (("slow", 70), ("refused", 6)):
         add_webhook(own_nodes, name, f"{receiver.url}/{name}")

@@ -13,7 +13,9 @@ from support.waiting import wait_for
 
 def test_an_edit_keeps_secrets_and_keys_that_have_no_field(nodes, tab, receiver):
     name = unique("signed")
-    add_webhook(nodes, name, receiver.url, timeout={"total": "7s"}, headers={"authorization": "Bearer s3cret"})
+    add_webhook(
+        nodes, name, receiver.url, timeout={"total": "7s"}, parameters={"headers": {"authorization": "Bearer s3cret"}}
+    )
     tab.go("webhooks", name)
     tab.unfold("Signing")
     tab.click("Generate a secret")

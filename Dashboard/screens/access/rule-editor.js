@@ -104,7 +104,8 @@ async function rulesOf(kind, name) {
 export async function editRules(kind, name, refresh) {
   const blank = () => ({ permission: "allow", action: "all", topic: "" });
   const stored = name === null ? [] : await rulesOf(kind, name);
-  const rules = stored.length ? [...stored] : [blank()];
+  /** @type {Definition[]} */
+  const rules = stored.length ? structuredClone(stored) : [blank()];
   const [list, subject] = [h("div", { class: "access-rules" }), input({ class: "mono", required: true })];
   const draw = () =>
     replace(
@@ -138,6 +139,9 @@ export async function editRules(kind, name, refresh) {
       h("div", { class: "row" }, button([icon("add"), t("Add a rule")], add)),
     ],
     async action() {
+      if (name !== null && JSON.stringify(await rulesOf(kind, name)) !== JSON.stringify(stored)) {
+        throw new Error(t("Someone else has changed these rules. Close the dialog, and open it again."));
+      }
       const mode = !stored.length ? "create" : rules.length ? "replace" : "remove";
       if (rules.length || stored.length)
         await operate("acl.change", {

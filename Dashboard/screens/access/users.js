@@ -35,7 +35,9 @@ function authenticationState(authenticators, refresh) {
   if (enabled.some(({ backend }) => backend === BUILT_IN.backend)) {
     return notice(
       "good",
-      t("Clients must log in. Authenticators: {names}.", { names: enabled.map(({ id }) => id).join(", ") }),
+      t("Clients must log in. Authenticators: {names}.", {
+        names: [...new Set(enabled.map(({ id }) => id))].join(", "),
+      }),
     );
   }
   const disabled = authenticators.find(

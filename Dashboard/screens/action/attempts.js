@@ -1,6 +1,6 @@
 // A webhook's latest requests. The nodes keep a bounded number, so the browser filters them.
 
-import { get, post, session } from "../../core/api.js";
+import { get, orNull, post, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE, duration, time } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
@@ -67,9 +67,9 @@ function showDelivery(page, attempts) {
  * @param {Attempt} attempt
  */
 async function resend(sinkId, { id, node, outcome: code }) {
-  /** @type {{ replayed: number }[]} */
-  const replays = code === "refused" ? (await post("dead_letters/replay", { sink: sinkId, id })).data : [];
-  if (replays.some(({ replayed }) => replayed)) return toast("good", t("Queued again."));
+  /** @type {Listing<{ replayed: number }> | null} */
+  const replays = code === "refused" ? await post("dead_letters/replay", { sink: sinkId, id }).catch(orNull) : null;
+  if (replays?.data.some(({ replayed }) => replayed)) return toast("good", t("Queued again."));
   const { response } = await post(`actions/${encodeURIComponent(sinkId)}/resend${queryString({ node })}`, {
     webhook_id: id,
   });
@@ -77,13 +77,13 @@ async function resend(sinkId, { id, node, outcome: code }) {
 }
 
 /**
- * A row that is being retried is sent again anyway.
+ * A row that is being retried is sent again anyway, and the log has only the first row of a batch.
  * @param {string} sinkId
  * @param {Attempt} attempt
  * @param {() => void} refresh
  */
 function resendButton(sinkId, attempt, refresh) {
-  const isOffered = session.isAdministrator && attempt.outcome !== "retry";
+  const isOffered = session.isAdministrator && attempt.outcome !== "retry" && attempt.rows === 1;
   return isOffered && button(t("Resend"), () => resend(sinkId, attempt).finally(refresh), { class: "plain" });
 }
 

@@ -10,7 +10,7 @@ import { change, draftControls } from "../../components/changes.js";
 import { field, form, guardedSave, input, onEdit, select } from "../../components/form.js";
 import { card, padded } from "../../components/layout.js";
 import { bound, schemaFields } from "../../components/schema-form.js";
-import { announce } from "../../components/states.js";
+import { announce, notice } from "../../components/states.js";
 import { itemFields } from "../rule/action-fields.js";
 
 /** @typedef {{ forms: Forms, signal: AbortSignal }} Context */
@@ -19,20 +19,21 @@ import { itemFields } from "../rule/action-fields.js";
  * @param {StoredObject} object
  * @param {Draft} draft
  * @param {Child} fields
- * @param {() => { edits: Edit[], name: string, next?: string }} outcome `next` is the page to show afterwards
+ * @param {() => { edits: Edit[], name: string, next?: string, content?: Child }} outcome `next` is the page to show
+ *   afterwards, and `content` what the user must confirm
  * @param {AbortSignal} signal
  */
 function settingsForm(object, draft, fields, outcome, signal) {
   const isEditable = !object.origin && session.isAdministrator;
-  const { notice, button: discard } = draftControls(draft);
+  const { notice: restored, button: discard } = draftControls(draft);
   const save = () => {
-    const { edits, name, next } = outcome();
+    const { edits, name, next, content } = outcome();
     const done = () => {
       draft.discard();
       reopen(next);
       announce(t("Saved."));
     };
-    return change({ title: t("Save {name}", { name }), verb: t("Save"), edits, done });
+    return change({ title: t("Save {name}", { name }), verb: t("Save"), edits, content, done });
   };
   const element = form(
     save,
@@ -44,7 +45,7 @@ function settingsForm(object, draft, fields, outcome, signal) {
     ),
   );
   onEdit(element, draft.keep);
-  return [notice, card("", null, padded(element))];
+  return [restored, card("", null, padded(element))];
 }
 
 /**
@@ -58,14 +59,13 @@ function nameField(object, value) {
 }
 
 /**
- * @param {StoredObject} object
  * @param {ObjectKey} key
  * @param {Definition} definition
- * @param {string | undefined} revision
+ * @param {StoredObject} base
  * @returns {Edit}
  */
-function saving(object, key, definition, revision) {
-  return { verb: object.name ? "update" : "create", key, definition, revision };
+function saving(key, definition, base) {
+  return { verb: base.name ? "update" : "create", key, definition, base };
 }
 
 /**
@@ -74,13 +74,13 @@ function saving(object, key, definition, revision) {
  */
 export function archiveEditor(archive, { forms, signal }) {
   const start = { name: archive.name, definition: archive.definition };
-  const draft = draftOf(`archive:${archive.name || location.hash}`, start, archive.revision);
+  const draft = draftOf(archive, start, archive.name ? "" : location.hash);
   const { value } = draft;
   // With a path, it writes plain files.
   const type = value.definition.path ? "file" : "archive";
   const keys = type === "file" ? [forms.archive[0], ...forms["inline:file"]] : forms.archive;
   const outcome = () => ({
-    edits: [saving(archive, keyOf("archive", value.name), value.definition, draft.revision)],
+    edits: [saving(keyOf("archive", value.name), value.definition, draft.base)],
     name: value.name,
     next: archive.name ? undefined : href("actions", shortFormSink("archive", value.name, type)),
   });
@@ -96,11 +96,11 @@ export function archiveEditor(archive, { forms, signal }) {
 export function inlineEditor(rule, position, { forms, signal }) {
   const items = [rule.definition.actions].flat();
   const index = indexOfInline(items, position);
-  const draft = draftOf(`inline:${rule.name}:${position}`, items[index], rule.revision);
+  const draft = draftOf(rule, items[index], `action ${position}`);
   const outcome = () => {
     const actions = items.map((item, place) => (place === index ? draft.value : item));
     return {
-      edits: [saving(rule, keyOf("rule", rule.name), { ...rule.definition, actions }, draft.revision)],
+      edits: [saving(keyOf("rule", rule.name), { ...rule.definition, actions }, draft.base)],
       name: rule.name,
     };
   };
@@ -139,9 +139,11 @@ function connectorFields(value, connectors, keys) {
 export async function namedEditor(action, { forms, signal }) {
   const { type } = action;
   const connectorKeys = forms[`connector:${type}`];
-  const all = connectorKeys ? await listObjects(["connector"], signal) : [];
+  const all = connectorKeys ? await listObjects(["connector", "action", "source"], signal) : [];
   // An action of the API cannot use the connectors of files.
-  const connectors = all.filter((other) => other.type === type && !other.origin === !action.origin);
+  const connectors = all.filter(
+    (other) => other.kind === "connector" && other.type === type && !other.origin === !action.origin,
+  );
   const connectorOf = (/** @type {Definition} */ definition) =>
     connectors.find(({ name }) => name === definition.connector);
   const own = connectorOf(action.definition);
@@ -151,7 +153,7 @@ export async function namedEditor(action, { forms, signal }) {
     connector: own?.definition ?? {},
     connectorRevision: own?.revision,
   };
-  const draft = draftOf(`action:${type}:${action.name}`, start, action.revision);
+  const draft = draftOf(action, start);
   const { value } = draft;
 
   /** @returns {Edit[]} */
@@ -162,13 +164,28 @@ export async function namedEditor(action, { forms, signal }) {
     return [{ verb: used ? "update" : "create", key, definition: value.connector, revision: value.connectorRevision }];
   }
 
+  /** The other users of a connector that is about to change. */
+  function sharingNotice() {
+    const users = all.filter((other) => other.type === type && other.definition.connector === value.action.connector);
+    const names = users
+      .filter(({ kind, name }) => kind === "source" || (kind === "action" && name !== action.name))
+      .map(({ name }) => name);
+    const isChanged = connectorEdits().some(({ verb }) => verb === "update");
+    return (
+      isChanged &&
+      names.length > 0 &&
+      notice("warning", t("The connector changes for these too: {names}.", { names: names.join(", ") }))
+    );
+  }
+
   const outcome = () => {
     const definition = connectorKeys
       ? { ...value.action, connector: value.action.connector ?? value.name }
       : value.action;
     return {
-      edits: [...connectorEdits(), saving(action, keyOf("action", value.name, type), definition, draft.revision)],
+      edits: [...connectorEdits(), saving(keyOf("action", value.name, type), definition, draft.base)],
       name: value.name,
+      content: sharingNotice(),
       next: action.name ? undefined : href("actions", `${type}:${value.name}`),
     };
   };

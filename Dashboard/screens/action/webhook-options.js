@@ -6,7 +6,7 @@ import { write } from "../../core/objects.js";
 import { codeBlock } from "../../components/code.js";
 import { button, field, input, select, textArea } from "../../components/form.js";
 import { fold } from "../../components/layout.js";
-import { CODECS, bound, foldedFields } from "../../components/schema-form.js";
+import { CODECS, bound, foldedFields, locate } from "../../components/schema-form.js";
 import { notice } from "../../components/states.js";
 
 const RECEIVER = `# pip install flask standardwebhooks
@@ -83,7 +83,7 @@ export function optionFields(definition, keys, onChange) {
     /** @type {import("../../components/form.js").Control} */ control,
     /** @type {string} */ path,
     codec = CODECS.text,
-  ) => bound(control, definition, path.split("."), codec);
+  ) => bound(control, definition, path.includes(".") ? path.split(".") : locate(definition, [], { name: path }), codec);
   const summary = h("p", { class: "muted" });
   const summarize = () =>
     replace(

@@ -20,11 +20,11 @@ import { triggerField } from "./trigger.js";
 import { optionFields } from "./webhook-options.js";
 
 /**
- * In the one spelling that the form edits.
+ * With its trigger under the key that the form edits.
  * @param {Definition} stored
  */
-function definitionOf({ parameters, topics, ...rest }) {
-  return /** @type {Definition} */ ({ trigger: topics ?? "all", ...parameters, ...rest });
+function definitionOf({ topics, ...rest }) {
+  return /** @type {Definition} */ ({ trigger: topics ?? "all", ...rest });
 }
 
 /** @param {string} url */
@@ -119,11 +119,7 @@ function addressFields(value, isNew) {
 export async function webhookEditor(webhook, { forms, signal }) {
   /** @type {RuleEvent[]} */
   const events = await get("rule_events", {}, signal);
-  const draft = draftOf(
-    `webhook:${webhook.name}`,
-    { name: webhook.name, definition: definitionOf(webhook.definition) },
-    webhook.revision,
-  );
+  const draft = draftOf(webhook, { name: webhook.name, definition: definitionOf(webhook.definition) });
   const { value } = draft;
   const { definition } = value;
   const [isNew, isEditable] = [!webhook.name, !webhook.origin];
@@ -171,9 +167,7 @@ export async function webhookEditor(webhook, { forms, signal }) {
     await change({
       title: t("Save {name}", { name: value.name }),
       verb: t("Save"),
-      edits: [
-        { verb: isNew ? "create" : "update", key: keyOf("webhook", value.name), definition, revision: draft.revision },
-      ],
+      edits: [{ verb: isNew ? "create" : "update", key: keyOf("webhook", value.name), definition, base: draft.base }],
       done() {
         draft.discard();
         reopen(href("actions", shortFormSink("webhook", value.name)));

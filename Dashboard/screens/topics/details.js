@@ -11,7 +11,7 @@ import { highlightedJSON, preformatted } from "../../components/code.js";
 import { button } from "../../components/form.js";
 import { card, padded, properties } from "../../components/layout.js";
 import { clientLink, ruleLink, timeLabel } from "../../components/links.js";
-import { liveRegion, messageOf, missingNodes, notice } from "../../components/states.js";
+import { announce, liveRegion, messageOf, missingNodes, notice } from "../../components/states.js";
 import { sampleOf } from "../rule/sample.js";
 import { confirmDeleteRetained, loadRetained } from "./retained.js";
 import { MAX_PAYLOAD } from "./tree.js";
@@ -28,7 +28,8 @@ const MAX_LISTED = 20;
 function messageView(title, message, control) {
   const { timestamp, clientid, qos, payload, payload_encoding: encoding, isTruncated } = message;
   const makeRule = () => {
-    handover.sample = sampleOf(message);
+    handover.sample = sampleOf(isTruncated ? { ...message, payload: "" } : message);
+    if (isTruncated) announce(t("The payload is too long to be copied. Use the next live message as the input."));
     location.hash = href("new-rule", "", { topic: message.topic });
   };
   const shown = payload.slice(0, MAX_PAYLOAD);

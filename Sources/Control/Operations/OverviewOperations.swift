@@ -17,7 +17,8 @@ package struct Overview: ControlMessage {
     package var queued: Int
     @Nullable package var oldestAgeMs: Int?
     package var deadLetters: Int
-    /// False if `queued` and `dead_letters` lack the replicated rows, because a node that counts them has not answered.
+    /// False if `queued` and `dead_letters` lack the replicated rows, because no node that counts them has answered.
+    /// They never have the rows that only one of the `missing_nodes` stores.
     package var isBacklogKnown: Bool
     package var archives: [ArchiveEntry]
     /// The active ones, at most 100.
@@ -70,9 +71,7 @@ package enum OverviewOperations {
         var oldestAgeMs: Int?
         var deadLetters: Int
         var alarms: [AlarmRecord]
-        /// Nil from version 0.2, like the next.
-        var hasLeader: Bool?
-        /// See ``SinkBacklog/reporters(_:_:)``.
+        /// See ``SinkBacklog/reporters(_:_:)``. Nil from version 0.2.
         var reporters: [String]?
     }
 
@@ -91,8 +90,9 @@ package enum OverviewOperations {
         let parts = gathered.values
         func sum(_ value: (Part) -> Int) -> Int { parts.reduce(0) { $0 + value($1) } }
         let rates = parts.reduce(into: [String: Double]()) { $0.merge($1.rates, uniquingKeysWith: +) }
+        let logs = parts.compactMap(\.node.sessionLog)
         let isBacklogKnown =
-            parts.contains { $0.hasLeader != false }
+            (logs.isEmpty || logs.contains { $0.part == "leader" || $0.part == "lone" })
             && Set(parts.flatMap { $0.reporters ?? [] }).isDisjoint(with: gathered.missingNodes)
         return Overview(
             node: plane.nodeName, version: plane.version, cluster: cluster,
@@ -113,7 +113,7 @@ package enum OverviewOperations {
             node: node(plane), rates: try MetricOperations.current.body(plane, caller, none).rates,
             queued: backlog.rows, oldestAgeMs: backlog.oldestAgeMs,
             deadLetters: plane.rules.active.runtime.queues.deadLetters.size.count,
-            alarms: Array(alarms.prefix(maxAlarms)), hasLeader: reporters != nil, reporters: reporters)
+            alarms: Array(alarms.prefix(maxAlarms)), reporters: reporters)
     }.with(peerTimeout: .seconds(1))
 
     private static func node(_ plane: ControlPlane) -> Overview.Node {

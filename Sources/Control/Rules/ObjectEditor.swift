@@ -43,15 +43,20 @@ struct ObjectEditor {
         try objects.put(document)
     }
 
-    /// The rules that use an action follow it, and so do its queued rows.
+    /// The rules that use an action follow it, and so do its queued rows, and a connector that is only its own.
     mutating func rename(_ key: ObjectKey, to name: String) throws(ControlError) {
         let old = try copyable(key)
         objects.remove(old.id)
-        try add(Self.copy(of: old, named: name))
+        var renamed = Self.copy(of: old, named: name)
+        if let connector = connector(of: old), connector.name == old.name, users(of: connector).isEmpty {
+            objects.remove(connector.id)
+            try addCopy(of: connector, for: &renamed)
+        }
+        try add(renamed)
         guard old.kind == .action else { return }
         for entry in objects.catalog.entries.values.sorted(by: { $0.document.id < $1.document.id })
         where entry.origin != nil {
-            guard old.redirecting(entry.document.value, to: name) != entry.document.value else { continue }
+            guard old.isUsed(by: entry.document) else { continue }
             throw ControlError(
                 .conflict,
                 "\(entry.document.label) in \(entry.origin ?? "") uses \(old.typedName)\nNext: change that file first")
@@ -62,7 +67,8 @@ struct ObjectEditor {
         }
     }
 
-    /// The copy has the secrets too. That of a rule or webhook is disabled, so that no row is sent twice.
+    /// The copy has the secrets too. That of a rule or webhook is disabled, so that no row is sent twice. That of an action
+    /// has its own connector, so that editing it leaves the original alone.
     mutating func duplicate(_ key: ObjectKey, as name: String) throws(ControlError) {
         var copy = Self.copy(of: try copyable(key), named: name)
         if copy.kind != .action {
@@ -70,6 +76,7 @@ struct ObjectEditor {
             copy.value["enable"] = false
         }
         if copy.kind == .rule { Self.stamp(&copy, previous: nil) }
+        if let connector = connector(of: copy) { try addCopy(of: connector, for: &copy) }
         try add(copy)
     }
 
@@ -78,7 +85,7 @@ struct ObjectEditor {
     mutating func share(_ key: ObjectKey, index: Int?, as name: String) throws(ControlError) {
         var source = try editable(key)
         var items =
-            source.kind == .webhook ? [NamedAction.item(ofWebhook: source.value)] : source.value["actions"]?.items ?? []
+            source.kind == .webhook ? [NamedAction.item(ofWebhook: source.value)] : source.actionItems
         let index = index ?? 0
         guard items.indices.contains(index), var named = NamedAction(items[index], name: name) else {
             throw ControlError(.rejected, "\(source.label) has no inline action at index \(index)")
@@ -134,6 +141,17 @@ struct ObjectEditor {
         objects.store(document)
     }
 
+    private func connector(of action: RuleObjectDocument) -> RuleObjectDocument? {
+        action.kind == .action ? action.connectorID.flatMap { objects.documents["connector:\($0)"] } : nil
+    }
+
+    private mutating func addCopy(of connector: RuleObjectDocument, for action: inout RuleObjectDocument)
+        throws(ControlError)
+    {
+        try add(Self.copy(of: connector, named: action.name))
+        action.value["connector"] = .string(action.name)
+    }
+
     private static func copy(of document: RuleObjectDocument, named name: String) -> RuleObjectDocument {
         var copy = RuleObjectDocument(document.kind, type: document.type, name: name, value: document.value)
         if document.kind == .rule, copy.value["name"] == .string(document.name) { copy.value["name"] = nil }
@@ -151,26 +169,22 @@ struct ObjectEditor {
         rule.value["metadata"] = metadata
     }
 
+    private func users(of object: RuleObjectDocument) -> [RuleObjectDocument] {
+        objects.documents.values.filter(object.isUsed).sorted { $0.id < $1.id }
+    }
+
     private mutating func releaseDependents(of object: RuleObjectDocument, detach: Bool) throws(ControlError) {
-        let users = objects.documents.values.filter { document in
-            switch object.kind {
-            case .connector: document.connectorID == object.typedName
-            case .action: document.value["actions"]?.items?.contains(where: object.isReferenced) == true
-            case .source:
-                document.value["sql"]?.string?.matches(of: /\$bridges\/([\w:-]+)/).contains { $0.1 == object.typedName }
-                    == true
-            case .rule, .webhook, .archive: false
-            }
-        }.sorted { $0.id < $1.id }
-        guard users.isEmpty || detach && object.kind == .action else {
-            let next = object.kind == .action ? "change them, or add also_delete_dep_actions=true" : "delete them first"
-            throw ControlError(
-                .rejected, "\(object.id) is used by \(users.map(\.id).joined(separator: ", "))\nNext: \(next)",
-                details: [users[0].kind.root: .array(users.map { .string($0.name) })])
-        }
-        for var rule in users {
-            rule.value["actions"] = .array(rule.value["actions"]?.items?.filter { !object.isReferenced(by: $0) } ?? [])
+        for var rule in users(of: object) where detach && object.kind == .action && rule.kind == .rule {
+            rule.value["actions"] = .array(rule.actionItems.filter { !object.isReferenced(by: $0) })
             objects.store(rule)
         }
+        let users = users(of: object)
+        guard let first = users.first else { return }
+        let next =
+            object.kind != .action
+            ? "delete them first" : "change them" + (detach ? "" : ", or add also_delete_dep_actions=true")
+        throw ControlError(
+            .rejected, "\(object.id) is used by \(users.map(\.label).joined(separator: ", "))\nNext: \(next)",
+            details: [first.kind.root: .array(users.map { .string($0.name) })])
     }
 }

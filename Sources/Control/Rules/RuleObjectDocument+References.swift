@@ -14,6 +14,19 @@ extension RuleObjectDocument {
             ?? (kind == .action || kind == .source ? value["connector"]?.string.map { "\(type):\($0)" } : nil)
     }
 
+    /// A rule's `actions`, which may be written as a single one.
+    var actionItems: [JSONValue] { value["actions"].map { $0.items ?? [$0] } ?? [] }
+
+    func isUsed(by other: RuleObjectDocument) -> Bool {
+        switch kind {
+        case .connector: other.connectorID == typedName
+        case .action: redirecting(other.value, to: "") != other.value
+        case .source:
+            other.value["sql"]?.string?.matches(of: /\$bridges\/([\w:-]+)/).contains { $0.1 == typedName } == true
+        case .rule, .webhook, .archive: false
+        }
+    }
+
     /// Whether an entry of `actions` or `dead_letter` names this action.
     func isReferenced(by item: JSONValue) -> Bool {
         let pair = item["type"]?.string.flatMap { type in item["name"]?.string.map { "\(type):\($0)" } }

@@ -9,7 +9,7 @@ enum RuleSecrets {
     static let mask = TemplateMask.stars
     /// The keys that decide who receives an object's secrets.
     private static let destinationKeys = [
-        "url", "webhook", "http", "token_url", "connector", "server", "bootstrap_hosts",
+        "url", "webhook", "http", "token_url", "connector", "server", "bootstrap_hosts", "proxy",
     ]
 
     static func masked(_ value: JSONValue) -> JSONValue { masked(value, key: "", isFree: false) }

@@ -43,6 +43,8 @@ package struct ActionIdentity: Sendable, Equatable {
 
     var type: Substring { id.prefix { $0 != ":" } }
     var isInline: Bool { id.contains("~") }
+    /// Of an inline action, in its rule.
+    var position: Substring { id.drop { $0 != "~" } }
     /// The rule of an inline action.
     var owner: Substring? { id.lastIndex(of: "~").map { id[..<$0].dropFirst(type.count + 1) } }
 

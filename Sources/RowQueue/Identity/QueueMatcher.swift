@@ -1,5 +1,5 @@
-/// Finds the queue of each action of a new rule set. An action's position never decides, and an ambiguous edit matches
-/// nothing. Pure. [ADR-0037]
+/// Finds the queue of each action of a new rule set. An action's position decides only among equal actions, and an ambiguous
+/// edit matches nothing. Pure. [ADR-0037]
 package struct QueueMatcher {
     /// A queue with the last definition of its action.
     package struct Queue {
@@ -48,6 +48,10 @@ package struct QueueMatcher {
         pairUnique(among: candidates) { old, new in old.name != nil && old.name == new.name && Self.areRelated(old, new)
         }
         pairUnique(among: candidates) { old, new in Self.areEqual(old, new) && Self.areRelated(old, new) }
+        // Equal actions of a renamed rule.
+        pairUnique(among: candidates) { old, new in
+            Self.areEqual(old, new) && Self.areRelated(old, new) && old.position == new.position
+        }
         pairUnique(among: queues.indices.filter { !queues[$0].isRemoved }) { old, new in
             old.destination == new.destination && Self.areRelated(old, new)
                 && (old.credentials == new.credentials || Self.mayHaveOneName(old, new))

@@ -14,8 +14,9 @@ struct RuleCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             try node.show(RuleOperations.list, Empty(), json: \.rules) { listing in
+                let shown = ShortForm.naming(among: listing.rules.map(\.id))
                 let rules = listing.rules.map {
-                    "Rule{id=\(ShortForm.naming($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)}"
+                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)}"
                 }
                 return
                     (rules

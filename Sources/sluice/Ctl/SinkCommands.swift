@@ -17,7 +17,10 @@ struct SinkCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.list, .init(includesDisabled: true)) { $0.lines(or: "No sinks.", \.line) }
+            try node.show(SinkOperations.list, .init(includesDisabled: true)) { sinks in
+                let shown = ShortForm.naming(among: sinks.map(\.id))
+                return sinks.lines(or: "No sinks.") { $0.line(as: shown($0.id)) }
+            }
         }
     }
 
@@ -26,7 +29,9 @@ struct SinkCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
         @Argument(help: idHelp) var id: String
 
-        func run(on node: NodeSession) throws { try node.show(SinkOperations.show, Target(id: id), text: \.details) }
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.show, Target(id: id)) { $0.details(askedAs: id) }
+        }
     }
 
     struct Deliveries: NodeCommand {
@@ -72,7 +77,7 @@ struct SinkCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.show(SinkOperations.skip, .init(id: id, webhookId: webhookID)) { result in
                 result.skipped.lines { "Skipped \($0)." }
-                    + "Next: sluice ctl dlq show --sink '\(ShortForm.naming(result.id))' --cause skipped\n"
+                    + "Next: sluice ctl dlq show --sink '\(id)' --cause skipped\n"
             }
         }
     }
@@ -95,14 +100,14 @@ struct SinkCommands: ParsableCommand {
 }
 
 extension SinkRecord {
-    fileprivate var line: String {
+    fileprivate func line(as id: String) -> String {
         let words = [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
         let counters =
             ["queuing=\(clusterQueued.map { $0 - (metrics["inflight"] ?? 0) } ?? metrics["queuing"] ?? 0)"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + (sender.map { ["sender=\($0)"] } ?? [])
         return
-            "Sink{id=\(ShortForm.naming(id)), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
+            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
     }
 
     private static let limits = [
@@ -114,11 +119,10 @@ extension SinkRecord {
         "pause": "an operator has paused it",
     ]
 
-    fileprivate var details: String {
-        let id = ShortForm.naming(id)
-        var text = "Id:\n  \(id)\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
+    fileprivate func details(askedAs name: String) -> String {
+        var text = "Id:\n  \(ShortForm.naming(id))\nStatus:\n  \(status)" + (statusReason.map { " (\($0))" } ?? "")
         if draining { text += ", removed: delivering its remaining rows" }
-        if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(id)" }
+        if paused { text += "\n  paused; to continue: sluice ctl sinks resume \(name)" }
         text += "\n" + problems.lines { "  \(ShortForm.naming($0))" }
         if let sender {
             text += "Cluster:\n" + Text.fields(width: 24, [("sender", sender), ("queued rows", clusterQueued)])

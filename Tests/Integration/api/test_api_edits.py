@@ -89,6 +89,28 @@ def test_a_renamed_object_keeps_its_rows_and_secrets(node, faulty_receiver, kind
     assert delivered(node, new, receiver) == ["0", "1", "2"]
     if kind == "action":
         assert node.api.get(f"rules/{old}-user")["actions"] == [f"http:{new}"]
+        assert [node.api.request("GET", f"connectors/http:{name}").status for name in (old, new)] == [404, 200]
+
+
+def test_equal_actions_of_a_renamed_rule_keep_their_own_rows(node, faulty_receiver):
+    old, new, receiver = unique("old"), unique("new"), faulty_receiver()
+    actions = [{"webhook": webhook(receiver), "when": f"qos = {qos}"} for qos in (0, 1)]
+    apply(node, edit("create", "rule", old, definition={"sql": f'SELECT * FROM "{old}"', "actions": actions}))
+    queue_rows(node, f"http:{old}~2", old)
+    apply(node, edit("rename", "rule", old, to=new))
+    assert delivered(node, f"http:{new}~2", receiver) == ["0", "1", "2"]
+
+
+def test_a_duplicated_action_has_its_own_connector_and_a_used_one_stays(node):
+    rule, action, copy = unique("r"), unique("a"), unique("copy")
+    definition = {"sql": 'SELECT * FROM "never"', "actions": {"webhook": "http://127.0.0.1:1/"}}
+    apply(node, edit("create", "rule", rule, definition=definition))
+    apply(node, edit("share", "rule", rule, to=action))
+    apply(node, edit("duplicate", "action", action, "http", to=copy))
+    assert [node.api.get(f"actions/http:{name}")["connector"] for name in (action, copy)] == [action, copy]
+    user = {"trigger": "never", "url": "http://127.0.0.1:1/", "dead_letter": [f"http:{copy}"]}
+    apply(node, edit("create", "webhook", rule, definition=user))
+    assert f"is used by webhook:{rule}" in refusal(node, edit("delete", "action", copy, "http"))
 
 
 def test_a_duplicate_is_disabled_and_has_the_secrets(node, faulty_receiver):
@@ -116,7 +138,8 @@ def test_a_shared_action_keeps_its_rows_and_its_secret_stays_with_the_server(nod
     connector = node.api.post("operations/objects.show", edit("", "connector", action, "http")["key"])["definition"]
     assert MASK in connector["headers"]["authorization"]
     moved = {**connector, "url": "http://127.0.0.1:1"}
-    assert "another destination" in refusal(node, edit("update", "connector", action, "http", definition=moved))
+    for changed in (moved, {**connector, "proxy": "http://127.0.0.1:1"}):
+        assert "another destination" in refusal(node, edit("update", "connector", action, "http", definition=changed))
 
 
 def test_a_refused_edit_changes_nothing(node):

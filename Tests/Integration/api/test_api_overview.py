@@ -42,8 +42,9 @@ def test_it_sums_the_nodes(nodes, client, faulty_receiver):
     assert (overview["node"], overview["missing_nodes"]) == (name(nodes[0]), [])
     assert overview["cluster"].keys() == api.get("cluster/status").keys()
     assert (overview["connections"], overview["sessions"], overview["oldest_age_ms"] >= 0) == (3, 3, True)
-    assert overview["rates"].keys() == {"received", "sent", "dropped"}
-    assert overview["archives"] == [{"name": "flow", "retention": "30d, 1GB"}, {"name": "plain", "retention": ""}]
+    assert overview["rates"].keys() == {"received", "sent", "dropped", "no_subscribers", "lost"}
+    assert [(each["name"], each["retention"]) for each in overview["archives"]] == [("flow", "30d, 1GB"), ("plain", "")]
+    assert overview["is_backlog_known"]
     assert [entry["node"] for entry in overview["nodes"]] == list(map(name, nodes))
     for entry in overview["nodes"]:
         assert (entry["role"], entry["version"], entry["connections"]) == ("core", overview["version"], 1)

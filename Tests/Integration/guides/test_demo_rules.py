@@ -81,7 +81,7 @@ def test_temperatures_are_averaged(demo, client):
 def test_the_start_says_what_listens_what_was_loaded_and_what_to_do_next(demo):
     output = demo.output
     assert f"127.0.0.1:{demo.port}" in output
-    for rule, file in [("demo_AR_D", "archive.yaml"), ("hot-temperature", "hot-temperature.yaml"), ("split-frame", "split-frame.yaml")]:
+    for rule, file in [("demo", "archive.yaml"), ("hot-temperature", "hot-temperature.yaml"), ("split-frame", "split-frame.yaml")]:
         assert rule in output and file in output, f"{rule} from {file} is not in\n{output}"
 
 
@@ -91,7 +91,7 @@ def test_the_demo_rules_pass_check_and_their_own_tests():
     assert "41.5 degrees are posted" in result.stdout and "6 passed, 0 failed" in result.stdout
 
 
-@pytest.mark.parametrize("rule", ["demo_AR_D", "hot-temperature", "split-frame"])
+@pytest.mark.parametrize("rule", ["demo", "hot-temperature", "split-frame"])
 def test_explain_tells_what_a_demo_rule_does(rule):
     text = run_sluice("rules", "explain", rule, cwd=ROOT).stdout
     assert rule in text and "demo/" in text

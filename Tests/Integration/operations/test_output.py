@@ -1,6 +1,7 @@
 """`sluice status` and `sluice stop`, the names in commands' output, and what a node logs about its cluster."""
 
 import json
+import re
 
 from support.broker import run_sluice
 from support.cluster import alarms, cores, name
@@ -46,6 +47,11 @@ def test_short_forms_go_by_their_names(sluice, faulty_receiver):
     assert "_WH_D" not in node.ctl_json("alarms", "activated")[0]["message"]
     assert not [line for line in node.output.splitlines() if "_WH_D" in line and "alarm.name" not in line]
     assert [rule["id"] for rule in node.ctl_json("rules", "list")] == ["flow_AR_D", "orders_WH_D"]
+
+    node.write_rules("b.yaml", """rules: {orders: {sql: 'SELECT * FROM "t"', actions: [console: {}]}}""")
+    node.ctl("rules", "reload")
+    assert re.findall(r"id=(\w+)", node.ctl("rules", "list").stdout) == ["flow", "orders_WH_D", "orders"]
+    assert "id=http:orders_WH_D~1," in node.ctl("sinks", "list").stdout
 
 
 def test_joins_and_leaves_are_logged_and_only_a_failure_is_a_node_down(cluster):
