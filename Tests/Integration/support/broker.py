@@ -52,24 +52,20 @@ def clean_environment(**extra) -> dict:
     return environment
 
 
-_taken: list = []  # lock files of the ports of this process
+# One descriptor for all ports: with one each, a long run passes 1023, where select() and so paho stop working.
+_port_locks = open(Path(tempfile.gettempdir()) / f"sluice-test-ports-{os.getuid()}.lock", "a")
 _candidates = itertools.count(os.getpid() * 997)
 
 
 def free_port() -> int:
-    """A loopback port that no other test process takes: below the kernel's ephemeral range, and held by a lock file."""
-    folder = Path(tempfile.gettempdir()) / "sluice-test-ports"
-    folder.mkdir(exist_ok=True)
+    """A loopback port that no other test process takes: below the kernel's ephemeral range, and held by a lock on its byte of a file."""
     for port in (20000 + next(_candidates) % 12000 for _ in range(12000)):
-        lock = open(folder / str(port), "w")
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.lockf(_port_locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
             with socket.socket() as probe:
                 probe.bind(("127.0.0.1", port))
         except OSError:
-            lock.close()
             continue
-        _taken.append(lock)
         return port
     raise RuntimeError("no free port")
 
