@@ -172,25 +172,32 @@ def wait_for_acknowledgements(publishers: list[Publisher], count: int) -> None:
     wait_for(lambda: all(len(p.acknowledged) >= goal for p, goal in zip(publishers, goals, strict=True)))
 
 
-def check_exactly_once(broker, publisher: Publisher, rows: list[dict]) -> None:
+def kill_and_restart(broker, publisher: Publisher) -> set[int]:
+    """Returns the messages that may get a second row: the unacknowledged ones, if the kill cut a WAL write short."""
+    broker.kill()
+    check_integrity(finished_files(folder(broker)))
+    unacknowledged = {number for number, has_pubrec in publisher.pending.copy().values() if not has_pubrec}
+    return unacknowledged if "tornTail" in broker.start().output else set()
+
+
+def check_exactly_once(broker, publisher: Publisher, rows: list[dict], torn=()) -> None:
     own = [row for row in published(rows) if row["topic"] == publisher.topic]
     counts = collections.Counter(int(row["payload"][:12]) for row in own)
     assert sorted(set(publisher.acknowledged) - set(counts)) == [], broker.output
     assert len({row["id"] for row in own}) == len(own)
     # A QoS 1 message that its publisher sends again is a new message, with a new id.
     if publisher.qos == 2:
-        assert [number for number, count in counts.items() if count > 1] == []
+        assert [number for number, count in counts.items() if count > 1 and number not in torn] == []
 
 
 def test_acknowledged_messages_are_archived_exactly_once_after_kills(sluice):
     broker = sluice(rules=archives(flow={"rotate": {"size": "16KB"}}))
     publishers, chance = start_publishers(broker, 1, 2), random.Random(2)
+    torn = set()
     try:
         for _ in range(size(6, 100)):
             wait_for_acknowledgements(publishers, chance.randrange(20, 200))
-            broker.kill()
-            check_integrity(finished_files(folder(broker)))
-            broker.start()
+            torn |= kill_and_restart(broker, publishers[1])
         for publisher in publishers:
             publisher.finish()
     finally:
@@ -198,7 +205,7 @@ def test_acknowledged_messages_are_archived_exactly_once_after_kills(sluice):
             publisher.end()
     rows = finished_rows(broker)
     for publisher in publishers:
-        check_exactly_once(broker, publisher, rows)
+        check_exactly_once(broker, publisher, rows, torn)
     assert list(folder(broker).glob("date=*/node=*/.2*")) == []
     assert len(query(broker)) == len(rows)
 
@@ -212,12 +219,11 @@ def test_a_reload_that_changes_the_archive_loses_and_repeats_nothing(sluice):
             wait_for_acknowledgements([publisher], 100)
             broker.write_rules("archive.yaml", archives(flow=change)["archive.yaml"])
             broker.ask("rules reload")
-        broker.kill()
-        broker.start()
+        torn = kill_and_restart(broker, publisher)
         publisher.finish()
     finally:
         publisher.end()
-    check_exactly_once(broker, publisher, finished_rows(broker))
+    check_exactly_once(broker, publisher, finished_rows(broker), torn)
 
 
 @pytest.mark.parametrize("is_full", [False, True], ids=["below_min_free", "full"])
