@@ -128,7 +128,8 @@ def test_the_compose_cluster_forwards_through_nginx_and_survives_a_core(processe
         processes.start(name, [binary(), "start"], env=environment)
     for name in cores:
         wait_for(lambda name=name: sees_all(name), 90, processes.logs)
-        run_sluice(*services[name]["healthcheck"]["test"][2:], env=cores[name])
+        check = services[name]["healthcheck"]["test"][2:]
+        wait_for(lambda check=check, env=cores[name]: run_sluice(*check, env=env, check=False).returncode == 0)
     settings = f"load_module {STREAM}; daemon off; master_process off; pid {folder}/nginx.pid;"
     processes.start("nginx", [PROGRAM, "-e", "stderr", "-c", folder / "nginx.conf", "-g", settings])
     wait_for(lambda: listens((address["nginx"], 18083)), what=processes.logs)
