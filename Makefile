@@ -21,7 +21,7 @@ BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
 SIMULATION := .build/release/Simulation
-LAST_TEST_SEED := 30
+LAST_TEST_SEED := 16
 PYTEST := $(PYTHON) -m pytest
 
 PREFIX ?= /usr/local

@@ -9,6 +9,7 @@ from pathlib import Path
 from support.access import BUILT_IN
 from support.api import PASSWORD, serve
 from support.broker import clean_environment
+from support.sizes import size
 
 # Patterns of "METHOD path" that get no generated requests.
 EXCLUDED = [
@@ -48,10 +49,10 @@ def test_generated_requests_get_no_server_error(sluice, tmp_path):
     (tmp_path / "openapi.json").write_text(json.dumps(document))
 
     # Only the fuzzing phase: the others try methods that the document does not list, which include the excluded ones.
-    options = """--phases fuzzing --checks not_a_server_error --max-examples 5 --seed 1 --generation-database none
+    options = """--phases fuzzing --checks not_a_server_error --seed 1 --generation-database none
         --generation-with-security-parameters false --suppress-health-check all --request-timeout 25 --no-color"""
     command = [Path(sys.prefix) / "bin/schemathesis", "run", "openapi.json", "--url", api.url, *options.split()]
-    command += ["--header", f"Authorization: {api.authorization}"]
+    command += ["--header", f"Authorization: {api.authorization}", "--max-examples", str(size(3, 5))]
     environment = clean_environment(NO_PROXY="127.0.0.1")
     result = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=600)
     assert result.returncode == 0, result.stdout + result.stderr

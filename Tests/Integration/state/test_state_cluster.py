@@ -6,6 +6,7 @@ import json
 from support.cluster import KEEPING, alarms, cores, join, name, wait_for_nodes
 from support.killing import Publisher
 from support.replication import PERSISTENT, Site, log_leader, wait_for_equal_stores
+from support.sizes import size
 from support.state import hook, reading, rows, rule_file, rule_text, wait_for_rows, wait_for_state
 from support.waiting import holds_for, wait_for
 
@@ -179,8 +180,8 @@ def test_a_table_of_100000_devices_is_replicated_and_edited(cluster, client):
         device.publish("t/1", b"", 1)
         return watcher.message().payload == b"%d" % limit
 
-    # Together the versions exceed the space that the cluster has for rule files.
-    for version in range(8):
+    # Eight versions exceed the space that the cluster has for rule files.
+    for version in range(size(2, 8)):
         lines = (f"{n:06},{version},{hash((n, version)):x}{hash((version, n, 1)):x}\n" for n in range(100_000))
         table.with_suffix(".new").write_text("id,limit,serial\n" + "".join(lines))
         table.with_suffix(".new").rename(table)
