@@ -1,6 +1,8 @@
 """Alarms for nodes that are down, for lost quorum, and for rule files that differ between nodes."""
 
-from support.cluster import cores, join, name, rule_ids, wait_for_nodes
+import pytest
+
+from support.cluster import cores, join, member, name, rule_ids, status, wait_for_nodes
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
@@ -31,6 +33,21 @@ def test_down_nodes_and_lost_quorum_raise_alarms_that_end_again(cluster):
     wait_for(lambda: n1.ctl("cluster", "force-leave", name(r5), check=False).returncode == 0, 30, "the removal")
     n3.start(60)
     wait_for_alarms([n1, n2, n3, r4])
+
+
+@pytest.mark.soak
+def test_a_standby_core_and_its_replicant_see_that_the_voters_are_gone(cluster):
+    voters = cores(cluster, *(f"n{number}" for number in range(1, 8)))
+    survivors = standby, _ = cluster("n8"), cluster("r9", role="replicant")
+    for node in survivors:
+        node.ask("cluster join", voters[0].mesh, timeout=60)
+    wait_for(lambda: member(standby, name(standby)).get("part") == "standby")
+    wait_for(lambda: all(status(node)["quorum"] for node in survivors))
+    for node in voters:
+        node.kill()
+    wait_for(lambda: all("cluster_no_quorum" in alarms(node) for node in survivors), 30)
+    for node in survivors:
+        assert (status(node)["quorum"], status(node)["leader"]) == (False, None)
 
 
 def test_a_deleted_copy_is_reported_across_a_restart_until_it_is_accepted(cluster):

@@ -40,10 +40,16 @@ final class StatusReporter: Sendable {
         var status = ClusterNodeStatus(context.machine, load: source.withLock { $0 }?.load())
         guard let engine = engine.status else { return status }
         if status.failure.isEmpty, let failure = engine.failure { status.failure = failure }
-        status.leader = engine.leader ?? ""
-        status.hasQuorum = phase.exclusion == nil && engine.leader != nil && engine.failure == nil
+        let leader = linkedLeader(engine)
+        status.leader = leader ?? ""
+        status.hasQuorum = phase.exclusion == nil && leader != nil && engine.failure == nil
         status.voters = UInt64(engine.members.count { $0.role == .voter })
         return status
+    }
+
+    /// A core without a vote starts no election, so its engine does not forget a dead leader.
+    private func linkedLeader(_ engine: ConsensusStatus) -> String? {
+        members.alive.values.contains(engine.leaderID) ? engine.leader : nil
     }
 
     // MARK: Health
@@ -71,15 +77,12 @@ final class StatusReporter: Sendable {
             // A node of that name with another data directory is not the member.
             return known[name].map { $0.id != id } ?? false
         }
-        return ClusterHealth(downNodes: down, hasQuorum: seesQuorum(down: down))
+        return ClusterHealth(downNodes: down, hasQuorum: seesQuorum())
     }
 
     /// A replicant has no Raft engine and asks the cores, one at a time.
-    private func seesQuorum(down: Set<String>) -> Bool {
-        if let engine = engine.status {
-            // A core without a vote starts no election, so it does not forget a dead leader.
-            return engine.failure == nil && engine.leader.map { !down.contains($0) } ?? false
-        }
+    private func seesQuorum() -> Bool {
+        if let engine = engine.status { return engine.failure == nil && linkedLeader(engine) != nil }
         return context.mesh.peers.contains { peer in
             guard peer.role == .core,
                 case .success(let body) = context.calls.call(peer.name, .status, [], timeoutMilliseconds: 1000)
