@@ -191,6 +191,7 @@ final class LocalConsensus: Consensus {
             var status = ConsensusStatus()
             status.state = state.leader == name ? .leader : .follower
             status.leader = state.isolated == name ? nil : state.leader
+            status.leaderID = state.members.first { $0.name == status.leader }?.id ?? 0
             status.isCurrent = status.leader != nil
             status.members = state.members
             status.commitIndex = state.index
