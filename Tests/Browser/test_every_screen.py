@@ -24,19 +24,25 @@ OVERFLOW = """Math.max(...[document.documentElement, ...document.querySelectorAl
     .map((element) => element.scrollWidth - element.clientWidth))"""
 
 
-@pytest.fixture(scope="module")
-def message_id(nodes):
-    """A connected client has published a message that became a dead letter. All their texts have markup."""
+@pytest.fixture(scope="session")
+def refusing_webhook(nodes):
+    """It lasts as long as the nodes, because a worker can return to this module."""
     receiver = FaultyReceiver(lambda *_: (400, {}, MARKUP.encode())).start()
     add_webhook(nodes, "refused", receiver.url)
     rule = {"id": "described", "description": MARKUP, "sql": 'SELECT * FROM "refused/#"'}
     nodes[0].api.post("rules", {**rule, "actions": [{"function": "console"}]}, 201)
+    yield
+    receiver.stop()
+
+
+@pytest.fixture(scope="module")
+def message_id(nodes, refusing_webhook):
+    """A connected client has published a message that became a dead letter. All their texts have markup."""
     with Client(nodes[1].port, CLIENT_ID, version=5, username=MARKUP, keepalive=0) as client:
         client.subscribe(TOPIC)
         client.publish(TOPIC, MARKUP, qos=1, retain=True)
         wait_for(lambda: nodes[0].api.get("sinks/refused")["dead_letters"])
         yield archived(nodes[0].api, "refused/#")[0]["id"]
-    receiver.stop()
 
 
 def tour(tab, message_id):
