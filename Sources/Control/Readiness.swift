@@ -6,7 +6,8 @@ import Cluster
 ///
 /// A lost quorum or a full disk does not count: all nodes might then refuse at once, and clients that fetch their
 /// messages free space. A failed disk counts, because only a restart helps. Not having reached another node counts only
-/// for a minute, because a supervisor may start the second node only when the first is ready.
+/// for a minute, because a supervisor may start the second node only when the first is ready. The only voter, as after a
+/// recovery, needs no other node.
 package struct Readiness {
     private static let startupMilliseconds: Int64 = 60_000
 
@@ -26,8 +27,8 @@ package struct Readiness {
         if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
         if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
         if let cluster, cluster.hasOthers, !node.hasMetOthers {
-            let isStarting = node.uptimeMilliseconds < Self.startupMilliseconds
-            found[.isolated] = cluster.refusal ?? (isStarting ? Self.phrase(for: .isolated) : nil)
+            let awaitsOthers = node.uptimeMilliseconds < Self.startupMilliseconds && !cluster.isOnlyVoter
+            found[.isolated] = cluster.refusal ?? (awaitsOthers ? Self.phrase(for: .isolated) : nil)
         }
         if let failure = discovery?.failure {
             found[.isolated] = "it is standalone and cannot join the others: \(failure)"

@@ -169,6 +169,7 @@ package final class ClusterNode: Sendable {
     package var isCurrent: Bool { engine.status?.isCurrent ?? (store.state.clusterID != 0) }
     /// The voters of the cluster's Raft log; empty on a replicant.
     package var votingCores: [String] { engine.status?.members.filter { $0.role == .voter }.map(\.name) ?? [] }
+    package var isOnlyVoter: Bool { votingCores == [context.name] }
     /// Of this node's Raft log; nil if it has none. Reads a directory.
     package var logSnapshots: ConsensusSnapshots? { engine.consensus?.snapshots }
 

@@ -246,3 +246,12 @@ def test_a_node_that_was_removed_closes_its_listeners(cluster, client):
     nodes[0].ctl("cluster", "force-leave", name(nodes[2]), "--live")
     connected.wait_closed()
     wait_for(lambda: not is_listening(nodes[2]), what="closed listeners")
+
+
+def test_a_recovered_core_is_ready_without_the_lost_ones(cluster):
+    nodes = survivor, *_ = cores(cluster, "n1", "n2", "n3")
+    for node in nodes:
+        node.kill()
+    survivor.ctl("cluster", "recover", "--keep", name(survivor))
+    survivor.start(60)
+    wait_for(lambda: state(survivor) == "serving", what=lambda: state(survivor))
