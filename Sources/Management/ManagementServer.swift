@@ -5,6 +5,7 @@ import HummingbirdCore
 package import Logging
 package import NodeConfig
 import Synchronization
+import TLSChannel
 
 /// A node's HTTP listeners: the admin socket, the REST API, and the addresses for probes and Prometheus.
 ///
@@ -49,7 +50,7 @@ package final class ManagementServer: Sendable {
         let listener = apiListener(isLocal: true)
         socket.withLock { $0 = listener }
         do { try AdminSocket.bind(socketPath) { try listener.start(.unixDomainSocket(path: $0)) } } catch {
-            throw ControlError(.failed, "cannot create the admin socket \(socketPath): \(error)")
+            throw ControlError(.failed, "cannot create the admin socket \(socketPath): \(channelErrorText(error))")
         }
     }
 
@@ -124,7 +125,8 @@ package final class ManagementServer: Sendable {
             try listener.start(
                 address.path.map { .unixDomainSocket(path: $0) } ?? .hostname(address.host, port: address.port))
         } catch {
-            throw ControlError(.failed, "cannot listen for HTTP requests on \(address): \(error); change \(key)")
+            throw ControlError(
+                .failed, "cannot listen for HTTP requests on \(address): \(channelErrorText(error)); change \(key)")
         }
     }
 }

@@ -37,7 +37,7 @@ package final class Mesh: MeshLinks {
         let (listen, beat) = (core.options.listen, core.options.keepAliveMilliseconds)
         if let listen {
             do { try self.listen(listen) } catch {
-                throw MeshFileError("cannot listen for other nodes on \(listen): \(error)")
+                throw MeshFileError("cannot listen for other nodes on \(listen): \(channelErrorText(error))")
             }
         }
         core.loop.execute { core.start() }

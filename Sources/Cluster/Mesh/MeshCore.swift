@@ -103,10 +103,12 @@ final class MeshCore: @unchecked Sendable {
             return
         }
         complaints[refusal] = now
+        var metadata: Logger.Metadata = ["peer.address": "\(address)", "reason": "\(refusal.explanation)"]
+        if text != refusal.explanation { metadata["detail"] = "\(text)" }
         // A node that has just been let in knows it before the others do.
         logger.log(
             level: refusal == .unknown ? .info : .warning, "A connection from another node was refused.",
-            metadata: ["peer.address": "\(address)", "reason": "\(refusal.explanation)", "detail": "\(text)"])
+            metadata: metadata)
     }
 
     // MARK: Connections before they have proven anything

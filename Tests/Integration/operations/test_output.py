@@ -2,6 +2,9 @@
 
 import json
 import re
+import socket
+
+import pytest
 
 from support.broker import run_sluice
 from support.cluster import alarms, cores, name
@@ -70,4 +73,26 @@ def test_joins_and_leaves_are_logged_and_only_a_failure_is_a_node_down(cluster):
     wait_for(lambda: first.output.count("A node is up") == 3)
     second.kill()
     first.wait_for_output("A node is down", deadline=20)
+    assert "errno" not in first.output
     assert first.output.count("A node joined the cluster") == 2
+
+
+@pytest.mark.parametrize("key", ["cluster.listen", "dashboard.listeners.http.bind", "prometheus.listen"])
+def test_an_address_in_use_is_one_plain_error(cluster, key):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        config = address = f"127.0.0.1:{taken.getsockname()[1]}"
+        for part in reversed(key.split(".")):
+            config = {part: config}
+        node = cluster("n1", config=config, run=False)
+        result = run_sluice("start", "--config", str(node.config), check=False, env=node.environment)
+    assert result.returncode == 1
+    assert result.stderr.endswith(f" on {address}: Address already in use; change {key}\n")
+    assert "member list" not in result.stderr
+
+
+def test_a_refused_connection_is_logged_with_its_plain_address(cluster):
+    node = cluster("n1")
+    host, port = node.mesh.split(":")
+    with socket.create_connection((host, int(port))) as stranger:
+        stranger.sendall(b"GET / HTTP/1.1\r\n\r\n")
+        node.wait_for_output(rf"peer.address=127.0.0.1:{stranger.getsockname()[1]} .*was refused")

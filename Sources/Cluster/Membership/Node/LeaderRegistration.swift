@@ -57,6 +57,7 @@ final class LeaderRegistration: Sendable {
             }
         } catch {
             if case .conflict = error { terms.withLock { $0.refused = term } }
+            guard !context.calls.isStopping else { return }
             context.logger.warning("Cannot add this node to the member list.", metadata: ["error": "\(error)"])
         }
     }

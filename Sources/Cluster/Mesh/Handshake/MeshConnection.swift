@@ -74,7 +74,12 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     var isOpen: Bool { context != nil }
     var isWritable: Bool { context?.channel.isWritable ?? false }
-    var remoteAddress: String { context?.remoteAddress.map { "\($0)" } ?? "" }
+    var remoteAddress: String {
+        guard let address = context?.remoteAddress, let host = address.ipAddress, let port = address.port else {
+            return ""
+        }
+        return MeshAddress(host: host, port: port).description
+    }
 
     // MARK: Channel
 
@@ -125,15 +130,16 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail(.malformed, "\(error)", counts: \.garbage)
+        fail(.malformed, channelErrorText(error), counts: \.garbage)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) { fail(nil, "the connection was closed", counts: \.closed) }
 
     func connectFailed(_ error: any Error) {
-        let errors = (error as? NIOConnectionError)?.connectionErrors.map(\.error) ?? [error]
+        let attempt = error as? NIOConnectionError
+        let errors = attempt?.connectionErrors.map(\.error) ?? [error]
         let codes = errors.map { ($0 as? IOError)?.errnoCode }
-        let text = errors.first.map { "\($0)" } ?? "\(error)"
+        let text = errors.first.map(channelErrorText) ?? "cannot resolve \(attempt?.host ?? "the host")"
         finish(
             .failure(
                 DialFailure(
