@@ -2,8 +2,9 @@
 
 from playwright.sync_api import expect
 
-from scene import MARKUP, publish
+from scene import MARKUP, add_webhook, publish
 from support.api import PASSWORD, basic
+from support.broker import free_port
 
 
 def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
@@ -47,6 +48,9 @@ def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
     lone_node.api.post("banned", {"as": "clientid", "who": MARKUP})
     tab.go("system", tab="audit", search="markup")
     expect(tab.row("banned.add")).to_contain_text(f"clientid {MARKUP}")
+    add_webhook([lone_node], "orders", f"http://127.0.0.1:{free_port()}/")
+    tab.go("system", tab="audit", search="orders")
+    expect(tab.row("objects.put").locator("td").last).to_have_text("webhook:orders")
 
     tab.open_dialog("Preferences")
     tab.open_dialog("Change password")

@@ -99,6 +99,17 @@ export function alarmLists({ signal }) {
   return region.element;
 }
 
+/**
+ * Replaces `rule:orders_WH_D` with `webhook:orders`.
+ * @param {string} target
+ */
+function withUsersNames(target) {
+  return target.replace(
+    /\brule:([\w-]+)_(WH|AR)_D\b/g,
+    (_, name, form) => `${form === "WH" ? "webhook" : "archive"}:${name}`,
+  );
+}
+
 /** @param {Page} page */
 export function auditLog(page) {
   /** @type {(query: Query, signal: AbortSignal) => Promise<Listing<AuditEntry>>} */
@@ -126,7 +137,7 @@ export function auditLog(page) {
       [t("Outcome"), ({ result }) => (result === "ok" ? badge("good", t("Done")) : badge("bad", result))],
       [t("Address"), (entry) => entry.address || NONE, "wide"],
       [t("Node"), (entry) => entry.node, "wide"],
-      [t("Subject"), ({ target }) => h("span", { class: "clip", title: target }, target), "fill"],
+      [t("Subject"), ({ target }) => h("span", { class: "clip", title: target }, withUsersNames(target)), "fill"],
     ],
     empty: () =>
       emptyState(

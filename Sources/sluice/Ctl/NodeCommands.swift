@@ -3,6 +3,7 @@ import ArgumentParser
 import Control
 import JSONTree
 import NodeConfig
+import RowQueue
 
 struct StatusCommand: NodeCommand {
     static let configuration = command("status", "Show whether the node is running or, with --ready, accepts clients.")
@@ -203,7 +204,7 @@ struct AuditCommand: NodeCommand {
             entries.lines(or: "No changes.") {
                 let address = $0.address.isEmpty ? "" : " from \($0.address)"
                 return
-                    "\($0.time)  \($0.operation) \($0.target)  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
+                    "\($0.time)  \($0.operation) \(ShortForm.naming($0.target))  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
                     .escaped
             }
         }
