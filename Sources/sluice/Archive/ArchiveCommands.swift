@@ -11,7 +11,7 @@ struct ArchiveCommands: ParsableCommand {
 
     struct Query: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Search the archives of all nodes, oldest row first.",
+            commandName: "query", abstract: "Search the archives of all nodes, oldest row first.",
             discussion:
                 "Exit codes: 0 complete, even without rows; 1 rows are or may be missing; 2 usage; 3 node not reachable; 4 no such archive."
         )
@@ -46,7 +46,7 @@ struct ArchiveCommands: ParsableCommand {
 
     struct Stats: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Count archived messages and their payload bytes.",
+            commandName: "stats", abstract: "Count archived messages and their payload bytes.",
             discussion:
                 "Counts published messages, or all rows with --by event or --by reason. Exit codes: see query."
         )

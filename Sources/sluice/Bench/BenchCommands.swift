@@ -10,7 +10,8 @@ struct BenchCommands: ParsableCommand {
         subcommands: [Conn.self, Pub.self, Sub.self, Roundtrip.self], helpNames: .long)
 
     struct Conn: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Open connections and hold them.")
+        static let configuration = CommandConfiguration(
+            commandName: "conn", abstract: "Open connections and hold them.")
 
         @OptionGroup var common: BenchArguments
 
@@ -22,7 +23,7 @@ struct BenchCommands: ParsableCommand {
     }
 
     struct Pub: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Publish from many clients.")
+        static let configuration = CommandConfiguration(commandName: "pub", abstract: "Publish from many clients.")
 
         @OptionGroup var common: BenchArguments
         @OptionGroup(title: "Messages") var messages: PublishArguments
@@ -32,7 +33,7 @@ struct BenchCommands: ParsableCommand {
 
     struct Sub: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Subscribe with many clients, and check the messages of `sluice bench pub`.",
+            commandName: "sub", abstract: "Subscribe with many clients, and check the messages of `sluice bench pub`.",
             discussion: "Losses before the first or after the last message received from a publisher cannot be seen.")
 
         @OptionGroup var common: BenchArguments
@@ -55,7 +56,7 @@ struct BenchCommands: ParsableCommand {
 
     struct Roundtrip: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Publish and subscribe, and account for every message.",
+            commandName: "roundtrip", abstract: "Publish and subscribe, and account for every message.",
             discussion: "Runs for 10 seconds unless --duration or --limit is given.")
 
         @OptionGroup var common: BenchArguments

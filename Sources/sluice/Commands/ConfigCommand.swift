@@ -4,10 +4,12 @@ import NodeConfig
 /// What the configuration file may say, and what it says.
 struct Config: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Inspect the configuration file and its keys.", subcommands: [Show.self, Reference.self, Schema.self])
+        commandName: "config", abstract: "Inspect the configuration file and its keys.",
+        subcommands: [Show.self, Reference.self, Schema.self])
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show the configuration that a node would start with, and where each value comes from.",
             discussion: "Secrets are not shown. `sluice ctl conf show` asks the running node.\n\n"
                 + "Exit codes: 0 shown, 1 the configuration is invalid or has no such key.")
@@ -30,7 +32,7 @@ struct Config: ParsableCommand {
 
     struct Reference: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the keys of the configuration.",
+            commandName: "reference", abstract: "Show the keys of the configuration.",
             discussion: "Exit codes: 0 shown, 1 no such key.")
 
         @Argument(help: "A key or key prefix, such as mqtt or listeners.tcp. Default: all.") var key: String?

@@ -4,7 +4,7 @@ import RuleEngine
 extension Rules {
     struct Functions: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the functions of the rule language.",
+            commandName: "functions", abstract: "Show the functions of the rule language.",
             discussion: "Exit codes: 0 shown, 1 no such function or group.")
 
         @Argument(help: "A function name. Default: all.") var name: String?

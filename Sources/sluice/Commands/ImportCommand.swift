@@ -6,7 +6,7 @@ import JSONTree
 /// `sluice import …`: works without a node.
 struct Import: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Convert another broker's configuration.", subcommands: [EMQX.self])
+        commandName: "import", abstract: "Convert another broker's configuration.", subcommands: [EMQX.self])
 
     struct EMQX: ParsableCommand {
         static let configuration = CommandConfiguration(

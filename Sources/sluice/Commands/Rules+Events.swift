@@ -6,7 +6,7 @@ extension Rules {
     /// `sluice rules events`: what FROM can name besides topics.
     struct Events: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the events that rules can listen to, with their columns.")
+            commandName: "events", abstract: "List the events that rules can listen to, with their columns.")
 
         @Argument(help: "An event, in any spelling, or a filter such as client/+. Default: all.") var name: String?
         @Flag(help: "Print JSON.") var json = false

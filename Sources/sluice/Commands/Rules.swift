@@ -6,6 +6,7 @@ import RuleFiles
 /// `sluice rules …`: works without a node, but for what is about the rules of a cluster.
 struct Rules: ParsableCommand {
     static let configuration = CommandConfiguration(
+        commandName: "rules",
         abstract:
             "Check, test, explain and try rules; show the language's functions and events; change the rules of a cluster.",
         subcommands: [
@@ -32,7 +33,8 @@ struct RuleFileArguments: ParsableArguments {
 extension Rules {
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check rule files and report all problems.", discussion: "Exit codes: 0 clean, 1 problems.")
+            commandName: "check", abstract: "Check rule files and report all problems.",
+            discussion: "Exit codes: 0 clean, 1 problems.")
 
         @OptionGroup var files: RuleFileArguments
         @Flag(help: "Treat warnings as errors.") var strict = false

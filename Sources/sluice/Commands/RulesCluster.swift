@@ -56,7 +56,8 @@ extension Rules {
 
     struct Apply: NodeCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Activate rule files on the node, and on all nodes of its cluster.", discussion: Rules.codes)
+            commandName: "apply", abstract: "Activate rule files on the node, and on all nodes of its cluster.",
+            discussion: Rules.codes)
 
         @OptionGroup var files: RuleFileArguments
         @OptionGroup var target: NodeTarget
@@ -72,7 +73,7 @@ extension Rules {
 
     struct Diff: NodeCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show what applying rule files would change.", discussion: Rules.codes)
+            commandName: "diff", abstract: "Show what applying rule files would change.", discussion: Rules.codes)
 
         @OptionGroup var files: RuleFileArguments
         @OptionGroup var target: NodeTarget
@@ -83,7 +84,8 @@ extension Rules {
     }
 
     struct Export: NodeCommand {
-        static let configuration = CommandConfiguration(abstract: "Print the rules of the node or its cluster.")
+        static let configuration = CommandConfiguration(
+            commandName: "export", abstract: "Print the rules of the node or its cluster.")
 
         @OptionGroup var target: NodeTarget
 

@@ -6,7 +6,7 @@ import RuleFiles
 extension Rules {
     struct Explain: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a rule's or a statement's compiled form and its cost.",
+            commandName: "explain", abstract: "Show a rule's or a statement's compiled form and its cost.",
             discussion: """
                 The cost is measured on a sample: the event of --sample, of --topic and --payload, or the first input of \
                 the rule's inline tests.

@@ -7,7 +7,7 @@ extension RuleTestReport.Format: ExpressibleByArgument {}
 extension Rules {
     struct Test: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run the inline tests in rule files.",
+            commandName: "test", abstract: "Run the inline tests in rule files.",
             discussion: """
                 Exit codes: 0 all passed, 1 a test failed, a file has problems, there is no rule file, --filter \
                 matches no test, or branch coverage is below the minimum.

@@ -8,7 +8,7 @@ import RuleFiles
 extension Rules {
     struct Try: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Try a statement on an event or on archived messages.",
+            commandName: "try", abstract: "Try a statement on an event or on archived messages.",
             discussion: """
                 Rows are printed as JSON, one per line. Event columns that are not given have the same defaults as in \
                 rule tests; without --topic, the topic is one that FROM matches.

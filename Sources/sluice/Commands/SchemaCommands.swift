@@ -5,7 +5,7 @@ import RuleFiles
 extension Rules {
     struct Schema: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the JSON Schema of rule files, for editors.",
+            commandName: "schema", abstract: "Print the JSON Schema of rule files, for editors.",
             discussion: "`sluice rules check` checks more: SQL, templates, references and required keys.")
 
         @Flag(help: "The output is JSON with or without this flag.") var json = false
@@ -17,7 +17,7 @@ extension Rules {
 extension Config {
     struct Schema: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the JSON Schema of the configuration file, for editors.",
+            commandName: "schema", abstract: "Print the JSON Schema of the configuration file, for editors.",
             discussion: "`sluice config show` checks more: units, addresses, files and required keys.")
 
         @Flag(help: "The output is JSON with or without this flag.") var json = false

@@ -8,7 +8,7 @@ import Synchronization
 /// `sluice start`: runs a node in the foreground until SIGTERM or SIGINT.
 struct Start: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run a node in the foreground.",
+        commandName: "start", abstract: "Run a node in the foreground.",
         discussion: "SIGHUP reloads the rule files and certificates; SIGTERM drains the node and exits with 0.")
 
     @Option(name: .shortAndLong, help: Configuration.help, completion: .file())

@@ -6,7 +6,7 @@ import Management
 /// `sluice stop`: has the local node shut down as on SIGTERM, and waits for that.
 struct Stop: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Stop the node on this machine, and wait until it has stopped.",
+        commandName: "stop", abstract: "Stop the node on this machine, and wait until it has stopped.",
         discussion: "Exit codes: 0 stopped, 1 still stopping after the timeout, 3 the node is not running.")
 
     @Option(name: .shortAndLong, help: Configuration.help, completion: .file())
