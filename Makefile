@@ -362,15 +362,15 @@ ci: ## what CI runs: lint, imports, format, tests, browser tests, the demo rules
 	    test-browser fuzz released-data released-interface rules-test FUZZ_SECONDS=10
 	@python3 scripts/ci-summary.py $(LOGS)
 
-# The build leaves a core idle for minutes. Of these two targets, only one runs apt and only one writes to .build.
+# The build leaves a core idle for minutes, which the linters use. Of these two targets, only one runs apt and only
+# one writes to .build.
 ci-build:
 	$(BUILD_TESTS)
 
 ci-source-checks:
 	@scripts/setup.sh test lint browser
-	@$(MAKE) lint
-	@$(MAKE) check-imports
-	@$(MAKE) format-check
+	@$(MAKE) $(VENV)/ready check-imports
+	@nice -n 19 $(MAKE) lint format-check
 	@python3 scripts/conformance-page.py --check
 
 .PHONY: debian-13

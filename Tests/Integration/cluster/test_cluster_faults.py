@@ -104,7 +104,7 @@ def test_a_large_change_gets_in_between_many_small_ones(cluster, writers):
     agree(nodes, running)
 
 
-@pytest.mark.parametrize("kind", ["leader", "random", "all"])
+@pytest.mark.parametrize("kind", ["leader", pytest.param("random", marks=pytest.mark.soak), "all"])
 def test_kills_lose_no_acknowledged_change(cluster, writers, chance, kind):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -268,7 +268,7 @@ def goes_on_with_messages(node) -> bool:
         return client.message().payload == b"goes on"
 
 
-@pytest.mark.parametrize("mode", ["cut", "silent"])
+@pytest.mark.parametrize("mode", [pytest.param("cut", marks=pytest.mark.soak), "silent"])
 def test_an_isolated_leader_acknowledges_nothing_and_agrees_when_it_is_back(cluster, writers, chance, mode):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
