@@ -174,7 +174,8 @@ package final class HTTPTransfer {
         // In seconds. A new connection resolves the name again, and so finds a service that has moved.
         sluice_curl_set_long(easy, CURLOPT_MAXLIFETIME_CONN, 300)
         sluice_curl_set_long(easy, CURLOPT_TCP_KEEPALIVE, 1)
-        sluice_curl_set_long(easy, CURLOPT_PATH_AS_IS, 1)
+        // libcurl 8.14 refuses to sign such a path. An archive's keys have no dot segments.
+        if options.awsSigning == nil { sluice_curl_set_long(easy, CURLOPT_PATH_AS_IS, 1) }
         sluice_curl_set_string(easy, CURLOPT_PROTOCOLS_STR, "http,https")
         sluice_curl_set_string(easy, CURLOPT_USERAGENT, "sluice")
         sluice_curl_set_string(easy, CURLOPT_CUSTOMREQUEST, options.method)
