@@ -3,10 +3,17 @@ enum Fault: CaseIterable {
     case kill, powerLoss, cutLink, oneWayCut, isolation, freeze, delay, readErrors, fullDisk, refusingReceivers,
         noWayToReceivers
 
+    /// Milliseconds of silence after which the leader has fenced a node.
+    private static let surelyFenced: Int64 = 4000
+
     /// - Returns: what ends it.
     func begin(at node: SimulatedNode, for duration: Int64) -> () -> Void {
         let world = node.world
         let others = world.nodes.filter { $0 !== node }
+        if self == .delay || [.cutLink, .oneWayCut, .isolation, .freeze].contains(self) && duration < Self.surelyFenced
+        {
+            world.silences.append(world.now...world.now + duration)
+        }
         switch self {
         case .kill, .powerLoss:
             node.kill(for: duration)

@@ -13,8 +13,8 @@ final class History {
     init(in world: World) {
         self.world = world
         workload = Workload(in: world)
-        admin = Operator(world: world)
         editor = RuleEditor(in: world)
+        admin = Operator(world: world, editor: editor)
     }
 
     func run() throws(Violation) {

@@ -8,6 +8,7 @@ struct Operator {
     enum Action: CaseIterable { case none, restart, drain, join, leave, wipe, dayOff }
 
     let world: World
+    let editor: RuleEditor
 
     private var members: [SimulatedNode] { world.nodes.filter(\.isMember) }
     private var cores: [SimulatedNode] { members.filter { $0.role == .core } }
@@ -19,6 +20,7 @@ struct Operator {
         let wipes = action == .wipe && (picked?.role == .replicant || cores.count == 3)
         if wipes, let picked {
             picked.broker?.drain()
+            enableActions(for: picked)
             try world.rows.release(picked)
         }
         began()
@@ -65,6 +67,7 @@ struct Operator {
             // The cluster refuses what would leave it without a quorum.
             let quorum = world.cluster.quorum(in: world).filter { $0 !== node }
             node.broker?.drain()
+            enableActions(for: node)
             return mayLeave(node) && world.cluster.isReached(by: node) && 2 * quorum.count > cores.count { $0 !== node }
                 && world.rows.isReleasable(node)
         }
@@ -75,6 +78,11 @@ struct Operator {
         node.broker?.drain()
         try world.run(for: world.draw(0...300))
         node.stop(for: 0)
+    }
+
+    /// One core replicates no rows, so those of a disabled action would stay on the node.
+    private func enableActions(for node: SimulatedNode) {
+        if cores.count == 1, node.rules?.ownRows != 0 { editor.enableAll() }
     }
 
     private func mayLeave(_ node: SimulatedNode) -> Bool {

@@ -16,6 +16,8 @@ final class Stream {
     var sentAt: [Int64] = []
     /// In the order of their arrival.
     var acknowledgements: [Acknowledgement] = []
+    /// Sent to a second node during one of ``World/silences``, so that both nodes may commit their rows.
+    var mayHaveTwoRows: Set<Int> = []
 
     init(_ topic: String, qos: QoS) {
         self.topic = topic
@@ -29,6 +31,7 @@ final class Publisher: SimulatedClient {
         let identifier: UInt16
         let stream: Stream
         let number: Int
+        let firstNode: String?
         /// PUBREC has come.
         var isReceived = false
     }
@@ -48,14 +51,22 @@ final class Publisher: SimulatedClient {
 
     var isIdle: Bool { flows.isEmpty }
 
-    override func connected(isPresent: Bool) { for flow in flows { transmit(flow, isDuplicate: true) } }
+    override func connected(isPresent: Bool) {
+        for flow in flows {
+            let waited = flow.stream.sentAt[flow.number]...world.now
+            if !flow.isReceived, flow.firstNode != node?.name, world.silences.contains(where: waited.overlaps) {
+                flow.stream.mayHaveTwoRows.insert(flow.number)
+            }
+            transmit(flow, isDuplicate: true)
+        }
+    }
 
     override func act() {
         guard isPublishing else { return }
         if world.chance(oneIn: 800) { return disconnect(for: world.draw(0...200)) }
         guard flows.count < Self.window, world.chance(oneIn: 16), let stream = world.pick(streams) else { return }
         lastIdentifier = lastIdentifier % 60_000 + 1
-        let flow = Flow(identifier: lastIdentifier, stream: stream, number: stream.sentAt.count)
+        let flow = Flow(identifier: lastIdentifier, stream: stream, number: stream.sentAt.count, firstNode: node?.name)
         stream.sentAt.append(world.now)
         flows.append(flow)
         transmit(flow, isDuplicate: false)
