@@ -106,7 +106,9 @@ struct RouteCache: ~Copyable {
         guard topic.count <= Self.maxTopicBytes else { return nil }
         if let slot = slot(of: hash) { return slot }
         let (first, tag) = (Int(truncatingIfNeeded: hash) & (Self.slots - 1), UInt16(truncatingIfNeeded: hash >> 48))
-        guard exchange(&recentMisses[first], with: tag) == tag else {
+        // Not `exchange`: with the thread sanitizer, Swift 6.3 crashes on an element passed as `inout`.
+        guard recentMisses[first] == tag else {
+            recentMisses[first] = tag
             // Two busy topics may share the tag's slot, so free room is used at once.
             return (0..<Self.ways).first { entries[first ^ $0].route == nil }.map { first ^ $0 }
         }
