@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from support.access import suback
-from support.broker import ROOT, counters
+from support.broker import ROOT, counters, is_debug_build
 from support.bystander import Bystander
 from support.mqtt import CONNECT, PINGREQ, PINGRESP, Client, Closed, packet
 from support.overload import Overload
@@ -217,7 +217,8 @@ def test_a_client_identifier_that_everybody_fights_for_harms_nobody_else(sluice,
     client(broker).publish(topic + "/last", b"for the last")
     assert last.message().payload == b"for the last"
     wait_for(lambda: broker.ctl_json("listeners")[0]["current_conn"] <= 3, 10, "the others to be gone")
-    assert memory.most < 64, (memory.most, seed)
+    # A sanitizer's own memory grows with the allocations.
+    assert is_debug_build() or memory.most < 64, (memory.most, seed)
     row(f"{count:,} clients take one client identifier from each other", "nobody else notices",
         f"all were let in; +{memory.most:.0f} MB; bystander p99 {bystander.percentile(99) * 1000:.0f} ms, nothing lost")
 
