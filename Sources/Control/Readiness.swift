@@ -26,9 +26,9 @@ package struct Readiness {
         if drain.isDraining { found[.draining] = Self.phrase(for: .draining) }
         if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
         if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
-        if let cluster, cluster.hasOthers, !node.hasMetOthers {
-            let awaitsOthers = node.uptimeMilliseconds < Self.startupMilliseconds && !cluster.isOnlyVoter
-            found[.isolated] = cluster.refusal ?? (awaitsOthers ? Self.phrase(for: .isolated) : nil)
+        if let cluster, cluster.hasOthers, !node.hasMetOthers, !cluster.isOnlyVoter {
+            let isStarting = node.uptimeMilliseconds < Self.startupMilliseconds
+            found[.isolated] = cluster.refusal ?? (isStarting ? Self.phrase(for: .isolated) : nil)
         }
         if let failure = discovery?.failure {
             found[.isolated] = "it is standalone and cannot join the others: \(failure)"

@@ -134,7 +134,8 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .copied: "another running node has the same node id: a data directory was copied"
         case .otherCluster: "that node is in another cluster"
         case .oldEpoch: "the node has an older epoch: the cluster was recovered without it; it must join again"
-        case .newerEpoch: "the cluster was recovered without this node, which has an older epoch; it must join again"
+        case .newerEpoch:
+            "the refusing node has an older epoch: the cluster was recovered without it; it must join again"
         case .unknown: "the node is not a member of the cluster"
         case .otherID: "the member of that name has a different node id: its data directory is new; it must join again"
         case .duplicate: "a link already exists"
@@ -154,7 +155,8 @@ package enum MeshRefusal: UInt8, Sendable, CaseIterable, Error {
         case .otherCluster:
             "if that node has lost its data, it must join this one; if no quorum is left, first stop this node and run "
                 + "sluice ctl cluster recover --keep <this Node>. If that node has the data to keep: sluice ctl cluster join <Node>"
-        case .unknown, .otherID, .newerEpoch, .oldEpoch, .removed:
+        case .newerEpoch: "on that node, run sluice ctl cluster join <this Node>"
+        case .unknown, .otherID, .oldEpoch, .removed:
             "to continue with that node's cluster: sluice ctl cluster join <Node> --discard"
         case .version: "run the same version of Sluice on all nodes"
         case .busy, .duplicate, .unexpectedName, .notServed, .full, .malformed:

@@ -562,6 +562,7 @@ def test_a_recovery_gives_up_cores_that_are_there_when_it_is_told_to(cluster):
     for node in others:
         wait_for(lambda: "recovered without it" in (status(node)["problem"] or ""), 20, lambda: f"its insight: {status(node)}")
         assert not status(node)["quorum"]
+    wait_for(lambda: kept.ask("status")["ready"], what=lambda: kept.ask("status"))
     for node in others:
         join(node, kept)
     wait_for_nodes(nodes, 3)
