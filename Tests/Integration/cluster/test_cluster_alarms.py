@@ -2,7 +2,7 @@
 
 import pytest
 
-from support.cluster import cores, join, member, name, rule_ids, status, wait_for_nodes
+from support.cluster import cores, join, leader, member, name, rule_ids, status, wait_for_nodes
 from support.rule_texts import republish_rule
 from support.waiting import wait_for
 
@@ -36,15 +36,18 @@ def test_down_nodes_and_lost_quorum_raise_alarms_that_end_again(cluster):
 
 
 @pytest.mark.soak
-def test_a_standby_core_and_its_replicant_see_that_the_voters_are_gone(cluster):
+@pytest.mark.parametrize("spares_leader", [False, True])
+def test_a_standby_core_and_its_replicant_see_that_the_voters_are_gone(cluster, spares_leader):
     voters = cores(cluster, *(f"n{number}" for number in range(1, 8)))
     survivors = standby, _ = cluster("n8"), cluster("r9", role="replicant")
     for node in survivors:
         node.ask("cluster join", voters[0].mesh, timeout=60)
     wait_for(lambda: member(standby, name(standby)).get("part") == "standby")
     wait_for(lambda: all(status(node)["quorum"] for node in survivors))
+    spared = leader(voters) if spares_leader else None
     for node in voters:
-        node.kill()
+        if node is not spared:
+            node.kill()
     wait_for(lambda: all("cluster_no_quorum" in alarms(node) for node in survivors), 30)
     for node in survivors:
         assert (status(node)["quorum"], status(node)["leader"]) == (False, None)

@@ -16,6 +16,8 @@ final class StatusReporter: Sendable {
     private let members: MemberDirectory
     private let exclusions: ExclusionHandler
     private let source = Mutex<Source?>(nil)
+    /// The term whose leader has told this standby that it has no quorum.
+    private let abandonedTerm = Mutex<UInt64?>(nil)
 
     init(
         _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
@@ -47,9 +49,10 @@ final class StatusReporter: Sendable {
         return status
     }
 
-    /// A core without a vote starts no election, so its engine does not forget a dead leader.
+    /// A core without a vote starts no election, so its engine does not forget a leader that died or stepped down.
     private func linkedLeader(_ engine: ConsensusStatus) -> String? {
-        members.alive.values.contains(engine.leaderID) ? engine.leader : nil
+        guard abandonedTerm.withLock({ $0 != engine.term }) else { return nil }
+        return members.alive.values.contains(engine.leaderID) ? engine.leader : nil
     }
 
     // MARK: Health
@@ -80,15 +83,24 @@ final class StatusReporter: Sendable {
         return ClusterHealth(downNodes: down, hasQuorum: seesQuorum())
     }
 
-    /// A replicant has no Raft engine and asks the cores, one at a time.
+    /// A replicant has no Raft engine and asks the cores, one at a time. A standby asks its leader.
     private func seesQuorum() -> Bool {
-        if let engine = engine.status { return engine.failure == nil && linkedLeader(engine) != nil }
-        return context.mesh.peers.contains { peer in
-            guard peer.role == .core,
-                case .success(let body) = context.calls.call(peer.name, .status, [], timeoutMilliseconds: 1000)
-            else { return false }
-            return decodeStatus(body)?.hasQuorum ?? false
+        let peers = context.mesh.peers
+        guard let engine = engine.status else {
+            return peers.contains { $0.role == .core && ask($0.name)?.hasQuorum == true }
         }
+        let isStandby = engine.members.contains { $0.name == context.name && $0.role == .standby }
+        let leader = isStandby ? peers.first { $0.nodeID == engine.leaderID } : nil
+        let isAbandoned = leader.flatMap { ask($0.name) }?.hasQuorum == false
+        abandonedTerm.withLock { $0 = isAbandoned ? engine.term : nil }
+        return engine.failure == nil && linkedLeader(engine) != nil
+    }
+
+    private func ask(_ node: NodeName) -> ClusterNodeStatus? {
+        guard case .success(let body) = context.calls.call(node, .status, [], timeoutMilliseconds: 1000) else {
+            return nil
+        }
+        return decodeStatus(body)
     }
 
     // MARK: Status
