@@ -103,12 +103,10 @@ final class MeshCore: @unchecked Sendable {
             return
         }
         complaints[refusal] = now
-        var metadata: Logger.Metadata = ["peer.address": "\(address)", "reason": "\(refusal.explanation)"]
-        if text != refusal.explanation { metadata["detail"] = "\(text)" }
         // A node that has just been let in knows it before the others do.
         logger.log(
             level: refusal == .unknown ? .info : .warning, "A connection from another node was refused.",
-            metadata: metadata)
+            metadata: ["peer.address": "\(address)", "reason": "\(refusal.explanation)", "detail": "\(text)"])
     }
 
     // MARK: Connections before they have proven anything
