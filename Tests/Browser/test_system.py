@@ -49,7 +49,7 @@ def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
     tab.go("system", tab="audit", search="markup")
     expect(tab.row("banned.add")).to_contain_text(f"clientid {MARKUP}")
     add_webhook([lone_node], "orders", f"http://127.0.0.1:{free_port()}/")
-    tab.go("system", tab="audit", search="orders")
+    tab.go("system", tab="audit", search="webhook:orders")
     expect(tab.row("objects.put").locator("td").last).to_have_text("webhook:orders")
 
     tab.open_dialog("Preferences")

@@ -117,9 +117,7 @@ export function auditLog(page) {
     /** @type {Listing<AuditEntry>} */
     const { data, meta } = await get("audit", { limit: MAX_CHANGES }, signal);
     const found = data.filter((entry) =>
-      Object.values(entry)
-        .join(" ")
-        .includes(page.query.get("search") ?? ""),
+      [...Object.values(entry), withUsersNames(entry.target)].join(" ").includes(page.query.get("search") ?? ""),
     );
     const end = Number(query.page) * PAGE_SIZE;
     return {

@@ -203,8 +203,10 @@ struct AuditCommand: NodeCommand {
         try node.show(NodeOperations.audit, .init(limit: limit)) { entries in
             entries.lines(or: "No changes.") {
                 let address = $0.address.isEmpty ? "" : " from \($0.address)"
+                let isAboutRules = ["objects.", "rules.", "sinks.", "dlq."].contains(where: $0.operation.hasPrefix)
+                let target = isAboutRules ? ShortForm.naming($0.target) : $0.target
                 return
-                    "\($0.time)  \($0.operation) \(ShortForm.naming($0.target))  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
+                    "\($0.time)  \($0.operation) \(target)  \($0.result)  by \($0.callerKind) \($0.caller)\(address)"
                     .escaped
             }
         }
