@@ -10,9 +10,9 @@ enum Fault: CaseIterable {
     func begin(at node: SimulatedNode, for duration: Int64) -> () -> Void {
         let world = node.world
         let others = world.nodes.filter { $0 !== node }
-        if self == .delay || [.cutLink, .oneWayCut, .isolation, .freeze].contains(self) && duration < Self.surelyFenced
-        {
-            world.silences.append(world.now...world.now + duration)
+        func silence(_ nodes: [SimulatedNode]) {
+            guard self == .delay || duration < Self.surelyFenced else { return }
+            for node in nodes { world.silences[node.name, default: []].append(world.now...world.now + duration) }
         }
         switch self {
         case .kill, .powerLoss:
@@ -23,12 +23,14 @@ enum Fault: CaseIterable {
         case .cutLink, .oneWayCut, .isolation:
             let peers = self == .isolation ? others : world.pick(others).map { [$0] } ?? []
             for peer in peers { cut(node, from: peer) }
+            silence([node] + peers)
             return {
                 world.cuts = []
                 world.network.healAll()
             }
         case .freeze:
             guard node.broker != nil, !node.isBusy else { return {} }
+            silence([node])
             node.isFrozen = true
             world.network.pause(node.name)
             return {
@@ -36,6 +38,7 @@ enum Fault: CaseIterable {
                 world.network.wake(node.name)
             }
         case .delay:
+            silence(world.nodes)
             world.delay = world.draw(20...400)
             return { world.delay = 0 }
         case .readErrors:

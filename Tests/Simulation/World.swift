@@ -27,8 +27,8 @@ final class World {
     var clients: [SimulatedClient] = []
     /// Pairs of names between which Raft's and the cluster's messages do not pass.
     var cuts: Set<Set<String>> = []
-    /// The times in which a node may have lost a session by a forced attach, without being fenced.
-    var silences: [ClosedRange<Int64>] = []
+    /// By node, the times in which it may have lost a session by a forced attach, without being fenced.
+    var silences: [String: [ClosedRange<Int64>]] = [:]
     /// Milliseconds that messages between nodes take longer.
     var delay = 0 {
         didSet { network.setExtraDelay(milliseconds: delay) }

@@ -16,13 +16,16 @@ final class Stream {
     var sentAt: [Int64] = []
     /// In the order of their arrival.
     var acknowledgements: [Acknowledgement] = []
-    /// Sent to a second node during one of ``World/silences``, so that both nodes may commit their rows.
+    /// Sent to a second node during one of the first one's ``World/silences``, so that both nodes may commit their rows.
     var mayHaveTwoRows: Set<Int> = []
 
     init(_ topic: String, qos: QoS) {
         self.topic = topic
         self.qos = qos
     }
+
+    /// Of a QoS 2 message.
+    func maxRows(of number: Int) -> Int { mayHaveTwoRows.contains(number) ? 2 : 1 }
 }
 
 /// Publishes on its streams with a persistent session, and sends again what is not acknowledged.
@@ -54,7 +57,9 @@ final class Publisher: SimulatedClient {
     override func connected(isPresent: Bool) {
         for flow in flows {
             let waited = flow.stream.sentAt[flow.number]...world.now
-            if !flow.isReceived, flow.firstNode != node?.name, world.silences.contains(where: waited.overlaps) {
+            if !flow.isReceived, let first = flow.firstNode, first != node?.name,
+                world.silences[first]?.contains(where: waited.overlaps) == true
+            {
                 flow.stream.mayHaveTwoRows.insert(flow.number)
             }
             transmit(flow, isDuplicate: true)

@@ -150,7 +150,7 @@ final class RowAudit {
             if let before = latest[row.receiver], rank < before.rank {
                 world.fail("\(row) has overtaken \(before.row)")
             }
-            if stream.qos == .exactlyOnce, ids.count > 1, !stream.mayHaveTwoRows.contains(row.number) {
+            if stream.qos == .exactlyOnce, ids.count > stream.maxRows(of: row.number) {
                 world.fail("\(row), published during \(during) ms, has arrived with the ids \(ids.sorted())")
             }
             latest[row.receiver] = (row, rank)

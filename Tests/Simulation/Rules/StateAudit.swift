@@ -53,7 +53,7 @@ final class StateAudit {
             let number = block * Self.digits + place
             let count = counts[words[1], default: [:]][number, default: 0] + digits >> (4 * place) & 15
             counts[words[1], default: [:]][number] = count
-            if count > 1, words[1] == streams[1].topic, !streams[1].mayHaveTwoRows.contains(number) {
+            if words[1] == streams[1].topic, count > streams[1].maxRows(of: number) {
                 world.fail("\(words[1]) \(number) was counted twice")
             }
         }
