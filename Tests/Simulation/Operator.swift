@@ -20,8 +20,11 @@ struct Operator {
         let wipes = action == .wipe && (picked?.role == .replicant || cores.count == 3)
         if wipes, let picked {
             picked.broker?.drain()
-            enableActions(for: picked)
-            try world.rows.release(picked)
+            try world.wait(for: "\(picked.name) has delivered or moved its own rows") {
+                unblockRows(of: picked)
+                return world.rows.isReleasable(picked)
+            }
+            world.rows.release(picked)
         }
         began()
         guard let node = picked else { return }
@@ -67,11 +70,11 @@ struct Operator {
             // The cluster refuses what would leave it without a quorum.
             let quorum = world.cluster.quorum(in: world).filter { $0 !== node }
             node.broker?.drain()
-            enableActions(for: node)
+            unblockRows(of: node)
             return mayLeave(node) && world.cluster.isReached(by: node) && 2 * quorum.count > cores.count { $0 !== node }
                 && world.rows.isReleasable(node)
         }
-        try world.rows.release(node)
+        world.rows.release(node)
         world.cluster.state.members.removeAll { $0.name == node.name }
         node.membership.leave()
         node.isSupervised = false
@@ -80,9 +83,11 @@ struct Operator {
         node.stop(for: 0)
     }
 
-    /// One core replicates no rows, so those of a disabled action would stay on the node.
-    private func enableActions(for node: SimulatedNode) {
-        if cores.count == 1, node.rules?.ownRows != 0 { editor.enableAll() }
+    /// One core replicates no rows, so a node's rows leave it only for an enabled action's available receiver.
+    private func unblockRows(of node: SimulatedNode) {
+        guard cores.count == 1, node.rules?.ownRows != 0 else { return }
+        editor.enableAll()
+        world.rows.isUnavailable = false
     }
 
     private func mayLeave(_ node: SimulatedNode) -> Bool {

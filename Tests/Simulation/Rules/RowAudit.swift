@@ -96,13 +96,13 @@ final class RowAudit {
         return found
     }
 
+    /// Whether the node has no rows of its own, as the alarm `rows_not_replicated` asks before its disk is given up.
     func isReleasable(_ node: SimulatedNode) -> Bool {
         node.rules?.ownRows == 0 && !node.disk.failsReads && node.disk.room == nil
     }
 
-    /// Waits until the node has no rows of its own, as the alarm `rows_not_replicated` asks before its disk is given up.
-    func release(_ node: SimulatedNode) throws(Violation) {
-        try world.wait(for: "\(node.name) has delivered or moved its own rows") { isReleasable(node) }
+    /// Gives up the node's own dead letters.
+    func release(_ node: SimulatedNode) {
         abandoned.formUnion(noteDeadLetters(on: node).filter { !$0.letter.isShared }.map(\.row))
     }
 
