@@ -160,7 +160,13 @@ import Testing
     }
 
     @Test func `without a fault nothing is sent twice, and each delivery has an id of its own`() async throws {
-        let receiver = try HTTPReceiver()
+        // The first response waits for the second request, so that the two overlap.
+        let secondArrived = DispatchSemaphore(value: 0)
+        let receiver = try HTTPReceiver { _, number in
+            if number == 0 { _ = secondArrived.wait(timeout: .now() + 25) }
+            if number == 1 { secondArrived.signal() }
+            return .status(200)
+        }
         defer { receiver.stop() }
         let rig = try SinkRig(.webhook("w", WebhookSettings(url: receiver.url)))
         for number in 0..<500 { try rig.send("c\(number % 50)", number) }
