@@ -22,6 +22,8 @@ UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xc
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
 SIMULATION := .build/release/Simulation
 LAST_TEST_SEED := 16
+# A replicant installs an edit ahead of the only core, which has both replicated and local rows.
+EDIT_ON_ONE_CORE_SEED := 1798596277478
 PYTEST := $(PYTHON) -m pytest
 
 PREFIX ?= /usr/local
@@ -132,6 +134,7 @@ test-unit:
 test-simulation:
 	timeout 900 $(SIMULATION) 1 2 --twice
 	timeout 900 $(SIMULATION) 3 $(LAST_TEST_SEED)
+	timeout 900 $(SIMULATION) $(EDIT_ON_ONE_CORE_SEED)
 
 test-integration:
 	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) --dist worksteal -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)

@@ -107,12 +107,11 @@ final class QueueSupervisor {
         guard conditions.contains(.served) else { return unknown }
         guard !isAlone || shared.isLeading && shared.hasData else { return .none }
         guard let opening = shared.opening, shared.isReadable, !shared.awaitsAdoption,
-            let entry = shared.entry(of: binding.sharedStream)
+            let entry = shared.entry(of: binding.sharedStream),
+            // The cluster may be at a later version of the action than this node.
+            entry.removedAt == nil, entry.action.stream(in: shared.catalog.clusterID) == binding.sharedStream
         else { return unknown }
-        // The cluster may be at a later version of the action than this node.
-        guard entry.removedAt == nil, entry.action.stream(in: shared.catalog.clusterID) == binding.sharedStream,
-            isAlone || entry.lease.successor == nil && holder(of: entry, shared) == node
-        else { return .none }
+        guard isAlone || entry.lease.successor == nil && holder(of: entry, shared) == node else { return .none }
         return .granted(
             .init(key: entry.key, epoch: entry.lease.epoch, opening: opening, releasedOrigin: entry.releasedOrigin))
     }

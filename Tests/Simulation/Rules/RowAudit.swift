@@ -148,7 +148,7 @@ final class RowAudit {
         where !everDead.contains(row) && !disturbances.contains(where: during.overlaps) {
             guard let (rank, ids) = arrivals[row] else { continue }
             if let before = latest[row.receiver], rank < before.rank {
-                world.fail("\(row) has overtaken \(before.row)")
+                world.fail("\(row), published during \(during) ms, has overtaken \(before.row)")
             }
             if stream.qos == .exactlyOnce, ids.count > stream.maxRows(of: row.number) {
                 world.fail("\(row), published during \(during) ms, has arrived with the ids \(ids.sorted())")
