@@ -2,6 +2,7 @@
 
 import glob
 import json
+import os
 import subprocess
 
 import pytest
@@ -164,5 +165,16 @@ def test_a_listing_of_several_pages_is_complete(sluice, s3):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(row, separators=(",", ":")) + "\n")
     broker.start()
-    wait_for(lambda: not list(folder(broker).glob("date=*")), 300)
+    # Not for the folder to go: an upload that races with retention can leave its empty marker there.
+    wait_for(
+        lambda: (
+            not [
+                name
+                for _, _, names in os.walk(folder(broker))
+                for name in names
+                if name.endswith((".open", ".part", ".zst"))
+            ]
+        ),
+        300,
+    )
     assert len(query(broker)) == 1050
