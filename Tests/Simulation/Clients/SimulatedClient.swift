@@ -51,6 +51,9 @@ class SimulatedClient {
     private var aliveAt: Int64 = 0
     /// Milliseconds of the wall clock at which it last had a working connection; nil before the first.
     private var onlineAt: Int64?
+    private var awaitsConnack = false
+    /// A CONNECT got no answer after the session's expiry. It may have created an empty session, which the next CONNACK would call present.
+    private var needsCleanStart = false
 
     init(_ id: String, expiry: UInt32, in world: World) {
         self.id = id
@@ -81,6 +84,9 @@ class SimulatedClient {
         unsent.removeAll()
         guard let link = link.take() else { return }
         world.trace(id, "is offline")
+        if awaitsConnack, let onlineAt, world.runtime.read().wall - onlineAt >= Int64(expiry) * 1000 {
+            needsCleanStart = true
+        }
         guard link.node.broker === link.broker else { return }
         link.node.pendingEvents.append {
             if !link.transport.isClosed { link.broker.tick(link.shard) { link.connection.peerEnded("tcp_closed") } }
@@ -120,7 +126,8 @@ class SimulatedClient {
             node: node, broker: broker, shard: shard, transport: transport,
             connection: broker.accept(transport, listener: listener, on: shard), openedAt: world.now)
         aliveAt = world.now
-        var packet = ConnectPacket(version: .v5, clientID: id, cleanStart: expiry == 0, keepAlive: 0)
+        awaitsConnack = true
+        var packet = ConnectPacket(version: .v5, clientID: id, cleanStart: expiry == 0 || needsCleanStart, keepAlive: 0)
         packet.properties.sessionExpiryInterval = expiry
         send(.connect(packet))
     }
@@ -140,12 +147,14 @@ class SimulatedClient {
 
     private func handle(_ connack: ConnackPacket) {
         let name = node?.name ?? ""
+        awaitsConnack = false
         guard connack.reason == .success else { return world.trace(id, "is refused by \(name): \(connack.reason)") }
         world.trace(id, "is connected to \(name)")
         if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
             world.fail("\(id) has lost its session, on \(name)")
         }
         isConnected = true
+        needsCleanStart = false
         connected(isPresent: connack.sessionPresent)
     }
 }
