@@ -25,6 +25,19 @@ struct BatchSplit {
     /// The rows of the next request; nil when all have their outcome.
     var next: [Int]? { parts.last }
 
+    /// Moves some rows of ``next``, but not all, to a request that follows it.
+    mutating func holdBack(_ rows: Set<Int>) {
+        guard !rows.isEmpty, let part = parts.popLast() else { return }
+        assert(rows.count < part.count, "A request has rows.")
+        parts += [part.filter(rows.contains), part.filter { !rows.contains($0) }]
+    }
+
+    /// Postpones some of the rows that are still to be sent.
+    mutating func postpone(where isPostponed: (Int) -> Bool) {
+        postponed += parts.joined().filter(isPostponed)
+        parts = parts.map { $0.filter { !isPostponed($0) } }.filter { !$0.isEmpty }
+    }
+
     /// The request with the rows in ``next`` has ended.
     /// - Parameter refusal: why it was refused as a whole.
     mutating func advance(refusal: String?) {

@@ -17,13 +17,16 @@ final class ServerAttempt {
         split = BatchSplit(sending: Array(0..<batch.count))
     }
 
-    func nextRows() -> [RowFrame] {
+    func nextRows(_ targets: RefusedTargets) -> [RowFrame] {
         startedAt = MonotonicClock.nanoseconds
+        split.holdBack(targets.heldRows(among: split.next ?? [], of: batch))
         return split.next?.map { batch[$0] } ?? []
     }
 
     /// - Returns: nil if another transfer follows.
-    func conclude(_ transfer: Transfer, _ error: ServerError?, _ recorder: AttemptRecorder) -> WriteOutcome? {
+    func conclude(
+        _ transfer: Transfer, _ error: ServerError?, _ recorder: AttemptRecorder, _ targets: inout RefusedTargets
+    ) -> WriteOutcome? {
         let part = split.next ?? []
         @discardableResult
         func record(_ rows: [Int], _ error: ServerError?) -> DeliveryAttempt {
@@ -42,17 +45,28 @@ final class ServerAttempt {
             refused.append((part[index], reason))
             record([part[index]], error)
         }
-        if let first = postponed.first { obstacle = record(postponed.map(\.row), first.error) }
+        let blocked = postponed.map(\.row)
+        if let first = postponed.first { obstacle = record(blocked, first.error) }
+        let paused: [Int] = if case .paused = error?.verdict { open } else { [] }
+        targets.note(confirmed: confirmed, refused: blocked + paused, of: batch)
         let suspicion: String? = if case .permanent(let reason) = error?.verdict { reason } else { nil }
-        split.advance(again: suspicion == nil ? open : [], refused: refused, postponed: postponed.map(\.row))
+        split.advance(again: suspicion == nil ? open : [], refused: refused, postponed: blocked)
         if let error, !open.isEmpty {
             record(open, error)
             guard let suspicion else { return split.outcome(rest: error.verdict, batchCount: batch.count) }
             split.suspect(open, reason: suspicion)
         }
+        postponeRows(behind: blocked)
         guard split.next == nil else { return nil }
         if let obstacle { batch.note(obstacle) }
         return split.outcome(rest: obstacle?.verdict ?? .delivered, batchCount: batch.count)
+    }
+
+    /// The rest of a refused target's rows must not overtake those that wait for the next attempt.
+    private func postponeRows(behind blocked: [Int]) {
+        guard !blocked.isEmpty else { return }
+        let targets = Set(blocked.map { stableHash(batch[$0].target) })
+        split.postpone { [batch] in targets.contains(stableHash(batch[$0].target)) }
     }
 
     /// - Returns: the confirmed rows, and those without a result.

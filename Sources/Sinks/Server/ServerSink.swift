@@ -24,8 +24,10 @@ final class ServerSink: Sink {
     private var jobs = Deque<Job>()
     private var running: (transfer: Transfer, deadline: Int64, progress: Int)?
     private var isStarting = false
+    private var refused: RefusedTargets
 
-    init(_ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts) {
+    init(_ connection: any ServerConnection, _ recorder: AttemptRecorder, _ timeouts: Timeouts, keepsOrder: Bool) {
+        refused = RefusedTargets(keepsOrder: keepsOrder)
         self.connection = connection
         self.recorder = recorder
         self.timeouts = timeouts
@@ -71,7 +73,7 @@ final class ServerSink: Sink {
         guard !exchange(&isStarting, with: true) else { return }
         defer { isStarting = false }
         while running == nil, let job = jobs.first {
-            let rows = if case .write(let attempt) = job { attempt.nextRows() } else { [RowFrame]() }
+            let rows = if case .write(let attempt) = job { attempt.nextRows(refused) } else { [RowFrame]() }
             let transfer = Transfer(rows) { [unowned self] in finish($0, $1) }
             let status = connection.status
             let timeout = status.isConnected ? timeouts.answer : timeouts.connect
@@ -88,7 +90,7 @@ final class ServerSink: Sink {
             jobs.removeFirst()
             completion(error?.verdict.reason)
         case .write(let attempt):
-            if let outcome = attempt.conclude(transfer, error, recorder) {
+            if let outcome = attempt.conclude(transfer, error, recorder, &refused) {
                 jobs.removeFirst()
                 attempt.completion(outcome)
             }

@@ -21,9 +21,11 @@ extension SinkDefinition {
         let timeouts = ServerSink.Timeouts(
             connect: limits[DeliveryFields.Timeout.connect] ?? connectTimeout,
             answer: limits[DeliveryFields.Timeout.total])
+        let keepsOrder = action.values[DeliveryFields.order] != .none
         self.init(name: action.name, type: type, worker: worker, renderer: renderer) { context throws(SinkFailure) in
             guard let poller = context.poller as? SocketPoller else { throw SinkFailure("it has no thread of its own") }
-            return ServerSink(try connect(poller, timeouts), AttemptRecorder(renderer, context.log), timeouts)
+            return ServerSink(
+                try connect(poller, timeouts), AttemptRecorder(renderer, context.log), timeouts, keepsOrder: keepsOrder)
         }
         responseClasses = AttemptRecorder.responseClasses
         self.origin = origin

@@ -133,6 +133,16 @@ def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, clie
     assert [record.value for record in target.server.records("late")] == [b"0", b"1", b"2"]
 
 
+def test_a_topic_that_is_allowed_during_a_retry_keeps_its_order(sluice, client, target):
+    # Each row is a request. The refusals last for the first attempt and for one request of the second.
+    broker = sluice(rules=target.rules(topic="${clientid}", required_acks="leader_only", max_batch_bytes="10KB"))
+    target.server.fail_produce(*[errors.INVALID_TOPIC] * 4)
+    broker.ask("sinks pause", SINK)
+    publish(client(broker, "flow"), [f"{number:<6000}" for number in range(3)])
+    broker.ask("sinks resume", SINK)
+    target.wait_for({"flow": [0, 1, 2]})
+
+
 @pytest.mark.parametrize(
     ("mechanism", "uses_tls"), [("plain", True), ("scram_sha_256", False), ("scram_sha_512", True)]
 )

@@ -1,5 +1,6 @@
 """The mqtt action against Mosquitto."""
 
+import contextlib
 import json
 import socketserver
 import threading
@@ -8,6 +9,7 @@ import pytest
 
 from support.cluster import alarms
 from support.mosquitto import Mosquitto
+from support.mqtt import decode_varint, packet
 from support.servers import letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
@@ -21,6 +23,17 @@ def bridge(sluice):
         return sluice(rules=rule_file("mqtt", action), env=env)
 
     return start
+
+
+@contextlib.contextmanager
+def scripted_broker(handler):
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler) as remote:
+        remote.daemon_threads, remote.port = True, remote.server_address[1]
+        threading.Thread(target=remote.serve_forever, daemon=True).start()
+        try:
+            yield remote
+        finally:
+            remote.shutdown()
 
 
 @pytest.mark.parametrize("version", ["v3", "v4", "v5"])
@@ -103,14 +116,11 @@ def test_a_broker_that_answers_only_pings_times_out(bridge, client):
             while data := self.request.recv(4096):
                 self.request.sendall({0x10: b"\x20\x02\x00\x00", 0xC0: b"\xd0\x00"}.get(data[0], b""))
 
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as remote:
-        remote.daemon_threads, remote.port = True, remote.server_address[1]
-        threading.Thread(target=remote.serve_forever, daemon=True).start()
+    with scripted_broker(Handler) as remote:
         broker = bridge(remote, keepalive="1s", timeout={"total": "1500ms"})
         client(broker).publish("in/a", "1", qos=1)
         wait_for(lambda: broker.sink(SINK)["retried"] > 0)
         broker.kill()
-        remote.shutdown()
 
 
 def test_a_wrong_password_pauses_with_an_alarm(bridge, client, closing):
@@ -134,6 +144,38 @@ def test_a_forbidden_topic_waits_with_an_alarm(bridge, client, closing, topic, n
     remote.set_acl("topic #\n")
     wait_for_counters(broker, SINK, success=2, failed=0)
     wait_for(lambda: alarms(broker) == [])
+
+
+@pytest.mark.parametrize(
+    ("topic", "refusals", "expected"), [("up", 5, "0123"), ("up/${topic}", 4, "0123"), ("up/${topic}", 5, "2301")]
+)
+def test_a_topic_that_is_allowed_during_a_retry_keeps_its_order(bridge, client, topic, refusals, expected):
+    reasons, taken = [0x87] * refusals, []
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            while data := self.request.recv(4096):
+                answers = b""
+                while data:
+                    size, start = decode_varint(data, 1)
+                    kind, body, data = data[0] >> 4, data[start : start + size], data[start + size :]
+                    if kind == 1:
+                        answers += packet(2, 0, bytes(3))
+                    elif kind == 3:
+                        reason = reasons.pop() if reasons else 0
+                        taken.append("" if reason else chr(body[-1]))
+                        answers += packet(4, 0, body[2 + body[1] :][:2] + bytes([reason]))
+                self.request.sendall(answers)
+
+    with scripted_broker(Handler) as remote:
+        broker = bridge(remote, proto_ver="v5", topic=topic)
+        broker.ask("sinks pause", SINK)
+        publisher = client(broker)
+        for number, name in enumerate("aabb"):
+            publisher.publish(f"in/{name}", str(number), qos=1)
+        broker.ask("sinks resume", SINK)
+        wait_for_counters(broker, SINK, success=4)
+    assert "".join(taken) == expected
 
 
 def test_tls_verifies_both_sides(bridge, client, closing, certificates):

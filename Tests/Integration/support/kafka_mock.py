@@ -9,6 +9,7 @@ from support.waiting import wait_for
 
 PRODUCE = 0
 UNKNOWN_TOPIC, NOT_LEADER, TOO_LARGE, NOT_ENOUGH_REPLICAS, TOPIC_FORBIDDEN, OUT_OF_ORDER = 3, 6, 10, 19, 29, 45
+INVALID_TOPIC = 17
 # The mock closes the connection.
 TRANSPORT = -195
 
