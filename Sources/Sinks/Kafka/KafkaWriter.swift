@@ -114,6 +114,7 @@ final class KafkaWriter: ServerConnection {
             let reason = "\(name): \(text), topic \(String(decoding: transfer.rows[row].target, as: UTF8.self))"
             if settings.hasOneTopic {
                 failure = error(.paused(reason: reason))
+                failure?.refusesOnlyTarget = true
             } else {
                 transfer.reject(row, error(.obstructed(reason: reason)))
             }

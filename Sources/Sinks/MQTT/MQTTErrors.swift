@@ -25,7 +25,9 @@ enum MQTTErrors {
             case .quotaExceeded: .retryable(reason: code(reason), fault: .overload)
             default: .retryable(reason: code(reason), fault: .processing)
             }
-        return ServerError(verdict: verdict, code: code(reason), message: text ?? reason.eventName)
+        return ServerError(
+            verdict: verdict, code: code(reason), message: text ?? reason.eventName,
+            refusesOnlyTarget: hasOneTopic && reason == .notAuthorized)
     }
 
     static func connectionEnd(_ error: ClientError, wasConnected: Bool) -> ServerError {

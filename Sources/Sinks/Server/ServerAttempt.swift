@@ -9,6 +9,7 @@ final class ServerAttempt {
     private var split: BatchSplit
     /// The last refusal of a row's own target, such as an unknown topic.
     private var obstacle: DeliveryAttempt?
+    private var blockedStreams: Set<RowStream> = []
     private var startedAt: Int64 = 0
 
     init(_ batch: SinkBatch, _ completion: WriteCompletion) {
@@ -19,7 +20,7 @@ final class ServerAttempt {
 
     func nextRows(_ targets: RefusedTargets) -> [RowFrame] {
         startedAt = MonotonicClock.nanoseconds
-        split.holdBack(targets.heldRows(among: split.next ?? [], of: batch))
+        split.holdBack(targets.heldRows(among: split.next ?? [], of: batch, blocked: blockedStreams))
         return split.next?.map { batch[$0] } ?? []
     }
 
@@ -47,8 +48,7 @@ final class ServerAttempt {
         }
         let blocked = postponed.map(\.row)
         if let first = postponed.first { obstacle = record(blocked, first.error) }
-        let paused: [Int] = if case .paused = error?.verdict { open } else { [] }
-        targets.note(confirmed: confirmed, refused: blocked + paused, of: batch)
+        targets.note(confirmed: confirmed, refused: error?.refusesOnlyTarget == true ? open : blocked, of: batch)
         let suspicion: String? = if case .permanent(let reason) = error?.verdict { reason } else { nil }
         split.advance(again: suspicion == nil ? open : [], refused: refused, postponed: blocked)
         if let error, !open.isEmpty {
@@ -62,11 +62,11 @@ final class ServerAttempt {
         return split.outcome(rest: obstacle?.verdict ?? .delivered, batchCount: batch.count)
     }
 
-    /// The rest of a refused target's rows must not overtake those that wait for the next attempt.
+    /// The rest of a refused stream's rows must not overtake those that wait for the next attempt.
     private func postponeRows(behind blocked: [Int]) {
         guard !blocked.isEmpty else { return }
-        let targets = Set(blocked.map { stableHash(batch[$0].target) })
-        split.postpone { [batch] in targets.contains(stableHash(batch[$0].target)) }
+        blockedStreams.formUnion(blocked.map { RowStream(batch[$0]) })
+        split.postpone { [batch, blockedStreams] in blockedStreams.contains(RowStream(batch[$0])) }
     }
 
     /// - Returns: the confirmed rows, and those without a result.

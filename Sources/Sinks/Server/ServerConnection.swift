@@ -34,6 +34,8 @@ struct ServerError: Error, Sendable {
     var code: String?
     /// The server's own words, which may quote the row.
     var message = ""
+    /// The action has one target, and the server refuses it.
+    var refusesOnlyTarget = false
 
     static func noConnection(_ reason: String) -> ServerError {
         ServerError(verdict: .retryable(reason: reason, fault: .noConnection))

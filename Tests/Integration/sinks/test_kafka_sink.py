@@ -10,7 +10,7 @@ from support.certificates import server_context
 from support.cluster import alarms
 from support.kafka_gate import KafkaGate
 from support.kafka_mock import MockKafka
-from support.servers import KafkaTarget, letters, rule_file, wait_for_alarm, wait_for_counters
+from support.servers import KafkaTarget, full_batches, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "kafka_producer:out~1"
@@ -135,11 +135,10 @@ def test_one_missing_topic_of_a_template_holds_up_only_its_own_rows(sluice, clie
 
 def test_a_topic_that_is_allowed_during_a_retry_keeps_its_order(sluice, client, target):
     # Each row is a request. The refusals last for the first attempt and for one request of the second.
-    broker = sluice(rules=target.rules(topic="${clientid}", required_acks="leader_only", max_batch_bytes="10KB"))
+    keys = {"required_acks": "leader_only", "max_batch_bytes": "10KB", "batch": full_batches(3)}
+    broker = sluice(rules=target.rules(topic="${clientid}", **keys))
     target.server.fail_produce(*[errors.INVALID_TOPIC] * 4)
-    broker.ask("sinks pause", SINK)
     publish(client(broker, "flow"), [f"{number:<6000}" for number in range(3)])
-    broker.ask("sinks resume", SINK)
     target.wait_for({"flow": [0, 1, 2]})
 
 

@@ -10,10 +10,11 @@ import pytest
 from support.cluster import alarms
 from support.mosquitto import Mosquitto
 from support.mqtt import decode_varint, packet
-from support.servers import letters, rule_file, wait_for_alarm, wait_for_counters
+from support.servers import full_batches, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "mqtt:out~1"
+NOT_AUTHORIZED = 0x87
 
 
 @pytest.fixture
@@ -34,6 +35,25 @@ def scripted_broker(handler):
             yield remote
         finally:
             remote.shutdown()
+
+
+def acknowledging(judge):
+    """An MQTT 5 broker whose PUBACK has the reason code that `judge` gives for the payload's last character."""
+
+    class Handler(socketserver.BaseRequestHandler):
+        def handle(self):
+            while data := self.request.recv(1 << 16):
+                answers = b""
+                while data:
+                    size, start = decode_varint(data, 1)
+                    kind, body, data = data[0] >> 4, data[start : start + size], data[start + size :]
+                    if kind == 1:
+                        answers += packet(2, 0, bytes(3))
+                    elif kind == 3:
+                        answers += packet(4, 0, body[2 + body[1] :][:2] + bytes([judge(chr(body[-1]))]))
+                self.request.sendall(answers)
+
+    return Handler
 
 
 @pytest.mark.parametrize("version", ["v3", "v4", "v5"])
@@ -150,32 +170,42 @@ def test_a_forbidden_topic_waits_with_an_alarm(bridge, client, closing, topic, n
     ("topic", "refusals", "expected"), [("up", 5, "0123"), ("up/${topic}", 4, "0123"), ("up/${topic}", 5, "2301")]
 )
 def test_a_topic_that_is_allowed_during_a_retry_keeps_its_order(bridge, client, topic, refusals, expected):
-    reasons, taken = [0x87] * refusals, []
+    reasons, taken = [NOT_AUTHORIZED] * refusals, []
 
-    class Handler(socketserver.BaseRequestHandler):
-        def handle(self):
-            while data := self.request.recv(4096):
-                answers = b""
-                while data:
-                    size, start = decode_varint(data, 1)
-                    kind, body, data = data[0] >> 4, data[start : start + size], data[start + size :]
-                    if kind == 1:
-                        answers += packet(2, 0, bytes(3))
-                    elif kind == 3:
-                        reason = reasons.pop() if reasons else 0
-                        taken.append("" if reason else chr(body[-1]))
-                        answers += packet(4, 0, body[2 + body[1] :][:2] + bytes([reason]))
-                self.request.sendall(answers)
+    def judge(payload):
+        if reasons:
+            return reasons.pop()
+        taken.append(payload)
+        return 0
 
-    with scripted_broker(Handler) as remote:
-        broker = bridge(remote, proto_ver="v5", topic=topic)
-        broker.ask("sinks pause", SINK)
+    with scripted_broker(acknowledging(judge)) as remote:
+        broker = bridge(remote, proto_ver="v5", topic=topic, batch=full_batches(4))
         publisher = client(broker)
-        for number, name in enumerate("aabb"):
-            publisher.publish(f"in/{name}", str(number), qos=1)
-        broker.ask("sinks resume", SINK)
+        publisher.publish_all("in/a", "01", 1)
+        publisher.publish_all("in/b", "23", 1)
         wait_for_counters(broker, SINK, success=4)
     assert "".join(taken) == expected
+
+
+def test_a_refused_row_does_not_block_other_clients_on_its_topic(bridge, client):
+    with scripted_broker(acknowledging(lambda payload: NOT_AUTHORIZED if payload == "x" else 0)) as remote:
+        broker = bridge(remote, proto_ver="v5", batch=full_batches(4))
+        client(broker).publish_all("in/a", "xxxx", 1)
+        wait_for(lambda: broker.sink(SINK)["retried"] > 0)
+        client(broker).publish("in/a", "x", qos=1)
+        client(broker).publish_all("in/a", "123", 1)
+        wait_for_counters(broker, SINK, success=3, failed=0)
+
+
+def test_many_refused_topics_of_a_client_take_few_round_trips(bridge, client):
+    with scripted_broker(acknowledging(lambda _: NOT_AUTHORIZED)) as remote:
+        broker = bridge(remote, proto_ver="v5", retry={"max_attempts": 3}, batch=full_batches(30))
+        publisher = client(broker)
+        for number in range(15):
+            publisher.publish_all(f"in/{number}", "xx", 1)
+        wait_for_counters(broker, SINK, failed=30)
+    transfers = broker.ctl_json("sinks", "deliveries", SINK)
+    assert sorted(transfer["rows"] for transfer in transfers) == [1, 1, 14, 14, 30]
 
 
 def test_tls_verifies_both_sides(bridge, client, closing, certificates):

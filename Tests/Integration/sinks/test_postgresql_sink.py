@@ -8,7 +8,7 @@ from support.broker import run_sluice
 from support.cluster import alarms
 from support.mqtt import unique
 from support.postgres import PASSWORD, Postgres
-from support.servers import letters, rule_file, wait_for_alarm, wait_for_counters
+from support.servers import full_batches, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
 SINK = "pgsql:out~1"
@@ -111,11 +111,12 @@ def test_a_batch_that_is_slower_than_the_timeout_is_stored_once(start, client, d
 
 
 def test_a_missing_table_pauses_with_an_alarm_that_names_it(start, client, database, table):
-    broker = start(f"INSERT INTO {table} VALUES (${{payload}})")
+    broker = start(f"INSERT INTO {table} VALUES (${{payload}})", batch=full_batches(2))
     client(broker).publish_all("in/a", ["1", "2"], 1)
     wait_for_alarm(broker, SINK, f'relation "{table}" does not exist')
     database.sql(f"CREATE TABLE {table} (n int)")
     wait_for_counters(broker, SINK, success=2, failed=0)
+    assert len(set(database.sql(f"SELECT xmin FROM {table}").split())) == 1, "a batch is one transaction"
     wait_for(lambda: alarms(broker) == [])
 
 

@@ -21,6 +21,11 @@ def rule_file(form, action, sql='SELECT * FROM "in/#"', **more):
     return {"out.yaml": to_yaml({"version": 1, "rules": {"out": rule}}) + "\n"}
 
 
+def full_batches(rows):
+    """The action's `batch`, with which it sends only when it has that many rows."""
+    return {"max_messages": rows, "max_wait": "10m"}
+
+
 def wait_for_alarm(node, name, *texts):
     """Until an alarm with `name` in its name has these texts in its message."""
 
