@@ -176,13 +176,18 @@ extension BrokerConfiguration {
         }
     }
 
+    /// By the configured authenticators; the API may add others.
+    package func authenticates(_ listener: ListenerOptions) -> Bool {
+        !(access.authenticators + listener.authenticators).isEmpty && listener.authentication != .off
+    }
+
     /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
     private func checkAnonymous(_ context: inout ReadContext) {
         for listener in listeners {
-            let authenticates =
-                !(access.authenticators + listener.authenticators).isEmpty && listener.authentication != .off
             let allows = listener.allowsAnonymous ?? access.allowsAnonymous
-            guard !authenticates, !allows, !listener.bind.isLoopback, let node = listener.bindNode else { continue }
+            guard !authenticates(listener), !allows, !listener.bind.isLoopback, let node = listener.bindNode else {
+                continue
+            }
             context.report(
                 node.problem(
                     .openListener,

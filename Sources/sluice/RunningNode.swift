@@ -1,6 +1,7 @@
 import Access
 import Broker
 import Cluster
+import ConfigSchema
 import Control
 import FoundationEssentials
 import Glibc
@@ -227,11 +228,12 @@ struct RunningNode {
         if let cluster { say("Node \(configuration.node.name) is waiting for other nodes at \(cluster.address).") }
         say("Sluice \(sluiceVersion) is running now!")
         if let listener = node.listeners.first(where: { $0.id.hasPrefix("tcp:") }),
-            let port = listener.address.split(separator: ":").last
+            let address = BindAddress(listener.address)
         {
-            say(
-                "Next: mosquitto_sub -p \(port) -t 'demo/#' -v     and     mosquitto_pub -p \(port) -t demo/hello -m hello"
-            )
+            let needsLogin = configuration.listeners.contains {
+                $0.id == listener.id && configuration.authenticates($0)
+            }
+            say("Next: \(FirstCommands(address, needsLogin: needsLogin))")
         }
     }
 

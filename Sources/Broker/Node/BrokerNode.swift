@@ -280,9 +280,13 @@ package struct ListenerError: Error, CustomStringConvertible {
         let key = "listeners.\(id.replacing(":", with: ".")).bind"
         let next =
             switch error.code {
+            case EACCES where address.hasPrefix("unix:"):
+                "let this user write to the socket's directory, or change \(key)."
+            case ENOENT: "create the socket's directory, or change \(key)."
             case EACCES: "ports below 1024 need root or CAP_NET_BIND_SERVICE. Change \(key), or grant the capability."
             case EADDRNOTAVAIL: "this machine has no such address. Change \(key)."
-            default: "is another broker running there? Change \(key) or stop it."
+            case EADDRINUSE: "is another broker running there? Change \(key) or stop it."
+            default: "change \(key)."
             }
         description = "listener \(id) cannot listen on \(address): \(error); \(next)"
     }

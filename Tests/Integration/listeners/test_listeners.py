@@ -266,6 +266,13 @@ def test_a_file_that_is_no_socket_is_left_alone(sluice, tmp_path):
     assert path.read_text() == "data"
 
 
+def test_a_missing_socket_directory_is_named(sluice, tmp_path):
+    broker = sluice({"listeners": {"tcp": {"local": {"bind": f"unix:{tmp_path}/missing/s"}}}}, run=False)
+    broker.launch()
+    assert broker.exit_code() == 1
+    assert "create the socket's directory, or change listeners.tcp.local.bind" in broker.output
+
+
 def test_a_proxy_on_a_unix_socket_is_trusted(sluice, tmp_path):
     path = tmp_path / "s"
     broker = with_socket(sluice, path, proxy_protocol="on", proxy_trusted_addresses=[])

@@ -2,7 +2,9 @@
 
 import json
 import re
+import shlex
 import socket
+import subprocess
 
 import pytest
 
@@ -88,6 +90,20 @@ def test_an_address_in_use_is_one_plain_error(cluster, key):
     assert result.returncode == 1
     assert result.stderr.endswith(f" on {address}: Address already in use; change {key}\n")
     assert "member list" not in result.stderr
+
+
+@pytest.mark.parametrize(("bind", "login"), [("127.0.0.1:0", True), ("127.0.0.2:0", False), ("unix:{}/it's", False)])
+def test_the_suggested_command_reaches_the_listener(sluice, tmp_path, bind, login):
+    config = {"listeners": {"tcp": {"default": {"bind": bind.format(tmp_path)}}}}
+    if login:
+        config["authentication"] = [{"mechanism": "password_based", "backend": "built_in_database"}]
+    node = sluice(config, run=False)
+    node.launch()
+    node.wait_for_output("-m hello")
+    if login:
+        node.ctl("users", "add", "USER", "PASSWORD")
+    command = shlex.split(node.output[node.output.index("mosquitto_pub") :].splitlines()[0])
+    assert subprocess.run(command, timeout=30, check=False).returncode == 0
 
 
 def test_a_refused_connection_is_logged_with_its_plain_address(cluster):
