@@ -39,7 +39,7 @@ Architecture: $architecture
 Maintainer: The Sluice authors <sluice@localhost>
 Section: net
 Priority: optional
-Depends: $depends, ca-certificates, tzdata
+Depends: $depends, ca-certificates, procps, tzdata
 Recommends: libjq1
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Description: clustered MQTT broker with an SQL rule engine
