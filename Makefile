@@ -352,7 +352,7 @@ check-released: build ## check that released versions' data opens and their inte
 
 released-data released-interface: released-%:
 	@if [[ -n "$(RELEASED)" && -x "$(RELEASED)/check-$*" ]]; then \
-	    SLUICE="$(abspath $(BIN))" timeout 900 "$(RELEASED)/check-$*" | sed 's/^/check-$*: /'; \
+	    SLUICE="$(abspath $(BIN))" SLUICE_SOURCE="$(CURDIR)" timeout 900 "$(RELEASED)/check-$*" | sed 's/^/check-$*: /'; \
 	else echo "check-$*: skipped, RELEASED names no folder that has it"; fi
 
 .PHONY: ci ci-build ci-source-checks
