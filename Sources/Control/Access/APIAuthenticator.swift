@@ -11,13 +11,6 @@ package final class APIAuthenticator: Sendable {
         case tooManyAttempts
     }
 
-    /// An API key from `api_key.bootstrap_file`. It is valid on the nodes that have the file.
-    struct FileKey: Sendable {
-        let account: Account
-        /// `file:line`.
-        let origin: String
-    }
-
     /// Checked for an unknown user, so that the time of a login does not tell which users exist.
     private static let decoy = PasswordHash.pbkdf2(
         .sha256, rounds: Account.passwordRounds, salt: [0], key: .init(repeating: 0, count: 32))
@@ -25,7 +18,7 @@ package final class APIAuthenticator: Sendable {
     private let settings: APISettings
     private let accounts: AccountTable
     private let audit: AuditLog
-    private let keys: Mutex<[FileKey]>
+    private let keys: Mutex<[APIKeyFile.Key]>
     private let attempts = Mutex(AttemptLimiter())
     private let setupToken = Mutex<SetupToken?>(nil)
 
@@ -36,7 +29,7 @@ package final class APIAuthenticator: Sendable {
         keys = Mutex(try Self.readKeys(settings.keyFile))
     }
 
-    var fileKeys: [FileKey] { keys.withLock { $0 } }
+    var fileKeys: [APIKeyFile.Key] { keys.withLock { $0 } }
 
     /// Whether anybody can use the API.
     package var hasAccounts: Bool { !accounts.isEmpty || !fileKeys.isEmpty }
@@ -144,45 +137,16 @@ package final class APIAuthenticator: Sendable {
 
     private static var now: Int64 { Int64(time(nil)) }
 
-    /// Lines of `key:secret[:role]`; blank lines and those that begin with `#` are skipped.
-    private static func readKeys(_ path: String?) throws(ControlError) -> [FileKey] {
+    private static func readKeys(_ path: String?) throws(ControlError) -> [APIKeyFile.Key] {
         guard let path else { return [] }
         let bytes: [UInt8]
-        do throws(FileReading.Failure) { bytes = try FileReading.contents(ofFile: path, limit: 1 << 20) } catch {
+        do throws(FileReading.Failure) {
+            bytes = try FileReading.contents(ofFile: path, limit: APIKeyFile.maxBytes)
+        } catch {
             throw ControlError(.rejected, "api_key.bootstrap_file: cannot read \(path): \(error)")
         }
-        guard let text = String(validating: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self), !bytes.contains(0)
-        else {
-            throw ControlError(.rejected, "api_key.bootstrap_file: \(path) is not UTF-8; save it as UTF-8")
+        do throws(AccessFailure) { return try APIKeyFile.parse(bytes, path: path, now: now) } catch {
+            throw ControlError(.rejected, "\(error)")
         }
-        var keys: [FileKey] = []
-        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            let parts = line.split(separator: ":", omittingEmptySubsequences: false).map(trimmed)
-            guard parts != [""], !parts[0].hasPrefix("#") else { continue }
-            let origin = "\(path):\(index + 1)"
-            guard (2...3).contains(parts.count), !parts.contains(""),
-                let role = parts.count == 3 ? Role(rawValue: parts[2].lowercased()) : .administrator
-            else {
-                throw ControlError(
-                    .rejected, "\(origin): write key:secret, or key:secret:role with administrator, viewer or publisher"
-                )
-            }
-            if let first = keys.first(where: { $0.account.key == parts[0] }) {
-                throw ControlError(
-                    .rejected, "\(origin): this key is already defined at \(first.origin); remove one of them")
-            }
-            guard keys.count < AccountTable.maxAccounts else {
-                throw ControlError(.rejected, "\(origin): the file has more than \(AccountTable.maxAccounts) keys")
-            }
-            let (account, _) = Account.apiKey(
-                "from_bootstrap_file_\(parts[0])", credentials: (parts[0], parts[1]), role: role, description: origin,
-                now: now)
-            keys.append(FileKey(account: account, origin: origin))
-        }
-        return keys
-    }
-
-    private static func trimmed(_ text: Substring) -> String {
-        String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
     }
 }
