@@ -5,6 +5,8 @@ package struct Mountpoint: Sendable {
     private static let maxBytes = 1024
 
     private let template: Template
+    /// Whether an authenticator may leave a client without a prefix, by an empty attribute.
+    package var allowsEmpty = false
 
     package static let fieldType = FieldType<Mountpoint>.compiled("a topic prefix") { text throws(AccessRuleError) in
         let template = try Template(text, allowed: [.clientID, .username, .anyAttribute])
@@ -26,7 +28,9 @@ package struct Mountpoint: Sendable {
         }
         let isNested = template.placeholders.contains(where: hasSlash) && (hasSlash(.clientID) || hasSlash(.username))
         let probe = template.render { (client.value(of: $0) ?? "x").bytes }
-        guard !isNested, Self.isValid(probe), isEmpty || !probe.isEmpty else { return nil }
+        // An attribute may repeat the user name, which the client chooses.
+        let mayBeEmpty = isEmpty || allowsEmpty && client.value(of: .username) != ""
+        guard !isNested, Self.isValid(probe), mayBeEmpty || !probe.isEmpty else { return nil }
         return String(decoding: template.render { (client.value(of: $0) ?? "${\($0.name)}").bytes }, as: UTF8.self)
     }
 

@@ -57,7 +57,7 @@ package struct ListenerOptions: Sendable {
     package var authentication: Authentication
     /// Asked instead of the node's, unless empty.
     let authenticators: [AuthenticatorSettings]
-    package let mountpoint: Mountpoint?
+    package private(set) var mountpoint: Mountpoint?
     /// Nil: the root's `allow_anonymous` decides.
     let allowsAnonymous: Bool?
     package var connectionRate: TokenRate?
@@ -168,6 +168,10 @@ package struct ListenerOptions: Sendable {
             doc:
                 "A prefix for its clients' topics and filters; may use `${clientid}`, `${username}` and `${client_attrs.NAME}`."
         ).flatMap { $0.isEmpty ? nil : $0 }
+        let allowsEmptyMountpoint = keys.declare(
+            "allow_empty_mountpoint", .bool, default: false, emqx: .absent,
+            doc: "Accepts a client whose `mountpoint` is an empty attribute, without a prefix.")
+        mountpoint?.allowsEmpty = allowsEmptyMountpoint
         keys.accept(UnsupportedField("zone", accepts: "default"))
         proxyMode = keys.declare(
             "proxy_protocol", Self.proxyModeType, default: .off,
