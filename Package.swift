@@ -188,8 +188,7 @@ let package = Package(
             name: "EMQXImport",
             dependencies: [
                 "EMQXSyntax", "NodeConfig", "ConfigSchema", "RuleFiles", "Sinks", "RuleEngine", "Access", "JSONTree",
-                "Topics",
-                "Buffers", "CZlib",
+                "Topics", "Cluster", "TLS", "Cryptography", "Buffers", "CZlib",
             ],
             swiftSettings: unoptimised),
         .target(

@@ -11,22 +11,19 @@ package struct EMQXConversion {
     /// - Parameters:
     ///   - folder: the absolute path that the files will be written to.
     ///   - environment: the variables and files that the input may refer to.
-    ///   - allowsAnonymous: whether EMQX's default listeners open to the network without authentication.
     /// - Throws: ``ImportFailure``.
     package init(
-        _ inputs: [InputFile], into folder: String, allowsAnonymous: Bool = false,
+        _ inputs: [InputFile], into folder: String, options: ImportOptions = ImportOptions(),
         environment: Environment = .regularFiles()
     ) throws {
         let builder = ReportBuilder()
-        let input = try EMQXInput(inputs, environment: environment, report: builder)
-        let context = ImportContext(
-            source: input.configuration, folder: folder,
-            locator: input.locator, report: builder)
+        let input = try EMQXInput(inputs, options: options, environment: environment, report: builder)
+        let context = ImportContext(input, folder: folder, report: builder)
         let ruleFiles = try RuleSetConverter(context).convert()
-        let configuration = try ConfigurationConverter(context, input: input, allowsAnonymous: allowsAnonymous)
-            .convert()
+        let configuration = try ConfigurationConverter(context, allowsAnonymous: options.allowsAnonymous).convert()
+        input.unread.report(to: builder)
         guard context.usesInput || input.ports != nil else {
-            let reason = builder.report.items.first { $0.status == .leftOut }
+            let reason = builder.report.items.first { $0.status.isLeftOut }
                 .map { "; \($0.object): \($0.notes.joined(separator: " "))" }
             throw ImportFailure(
                 .missingInput, "nothing in the input can be imported\(reason ?? "")",

@@ -1,5 +1,4 @@
 package import ConfigSchema
-import Glibc
 
 /// Finds a file that EMQX's configuration names, also when the inputs were copied from another machine or a container.
 package struct FileLocator {
@@ -8,7 +7,7 @@ package struct FileLocator {
 
     package init(inputs: [String], environment: Environment) {
         self.environment = environment
-        folders = inputs.map { path in path.lastIndex(of: "/").map { String(path[...$0]) } ?? "" }
+        folders = inputs.map { InputFile(path: $0, bytes: []).folder }
     }
 
     /// Tries the path itself, then ever shorter ends of it in the inputs' folders and the two folders above them.
@@ -22,8 +21,7 @@ package struct FileLocator {
 
     /// Also true for a file that cannot be read, such as a dangling link.
     package func exists(_ written: String) -> Bool {
-        var status = stat()
-        return find(written) != nil || candidates(written, byNameAlone: true).contains { lstat($0, &status) == 0 }
+        find(written) != nil || candidates(written, byNameAlone: true).contains { FileKind(of: $0) != nil }
     }
 
     private func candidates(_ written: String, byNameAlone: Bool) -> [String] {

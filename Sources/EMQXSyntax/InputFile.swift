@@ -24,6 +24,9 @@ package struct InputFile {
 
     package var name: String { path.split(separator: "/").last.map(String.init) ?? path }
 
+    /// With its last slash; empty for the working directory.
+    package var folder: String { path.lastIndex(of: "/").map { String(path[...$0]) } ?? "" }
+
     /// The content in UTF-8. Windows PowerShell redirects output as UTF-16 with a byte order mark.
     package func text() throws -> SourceFile {
         guard bytes.count <= InputBudget.maxFileBytes else {

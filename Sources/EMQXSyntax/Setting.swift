@@ -84,6 +84,11 @@ package struct Setting {
         }
     }
 
+    /// The value at a dotted path of keys.
+    package func at(_ path: String) -> Setting? {
+        path.split(separator: ".").reduce(Optional(self)) { $0?[String($1)] }
+    }
+
     /// Removes a member and returns it.
     @discardableResult
     package mutating func take(_ key: String) -> Setting? {

@@ -4,7 +4,7 @@ import EMQXImport
 import EMQXSyntax
 import Testing
 
-/// Random `acl.conf` files, imported, against a plain model of EMQX 5.8's `emqx_authz_rule`.
+/// Random `acl.conf` files, imported, against a plain model of EMQX's `emqx_authz_rule` before and since 5.8.2.
 struct `An imported access list` {
     private struct Client {
         let id: String
@@ -18,6 +18,8 @@ struct `An imported access list` {
         let topic: String
         let qos: UInt8
         let isRetained: Bool
+        /// Whether the broker's leading wildcards match `$`, as before EMQX 5.8.2.
+        var matchesDollar = true
     }
 
     /// A part of a rule: its Erlang text, and whether it matches.
@@ -87,6 +89,8 @@ struct `An imported access list` {
                 guard let value else { return false }
                 rendered = rendered.replacing(placeholder, with: value)
             }
+            let hasLeadingWildcard = ["#", "+"].contains(words(rendered).first)
+            if !request.matchesDollar, hasLeadingWildcard, request.topic.hasPrefix("$") { return false }
             return matches(words(request.topic), words(rendered))
         }
     }
@@ -95,15 +99,20 @@ struct `An imported access list` {
         topic.split(separator: "/", omittingEmptySubsequences: false)[...]
     }
 
-    /// `emqx_topic:match/2` on lists of words: `$` is not special, and a subscription's wildcards are plain words.
+    /// `emqx_topic:match_tokens/2`: a subscription's wildcards are plain words.
     private static func matches(_ topic: ArraySlice<Substring>, _ filter: ArraySlice<Substring>) -> Bool {
         if filter == ["#"] { return true }
         guard let word = topic.first, let level = filter.first else { return topic.isEmpty && filter.isEmpty }
         return (word == level || level == "+") && matches(topic.dropFirst(), filter.dropFirst())
     }
 
-    @Test(arguments: [UInt64(1), 2, 3, 4])
-    func `never allows what EMQX denies`(seed: UInt64) throws {
+    /// What the import is told, and what the broker may then be.
+    private static let versions: [(version: String, matchesDollar: [Bool])] = [
+        ("5.8.1", [true]), ("5.8.2", [false]), ("6", [false]), ("5.8", [true, false]), ("latest", [true, false]),
+    ]
+
+    @Test(arguments: [UInt64(1), 2], versions)
+    func `never allows what EMQX denies`(seed: UInt64, emqx: (version: String, matchesDollar: [Bool])) throws {
         var random = SplitMix(state: seed)
         var counts = (emqx: 0, both: 0)
         for _ in 0..<60 {
@@ -116,9 +125,10 @@ struct `An imported access list` {
             let text = rules.map {
                 "{\($0.allows ? "allow" : "deny"), \($0.parts[0].text), \($0.parts[1].text), [\($0.parts[2].text)]}.\n"
             }.joined()
-            let imported = try Self.imported(text)
+            let imported = try Self.imported(text, version: emqx.version)
             for _ in 0..<300 {
-                let (client, request) = Self.sample(&random)
+                var (client, request) = Self.sample(&random)
+                request.matchesDollar = emqx.matchesDollar.randomElement(using: &random) ?? true
                 let expected = rules.first { $0.parts.allSatisfy { $0.matches(client, request) } }?.allows
                 let decision = Self.decide(imported, client, request)
                 // No opinion may become either answer, by no_match.
@@ -130,6 +140,17 @@ struct `An imported access list` {
             }
         }
         #expect(counts.both > 100 && counts.both * 2 > counts.emqx, "most of what EMQX allows is allowed: \(counts)")
+    }
+
+    @Test(arguments: [("5.8.1", true, false), ("5.8.2", false, nil), ("5", false, false), ("latest", false, false)])
+    func `covers $SYS with a wildcard as its version does`(version: String, allows: Bool, denial: Bool?) throws {
+        let client = Client(id: "c", username: nil, group: nil, host: "10.0.0.1")
+        let request = Request(action: .subscribe, topic: "$SYS/a", qos: 0, isRetained: false)
+        func decision(_ permission: String) throws -> Bool? {
+            Self.decide(try Self.imported("{\(permission), all, all, [\"#\"]}.", version: version), client, request)
+        }
+        #expect(try decision("allow") == (allows ? true : nil))
+        #expect(try decision("deny") == denial)
     }
 
     private static func sample(_ random: inout SplitMix) -> (Client, Request) {
@@ -147,9 +168,12 @@ struct `An imported access list` {
         return (client, request)
     }
 
-    private static func imported(_ text: String) throws -> AccessRules {
+    private static func imported(_ text: String, version: String) throws -> AccessRules {
+        var options = ImportOptions()
+        options.version = EMQXVersion(version)
         let result = try EMQXConversion(
-            [InputFile(path: "acl.conf", bytes: Array(text.utf8))], into: "/out", environment: Environment())
+            [InputFile(path: "acl.conf", bytes: Array(text.utf8))], into: "/out", options: options,
+            environment: Environment())
         guard let file = result.files.first(where: { $0.path == "acl.yaml" }) else { return AccessRules([]) }
         let root = YAMLParser.parse(SourceFile(name: file.path, bytes: file.bytes)).documents.first
         return try AccessFile.rules(#require(root?["rules"]), name: file.path)

@@ -59,9 +59,18 @@ struct `Fuzz of the EMQX importer` {
             services:
               emqx:
                 image: emqx:5
+                extends: base
                 environment: ["EMQX_MQTT__MAX_INFLIGHT=${N:-${M-9}}", 'EMQX_LISTENERS__TCP__A={bind = 1, mountpoint = "$${username}"}']
                 volumes: ["data:/opt/emqx/data", {type: volume, source: a, target: /opt/../b}]
                 configs: [{source: c, target: /opt/emqx/etc/emqx.conf}]
+              base:
+                build:
+                  dockerfile_inline: |
+                    ARG V=5.8
+                    FROM emqx/emqx:$$V
+                    ENV EMQX_MQTT__IDLE_TIMEOUT=2000 \\
+                        EMQX_LIMITER__BYTES_RATE="1MB/s"
+                    COPY acl.conf etc/
             configs: {c: {content: "delayed.enable = false"}}
             """,
             ".env":

@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import EMQXSyntax
 import NodeConfig
@@ -10,45 +11,64 @@ struct APIConverter {
         "backlog", "num_acceptors", "max_connections", "send_timeout", "inet6", "ipv6_v6only",
     ]
     private static let policy = KeyPolicy(
-        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user"]
+        inert: ["swagger_support", "i18n_lang", "sample_interval", "default_user", "hwmark_expire_time"]
             + socketKeys.map { "listeners.http.\($0)" },
-        inertValues: ["cors": "false", "listeners.http.proxy_header": "false", "password_expired_time": "0"],
+        inertValues: [
+            "cors": "false", "listeners.http.proxy_header": "false", "password_expired_time": "0",
+            "default_mfa": "none",
+            "unsuccessful_login_max_attempts": "5", "unsuccessful_login_lock_duration": "10m",
+            "unsuccessful_login_interval": "5m",
+        ],
         optional: ["*"])
 
     init(_ context: ImportContext) { self.context = context }
 
-    /// - Parameter defaults: what became of the default MQTT listeners. The API always needs credentials, so a configured
-    ///   password opens it too.
-    func convert(defaults: ListenerConverter.Defaults) -> Setting {
+    /// - Parameters:
+    ///   - defaults: what became of the default MQTT listeners. The API always needs credentials, so a configured
+    ///     password opens it too.
+    ///   - taken: the addresses of the MQTT listeners.
+    func convert(defaults: ListenerConverter.Defaults, taken: [BindAddress]) -> Setting {
         let definesListener = context.source["dashboard"]?["listeners"]?["http"]?.isBlank == false
-        let sections = SectionConverter(context)
-        var dashboard =
-            sections.section("dashboard", Self.policy) { dashboard, draft in
-                Self.prepareListeners(&dashboard, draft)
-                guard [APISettings.publicPassword, Setting.mask].contains(dashboard["default_password"]?.text) else {
-                    return
-                }
-                dashboard["default_password"] = nil
-                draft.changes.append(
-                    "default_password is EMQX's public one or masked, and creates no administrator. Choose your own, or use the link that the node prints at startup."
-                )
-            }.value ?? .map()
         let keys = apiKeys()
+        let administrator = FirstAdministrator(context: context)
+        var isPasswordReplaced = false
+        var dashboard =
+            SectionConverter(context).section("dashboard", Self.policy) { dashboard, draft in
+                Self.prepareListeners(&dashboard, taken: taken, draft)
+                isPasswordReplaced = administrator.prepare(&dashboard, draft)
+            }.value ?? .map()
+        if isPasswordReplaced { dashboard[ImportPin.key] = .text("default_password") }
+        administrator.reportOthers(isImported: dashboard["default_password"] != nil)
         if !definesListener, defaults != .unknown {
-            let isOpen = defaults == .open || dashboard["default_password"] != nil || keys != nil
-            let bind = (isOpen ? "0.0.0.0" : "127.0.0.1") + ":18083"
-            dashboard.merge(.nested(["listeners", "http", "bind"], .text(bind)))
-            context.report.add(
-                "dashboard.listeners.http", .changed, "EMQX opens it by default. It listens on \(bind).", at: nil)
+            let hasCredentials = dashboard["default_password"] != nil || keys != nil
+            let isOpen = (defaults == .open || hasCredentials) && !context.input.isHardened
+            addDefaultListener(BindAddress(host: isOpen ? "0.0.0.0" : "127.0.0.1", port: 18083), to: &dashboard, taken)
         }
         return .map(["dashboard": dashboard.unlessBlank, "api_key": keys])
     }
 
+    private func addDefaultListener(_ address: BindAddress, to dashboard: inout Setting, _ taken: [BindAddress]) {
+        let https = dashboard.at("listeners.https.bind").flatMap { BindAddress($0.text) }
+        guard !taken.contains(where: address.overlaps), https?.overlaps(address) != true else {
+            return context.report.add(
+                "dashboard.listeners.http", .changed, "It is not opened. Another listener uses its port.", at: nil)
+        }
+        dashboard.merge(.nested(["listeners", "http", "bind"], .text("\(address)")))
+        context.report.add(
+            "dashboard.listeners.http", .changed, "EMQX opens it by default. It listens on \(address).", at: nil)
+    }
+
     private func apiKeys() -> Setting? {
-        guard let written = context.source.take("api_key")?["bootstrap_file"], !written.isBlank else { return nil }
+        let older = olderKeyFile()
+        guard let written = context.source.take("api_key")?["bootstrap_file"]?.unlessBlank ?? older else { return nil }
         let draft = Draft("api_key", written, context)
-        guard let file = context.locator.find(written.text) else {
+        guard let file = context.input.files.find(written.text) else {
             draft.blockers.append(Draft.notFound(written.text, "bootstrap_file"))
+            draft.reject()
+            return nil
+        }
+        do { _ = try APIKeyFile.parse(file.bytes, path: file.path, now: 0) } catch {
+            draft.blockers.append("\(error).")
             draft.reject()
             return nil
         }
@@ -58,7 +78,20 @@ struct APIConverter {
         return .map(["bootstrap_file": .text(path)])
     }
 
-    private static func prepareListeners(_ dashboard: inout Setting, _ draft: Draft) {
+    /// The name of `api_key.bootstrap_file` in EMQX 5.0.
+    private func olderKeyFile() -> Setting? {
+        guard let written = context.source["dashboard"]?.take("bootstrap_users_file")?.unlessBlank else { return nil }
+        let isIgnored = context.input.version.isAtLeast(5, 1) == true
+        context.report.add(
+            "dashboard.bootstrap_users_file", .changed,
+            isIgnored
+                ? "EMQX ignores it since 5.1, and so does the import."
+                : "As in EMQX 5.0, its lines are API keys unless api_key.bootstrap_file is set.", at: written.place)
+        return isIgnored ? nil : written
+    }
+
+    private static func prepareListeners(_ dashboard: inout Setting, taken: [BindAddress], _ draft: Draft) {
+        var taken = taken
         for (kind, port) in [("http", 18083), ("https", 0)] {
             guard var listener = dashboard["listeners"]?.take(kind), !listener.isBlank, listener.isEnabled else {
                 continue
@@ -67,10 +100,13 @@ struct APIConverter {
             guard BindAddress(bind)?.port != 0 else { continue }
             listener["bind"] = .text(bind)
             listener["enable"] = nil
-            if kind == "https", let reason = prepareHTTPS(&listener, draft) {
+            if let address = BindAddress(bind), taken.contains(where: address.overlaps) {
+                draft.omit("listeners.\(kind)", "Another listener binds \(bind).", at: listener.place)
+            } else if kind == "https", let reason = prepareHTTPS(&listener, draft) {
                 draft.omit("listeners.https", reason, at: listener.place)
             } else {
                 dashboard["listeners"]?[kind] = listener
+                if let address = BindAddress(bind) { taken.append(address) }
             }
         }
     }
@@ -91,6 +127,7 @@ struct APIConverter {
         _ = check.convert(tls, by: ConfigurationFields.below("dashboard.listeners.https.ssl_options"), KeyPolicy())
         draft.context.fileNames = names
         guard check.files.count == 2 else { return check.blockers.first ?? "It has no certfile and keyfile." }
+        if let problem = TLSCheck(context: draft.context).problem(of: tls, .server) { return problem }
         draft.keysWithoutEffect += listener.keys.filter {
             !["bind", "ssl_options", "certfile", "keyfile"].contains($0)
         }

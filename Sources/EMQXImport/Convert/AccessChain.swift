@@ -14,6 +14,10 @@ struct AccessChain {
     /// - Parameter placeholder: an entry that allows nothing. It is written disabled where one is left out.
     init(placeholder: Setting) { self.placeholder = placeholder }
 
+    /// Declares that unknown entries may come before the `count` that will be added.
+    /// The caller ends the chain with ``skip()``, which fills the gap's position.
+    mutating func beginWithGap(_ object: String, before count: Int) { gap = (object, count) }
+
     /// - Parameter isComplete: false if the entry works, but denies less than in EMQX.
     mutating func add(_ converted: Setting, from source: Setting, _ draft: Draft, isComplete: Bool = true) {
         if !draft.missingSecrets.isEmpty {
@@ -21,8 +25,12 @@ struct AccessChain {
         }
         let position = (object: draft.object, index: entries.count)
         guard draft.blockers.isEmpty else {
-            draft.reject(source.isEnabled ? "Anything that only it allowed is denied." : "It is disabled in EMQX.")
-            if source.isEnabled { gap = gap ?? position }
+            if source.isEnabled {
+                draft.reject("Anything that only it allowed is denied.")
+                gap = gap ?? position
+            } else {
+                draft.skipAsDisabled()
+            }
             return skip()
         }
         var entry = converted

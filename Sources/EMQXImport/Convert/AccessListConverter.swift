@@ -5,18 +5,21 @@ import EMQXSyntax
 /// that denies is widened until it can. [EMQX acl.conf]
 struct AccessListConverter {
     let draft: Draft
+    /// Whether the rules are EMQX's default ones, which mean the same in all versions.
+    var isDefault = false
 
     func convert(_ terms: [(term: ErlangTerm, place: Place)]) -> [Setting] {
         var rules: [Setting] = []
         var denials = StricterDenials()
-        for (index, (term, place)) in terms.enumerated() {
+        for (index, (written, place)) in terms.enumerated() {
+            guard let term = resolvingSecurityProfile(written) else { continue }
             let object = "\(draft.object).rules.\(index + 1)"
             guard let permission = ErlangAccessList.permission(of: term) else {
                 draft.blockers.append("\(place): \(ErlangAccessList.syntax).")
                 continue
             }
             if ErlangAccessList.matchesNothing(term) { continue }
-            if let rule = ErlangAccessList.rule(term) {
+            if let rule = ErlangAccessList.rule(term).map(applyingVersion) {
                 rules.append(rule)
                 if rule["topics"]?.items.contains(where: { $0.text.contains("${$}{") }) == true {
                     draft.context.report.add(
@@ -38,6 +41,27 @@ struct AccessListConverter {
             draft.context.report.add("\(draft.object).rules.\(number)", .changed, note, at: place)
         }
         return rules
+    }
+
+    /// Decides whether the rule's leading wildcards match `$SYS/…`. In doubt, only those of a rule that denies do.
+    private func applyingVersion(to rule: Setting) -> Setting {
+        guard rule["match_dollar"] != nil else { return rule }
+        let version = draft.context.input.version
+        let note =
+            "\(version.uncertainty), so a leading # or + covers $SYS/… only in rules that deny. "
+            + "In EMQX, it does in all rules before 5.8.2, and in none since; choose with --emqx-version."
+        if version.wildcardsMatchDollar == nil, !isDefault, !draft.changes.contains(note) { draft.changes.append(note) }
+        var result = rule
+        if !(version.wildcardsMatchDollar ?? (rule["permission"]?.text == "deny")) { result["match_dollar"] = nil }
+        return result
+    }
+
+    /// `{allow, {security_profile, legacy}}` is `{allow, all}` under that profile; nil under the other.
+    private func resolvingSecurityProfile(_ term: ErlangTerm) -> ErlangTerm? {
+        guard let active = draft.context.input.securityProfile, case .tuple(let parts) = term, parts.count == 2,
+            case .tuple(let condition) = parts[1], condition.first == .atom("security_profile")
+        else { return term }
+        return condition.last == .atom(active) ? .tuple([parts[0], .atom("all")]) : nil
     }
 
     private static let unsupported = "Sluice lacks one of its conditions or placeholders, such as ${zone}."

@@ -5,7 +5,7 @@ enum Alternatives {
     private static let certificates = "Use TLS client certificates, with the authenticator client_certificate."
 
     private static let roots = [
-        "limiter": rates, "exhook": hooks, "plugins": hooks,
+        "exhook": hooks, "plugins": hooks,
         "psk_authentication": certificates,
         "gateway": "Sluice speaks only MQTT. Run a protocol adapter as an MQTT client.",
         "opentelemetry": "Read metrics from prometheus.listen.",
@@ -14,8 +14,7 @@ enum Alternatives {
         "schema_validation": "Sluice does not reject messages by content. Republish valid ones with a rule.",
         "message_transformation": "Transform messages with a rule and republish them.",
         "schema_registry": "Rules decode JSON; decode other formats in the webhook's receiver.",
-        "crl_cache": "Use a listener's ssl_options.crlfile.",
-        "broker": "Set mqtt.shared_subscription_strategy for shared subscriptions.",
+        "broker": "Sluice has one strategy for all shared subscriptions, mqtt.shared_subscription_strategy.",
         "rules": "EMQX reads rules from rule_engine.rules; move them there and import again.",
     ]
 
@@ -25,8 +24,7 @@ enum Alternatives {
         "ssl_options.ciphers":
             "Sluice uses OpenSSL's default ciphers; to accept them, remove the key and import again.",
         "ssl.password": "Use a key without a password.",
-        "limiter": rates, "max_conn_burst": rates, "messages_burst": rates, "bytes_burst": rates,
-        "push_gateway": "Let Prometheus read from prometheus.listen.",
+        "max_conn_burst": rates, "messages_burst": rates, "bytes_burst": rates,
         "clientid_override": "Use mqtt.use_username_as_clientid or mqtt.peer_cert_as_clientid.",
     ]
 

@@ -4,26 +4,40 @@ import EMQXSyntax
 /// Converts an `authentication` list: the node's, or a listener's.
 struct AuthenticationConverter {
     private let context: ImportContext
-    /// Whether the input has the table of built-in users.
-    private let hasUsers: Bool
 
     private static let policy = KeyPolicy(
         optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout", "refresh_interval"])
     /// EMQX reads this file unless its configuration names another.
     private static let defaultBootstrapFile = "${EMQX_ETC_DIR}/auth-built-in-db-bootstrap.csv"
 
-    init(_ context: ImportContext, hasUsers: Bool) {
-        self.context = context
-        self.hasUsers = hasUsers
+    init(_ context: ImportContext) { self.context = context }
+
+    /// Whether the input has the table of built-in users.
+    private var hasUsers: Bool { context.input.tables[MnesiaTable.users] != nil }
+
+    /// Converts the node's list. While it is unknown, every client is rejected.
+    func convertRoot(allowsAnonymous: Bool) -> [Setting] {
+        let input = context.input
+        let list = context.source.take("authentication")
+        let isEmpty = list?.elements.contains(where: \.isEnabled) != true
+        if isEmpty, allowsAnonymous { return convert(list, of: nil) }
+        if let part = input.unread.first, isEmpty || input.overridingSettings["authentication"] == nil {
+            input.unread.failClosed("Its authenticators are unknown, so every client is rejected.")
+            return convert(list, of: nil, after: part)
+        }
+        return convert(list, of: nil, after: isEmpty && input.isHardened ? "the hardened security profile" : nil)
     }
 
-    /// - Parameter listener: nil for the node's list.
-    func convert(_ list: Setting?, of listener: (kind: String, name: String)?) -> [Setting] {
+    /// - Parameters:
+    ///   - listener: nil for the node's list.
+    ///   - gap: what may reject clients before the list's first entry.
+    func convert(_ list: Setting?, of listener: (kind: String, name: String)?, after gap: String? = nil) -> [Setting] {
         let object = (listener.map { "listeners.\($0).\($1)." } ?? "") + "authentication"
         let group = listener.map { "\($0):\($1)" } ?? SeedConverter.globalGroup
         let builtIn = Setting.map(["mechanism": .text("password_based"), "backend": .text("built_in_database")])
         var chain = AccessChain(placeholder: builtIn)
         let sources = list?.elements ?? []
+        if let gap { chain.beginWithGap(gap, before: sources.count) }
         for (index, source) in sources.enumerated() {
             let draft = Draft("\(object).\(index + 1)", source, context)
             var own = source
@@ -37,6 +51,7 @@ struct AuthenticationConverter {
             }
             chain.add(entry, from: source, draft, isComplete: !deniesOthers)
         }
+        if gap != nil { chain.skip() }
         guard let gap = chain.gap, !chain.entries.contains(where: \.isEnabled) else { return chain.entries }
         context.usesInput = true
         // The built-in users may be another chain's.
@@ -126,8 +141,10 @@ struct AuthenticationConverter {
     private func adding(bootstrapFile written: Setting?, to entry: Setting, _ draft: Draft) -> Setting {
         let path = written?.text ?? Self.defaultBootstrapFile
         guard !path.isEmpty else { return entry }
-        guard let file = context.locator.find(path) else {
-            if path != Self.defaultBootstrapFile {
+        let files = context.input.files
+        let isDefault = path == Self.defaultBootstrapFile
+        guard let file = isDefault ? files.findOriginal(path) : files.find(path) else {
+            if !isDefault {
                 draft.omit("bootstrap_file", Draft.notFound(path, "bootstrap_file"), at: written?.place)
             }
             return entry

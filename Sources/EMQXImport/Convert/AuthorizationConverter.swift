@@ -6,15 +6,19 @@ import NodeConfig
 /// Converts `authorization` and its access list.
 final class AuthorizationConverter {
     private let context: ImportContext
-    private let hasConfigurationFile: Bool
-    /// Whether the input has the table of built-in rules.
-    private let hasRules: Bool
-    private var deniesNoMatch = false
-    /// The `acl.conf` files among the inputs that no source has used yet.
-    private var accessLists: [SourceFile]
+    private var lists: AccessListFinder
+    /// The input's `no_match`.
+    private var noMatch: String?
+    /// Whether a source so far decides every request in EMQX, so that `no_match` does not matter there.
+    private var isExhaustive = false
+    /// Whether an enabled source has EMQX's default list, which ends in `{allow, all}` in every version.
+    private var usesDefaultList = false
 
     private static let policy = KeyPolicy(
         optional: HTTPOptions.optionalKeys + ["pool_size", "request_timeout"])
+
+    private static let rootPolicy = KeyPolicy(
+        inert: ["builtin_record_count_refresh_interval"], inertValues: ["include_mountpoint": "false"], optional: ["*"])
 
     /// By type.
     private static let endsChain = [
@@ -23,8 +27,10 @@ final class AuthorizationConverter {
         "postgresql": "A failed query or a malformed row denies access; EMQX goes on to the next source and no_match.",
     ]
 
-    /// EMQX reads this file unless its configuration says otherwise.
-    private static let defaultPath = "${EMQX_ETC_DIR}/acl.conf"
+    private static let defaultName = "default acl.conf"
+    private static let officialPaths = [
+        AccessListFinder.defaultPath, "etc/acl.conf", ContainerFiles.home + "/etc/acl.conf",
+    ]
 
     /// What EMQX 5.8 enforces without any configuration, without the final `{allow, all}`: `no_match` decides instead.
     private static let defaultRules = """
@@ -33,56 +39,93 @@ final class AuthorizationConverter {
         {deny, all, subscribe, ["$SYS/#", {eq, "#"}, {eq, "+/#"}]}.
         """
 
-    init(_ context: ImportContext, input: EMQXInput) {
+    init(_ context: ImportContext) {
         self.context = context
-        accessLists = input.accessLists
-        hasConfigurationFile = input.hasConfigurationFile
-        hasRules = input.tables[MnesiaTable.accessRules] != nil
+        lists = AccessListFinder(context.input)
     }
+
+    private var input: EMQXInput { context.input }
 
     /// - Parameter addingDefault: whether EMQX's default access list is written even if the input says nothing of
     ///   authorization.
     func convert(addingDefault: Bool) -> Setting? {
         let given = context.source.take("authorization")
-        let hasList = !accessLists.isEmpty || context.locator.exists(Self.defaultPath)
+        let hasList = !lists.unused.isEmpty || lists.replacesDefault
         guard given != nil || addingDefault || hasList else { return nil }
         var settings = given ?? .map()
         let draft = Draft("authorization", given, context)
         let sources = settings.take("sources")
-        if settings.kind == .map, settings["no_match"] == nil {
-            let isKnown = hasConfigurationFile || sources == nil && !hasList
-            settings["no_match"] = .text(isKnown ? "allow" : "deny")
-            if !isKnown {
-                draft.changes.append("The input does not have no_match, so requests without a rule are denied.")
-            }
+        noMatch = settings["no_match"]?.text
+        // With this key, EMQX checks other topics than Sluice does.
+        let gap = settings["include_mountpoint"]?.isTrue == true ? "authorization.include_mountpoint" : unknownSources()
+        let chain = convert(sources: sources?.elements ?? [.map(["type": .text("file")])], after: gap)
+        if settings.kind == .map {
+            let isSilent = !input.hasConfigurationFile && sources == nil && !hasList
+            settings["no_match"] = .text(isSilent ? noMatch ?? "allow" : decideNoMatch(draft, hasGap: gap != nil))
         }
-        let policy = KeyPolicy(inert: ["builtin_record_count_refresh_interval"], optional: ["*"])
-        var result = draft.convert(settings, by: ConfigurationFields.below("authorization"), policy)
-        let denial = Setting.map(["permission": .text("deny")])
-        var chain = AccessChain(placeholder: .map(["type": .text("file"), "rules": .list([denial])]))
-        let list = sources?.elements ?? [.map(["type": .text("file")])]
-        deniesNoMatch = settings["no_match"]?.text != "allow"
-        for (index, source) in list.enumerated() {
-            let draft = Draft("authorization.sources.\(index + 1)", source, context)
-            let hasFallback = !deniesNoMatch || list[(index + 1)...].contains(where: \.isEnabled)
-            if hasFallback, let note = Self.endsChain[source["type"]?.text ?? ""] { draft.changes.append(note) }
-            add(source, draft, to: &chain)
-        }
-        for list in accessLists {
-            let reason = "No source of authorization.sources uses it. Add a file source in EMQX's configuration."
-            context.report.add(list.name, .leftOut, reason, at: nil)
-        }
+        var result = draft.convert(settings, by: ConfigurationFields.below("authorization"), Self.rootPolicy)
+        let allows = result["no_match"] != nil
+        // Written although it is the default, since EMQX 5's is the opposite.
+        if !allows || chain.gap != nil { result["no_match"] = .text("deny") }
         if let gap = chain.gap {
-            if result["no_match"] != nil {
+            if allows {
                 draft.changes.append("no_match is deny instead of allow, since the rules of \(gap.object) are missing.")
             }
-            result["no_match"] = .text("deny")
             result[ImportPin.key] = .text("no_match")
         }
         if draft.blockers.isEmpty { draft.accept() } else { draft.reject("Requests without a rule are denied.") }
         if !chain.entries.isEmpty { result["sources"] = .list(chain.entries) }
-        // An empty mapping would read as "not configured" to a person.
-        return result.keys.isEmpty ? .map(["no_match": .text("deny")]) : result
+        return result
+    }
+
+    /// The unread part that may have other sources than the input.
+    private func unknownSources() -> String? {
+        // Variables such as `…SOURCES__1__TYPE` change single entries of a list that may have more.
+        let isComplete = input.overridingSettings.at("authorization.sources")?.kind == .list
+        guard !isComplete, let part = input.unread.first else { return nil }
+        input.unread.failClosed("Its access rules are unknown, so every request is denied.")
+        return part
+    }
+
+    /// - Parameter gap: what may deny requests before the first source.
+    private func convert(sources: [Setting], after gap: String?) -> AccessChain {
+        let denial = Setting.map(["permission": .text("deny")])
+        var chain = AccessChain(placeholder: .map(["type": .text("file"), "rules": .list([denial])]))
+        if let gap { chain.beginWithGap(gap, before: sources.count) }
+        for (index, source) in sources.enumerated() {
+            let draft = Draft("authorization.sources.\(index + 1)", source, context)
+            let hasFallback = noMatch != "deny" || sources[(index + 1)...].contains(where: \.isEnabled)
+            if hasFallback, let note = Self.endsChain[source["type"]?.text ?? ""] { draft.changes.append(note) }
+            add(source, draft, to: &chain)
+        }
+        if gap != nil { chain.skip() }
+        for list in lists.unused {
+            let reason = "No source of authorization.sources uses it. Add a file source in EMQX's configuration."
+            context.report.add(list.name, .leftOut, reason, at: nil)
+        }
+        return chain
+    }
+
+    private func decideNoMatch(_ draft: Draft, hasGap: Bool) -> String {
+        let isOverriding = input.overridingSettings.at("authorization.no_match") != nil
+        if input.unread.first != nil, !isOverriding, !isExhaustive, !usesDefaultList, !hasGap {
+            input.unread.failClosed("Its no_match is unknown, so requests without a rule are denied.")
+            return "deny"
+        }
+        if let noMatch { return noMatch }
+        if usesDefaultList { return input.isHardened ? "deny" : "allow" }
+        guard input.hasConfigurationFile else {
+            draft.changes.append("The input does not have no_match, so requests without a rule are denied.")
+            return "deny"
+        }
+        let denies = input.version.deniesByDefault
+        if denies == true { draft.changes.append("no_match is deny, the default since EMQX 6.0.") }
+        if denies == nil, !isExhaustive {
+            draft.changes.append(
+                "\(input.version.uncertainty), so no_match is deny, as since EMQX 6.0. "
+                    + "For EMQX 5's allow, import with --emqx-version.")
+        }
+        return denies == false ? "allow" : "deny"
     }
 
     private func add(_ original: Setting, _ draft: Draft, to chain: inout AccessChain) {
@@ -100,7 +143,7 @@ final class AuthorizationConverter {
         do { try loaded?.access.authorization.sources.first?.check { _ in nil } } catch {
             draft.blockers.append("\(error)".asSentence)
         }
-        let lacksRules = type == "built_in_database" && !hasRules
+        let lacksRules = type == "built_in_database" && input.tables[MnesiaTable.accessRules] == nil
         if lacksRules, original.isEnabled {
             draft.omit(
                 "rules",
@@ -116,7 +159,9 @@ final class AuthorizationConverter {
             if let list = try accessList(of: source, draft) {
                 // A failed copy leaves an empty file, which must not open all topics.
                 if list.bytes.isEmpty { draft.blockers.append("\(list.name) is empty. Copy it again.") }
-                rules = AccessListConverter(draft: draft).convert(try ErlangTerm.parse(list))
+                rules = AccessListConverter(draft: draft, isDefault: list.name == Self.defaultName).convert(
+                    try ErlangTerm.parse(list))
+                if source.isEnabled, rules.contains(where: { $0.keys == ["permission"] }) { isExhaustive = true }
             }
         } catch {
             draft.blockers.append((error as? ImportFailure)?.problem.headline ?? "\(error)")
@@ -141,38 +186,28 @@ final class AuthorizationConverter {
             }
             return SourceFile(name: "\(draft.object).rules", text: rules.text)
         }
-        let path = source["path"]?.text
-        if let list = try find(path ?? Self.defaultPath) {
+        let path = source["path"]?.text ?? AccessListFinder.defaultPath
+        if let list = try lists.take(path) {
             context.usesInput = true
             draft.changes.append("The rules of \(list.name) are converted to YAML.")
             return list
         }
-        guard path != nil || context.locator.exists(Self.defaultPath) else {
+        // The official image's file is known if the container's mounts are.
+        let isOfficial = source["path"] == nil || input.ports != nil && Self.officialPaths.contains(path)
+        guard isOfficial, !lists.replacesDefault, !input.unread.mayReplaceFiles else {
+            let copy = AccessListFinder.end(of: path.replacing("${EMQX_ETC_DIR}", with: "etc"))
+            draft.blockers.append(
+                "The file \(source["path"]?.text ?? "acl.conf") cannot be read. Copy it to \(copy), and add that as an input."
+            )
+            return nil
+        }
+        usesDefaultList = usesDefaultList || source.isEnabled
+        draft.changes.append("It has the rules of EMQX's default acl.conf. If you changed that file, import it too.")
+        if noMatch == "deny", !input.isHardened {
             draft.changes.append(
-                "It has the rules of EMQX's default acl.conf. If you changed that file, import it too.")
-            if deniesNoMatch {
-                draft.changes.append(
-                    "That file's last rule, {allow, all}, is not written, so no_match = deny denies what EMQX allowed. "
-                        + "Add your own rules, or set no_match to allow.")
-            }
-            return SourceFile(name: "default acl.conf", text: Self.defaultRules)
+                "That file's last rule, {allow, all}, is not written, so no_match = deny denies what EMQX allowed. "
+                    + "Add your own rules, or set no_match to allow.")
         }
-        draft.blockers.append(
-            "The file \(path ?? "acl.conf") cannot be read. Add it as an input and import again.")
-        return nil
-    }
-
-    /// The dashboard saves the list as `data/authz/acl.conf`. The unused `etc/acl.conf` must not be taken for it.
-    private func find(_ path: String) throws -> SourceFile? {
-        let end = path.split(separator: "/").suffix(2).joined(separator: "/")
-        if let index = accessLists.firstIndex(where: { $0.name.hasSuffix(end) }) {
-            return accessLists.remove(at: index)
-        }
-        let isFromDashboard = end.hasPrefix("authz/")
-        let found = context.locator.find(path, byNameAlone: !isFromDashboard)
-        if !accessLists.isEmpty, found == nil || !isFromDashboard { return accessLists.removeFirst() }
-        let list = try found?.text()
-        accessLists.removeAll { $0.bytes == list?.bytes }
-        return list
+        return SourceFile(name: Self.defaultName, text: Self.defaultRules)
     }
 }

@@ -4,14 +4,14 @@ import EMQXSyntax
 /// Builds `sluice.yaml` from all that ``RuleSetConverter`` has left in the source.
 struct ConfigurationConverter {
     private let context: ImportContext
-    private let input: EMQXInput
     private let allowsAnonymous: Bool
 
-    init(_ context: ImportContext, input: EMQXInput, allowsAnonymous: Bool) {
+    init(_ context: ImportContext, allowsAnonymous: Bool) {
         self.allowsAnonymous = allowsAnonymous
         self.context = context
-        self.input = input
     }
+
+    private var input: EMQXInput { context.input }
 
     func convert() throws -> OutputFile {
         let zones = applyDefaultZone()
@@ -19,20 +19,21 @@ struct ConfigurationConverter {
             input.hasConfigurationFile
             || ["listeners", "authentication"].contains { context.source[$0]?.isBlank == false }
         let sections = SectionConverter(context)
-        var result = Setting.map(["node": sections.node()])
+        var result = ClusterConverter(context).convert()
+        let rates = RateLimits(takingFrom: context)
         let mqtt = sections.mqtt()
-        let authenticators = AuthenticationConverter(context, hasUsers: input.tables[MnesiaTable.users] != nil)
-        let authentication = authenticators.convert(context.source.take("authentication"), of: nil)
+        let authenticators = AuthenticationConverter(context)
+        let authentication = authenticators.convertRoot(allowsAnonymous: allowsAnonymous)
         let authenticates = authentication.contains(where: \.isEnabled)
         let isOpen = authenticates || allowsAnonymous
         let listeners = ListenerConverter(
-            context: context, zones: zones, authenticators: authenticators, authenticates: authenticates,
+            context: context, zones: zones, rates: rates, authenticators: authenticators, authenticates: authenticates,
             defaults: !input.hasConfigurationFile ? .unknown : isOpen ? .open : .loopback,
             allowsAnonymous: allowsAnonymous, ports: input.ports,
             sharedBlockers: mqtt.blockers + UnusedRoots.accessBlockers(context))
         result["listeners"] = listeners.convert()
         result["authentication"] = Setting.list(authentication).unlessBlank
-        result["authorization"] = AuthorizationConverter(context, input: input).convert(addingDefault: hasClients)
+        result["authorization"] = AuthorizationConverter(context).convert(addingDefault: hasClients)
         let seed = SeedConverter(context: context)
         result["seed"] =
             Setting.map([
@@ -42,7 +43,7 @@ struct ConfigurationConverter {
                 "acl": try input.tables[MnesiaTable.accessRules].flatMap(seed.rules),
             ]).unlessBlank
         result["mqtt"] = mqtt.value
-        result.merge(APIConverter(context).convert(defaults: listeners.defaults))
+        result.merge(APIConverter(context).convert(defaults: listeners.defaults, taken: Self.addresses(of: result)))
         result.merge(sections.others())
         UnusedRoots.report(context)
         reportUnpublishedPorts(of: result)
@@ -55,11 +56,17 @@ struct ConfigurationConverter {
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
     }
 
+    /// Those of the enabled listeners, MQTT and API.
+    private static func addresses(of result: Setting) -> [BindAddress] {
+        let groups = (result["listeners"]?.entries.map(\.value) ?? []) + [result["dashboard"]?["listeners"] ?? .map()]
+        return groups.flatMap(\.entries).filter(\.value.isEnabled).compactMap {
+            $0.value["bind"].flatMap { BindAddress($0.text) }
+        }
+    }
+
     private func reportUnpublishedPorts(of result: Setting) {
         guard let ports = input.ports else { return }
-        let groups = (result["listeners"]?.entries.map(\.value) ?? []) + [result["dashboard"]?["listeners"] ?? .map()]
-        let hidden = groups.flatMap(\.entries).filter(\.value.isEnabled).compactMap { $0.value["bind"]?.text }
-            .filter { BindAddress($0).map(ports.hides) == true }
+        let hidden = Self.addresses(of: result).filter(ports.hides).map(\.description)
         guard !hidden.isEmpty else { return }
         context.report.report.notices.append(
             "Compose does not publish \(hidden.joined(separator: ", ")) to other machines. If Sluice runs outside that container network, bind them to loopback."

@@ -1,6 +1,7 @@
 import ConfigSchema
 import EMQXSyntax
 import NodeConfig
+import TLS
 
 /// What becomes of keys that Sluice lacks or cannot read. A key that neither list names blocks its object, so an unknown
 /// restriction is never dropped. A name also covers the keys below it, and `*` covers all.
@@ -38,12 +39,20 @@ extension Draft {
     {
         if let nested = field?.nested, value.kind == .map {
             let inner = convert(value, by: nested, policy, below: path + ".")
+            if let role = Self.tlsRoles[field?.name ?? ""], blockers.isEmpty,
+                let problem = TLSCheck(context: context).problem(of: value, role)
+            {
+                blockers.append(problem)
+            }
             return inner.keys.isEmpty ? nil : inner
         }
         guard let field else { return refuse(value, at: path, "Sluice has no key \(path).", policy) }
         var reading = ReadContext(path: [path])
         let read = field.read(value.node, &reading)
         if let problem = reading.problems.first(where: { $0.severity == .error }) {
+            if let duration = Self.asDuration(value, unit: "ms"), Self.accepts(field, duration) {
+                return convert(duration, at: path, field, policy)
+            }
             let reason = field is UnsupportedField ? "Sluice does not support \(path)." : "The key \(problem.message)."
             return refuse(value, at: path, reason, policy)
         }
@@ -59,11 +68,26 @@ extension Draft {
         return externalize(value, field, at: path)
     }
 
+    /// By the key of a TLS section.
+    private static let tlsRoles: [String: TLSSettings.Role] = ["ssl_options": .server, "ssl": .client]
+
+    /// EMQX takes a bare number for a duration, in milliseconds for most keys. Nil for any other value.
+    static func asDuration(_ value: Setting?, unit: String) -> Setting? {
+        guard let value, value.isScalar, UInt64(value.text) != nil else { return nil }
+        return Setting(.text, text: value.text + unit, at: value.place)
+    }
+
+    private static func accepts(_ field: any ConfigField, _ value: Setting) -> Bool {
+        var reading = ReadContext()
+        _ = field.read(value.node, &reading)
+        return !reading.problems.contains { $0.severity == .error }
+    }
+
     private func refuse(_ value: Setting, at path: String, _ reason: String, _ policy: KeyPolicy) -> Setting? {
         if value.isBlank { return nil }
         let advice = Alternatives.forKey(path).map { " \($0)" } ?? ""
         if KeyPolicy.names(policy.inert, path) || policy.inertValues[path] == value.text
-            || value["enable"]?.text == "false"
+            || !value.isEnabled
         {
             keysWithoutEffect.append(path)
         } else if KeyPolicy.names(policy.optional, path) {

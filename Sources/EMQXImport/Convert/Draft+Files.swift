@@ -30,7 +30,7 @@ extension Draft {
     private func secret(_ text: String, named name: String) -> String {
         var bytes = Array(text.utf8) + [0x0A]
         if text.hasPrefix("file://") {
-            let file = context.locator.find(String(text.dropFirst(7)))
+            let file = context.input.files.find(String(text.dropFirst(7)))
             if file == nil { blockers.append(Self.notFound(text, name)) }
             bytes = file?.bytes ?? []
         }
@@ -74,15 +74,9 @@ extension Draft {
         return .text(parts.joined(separator: "\""))
     }
 
-    /// Whether the value is PEM text, or names a file that has some.
-    func hasPEM(_ value: Setting) -> Bool {
-        value.text.contains("-----BEGIN") || context.locator.find(value.text)?.bytes.contains("-----BEGIN".utf8) == true
-    }
-
-    /// Exports and the REST API have the PEM text itself where a file has its path.
     private func pem(_ value: Setting, at path: String) -> [UInt8]? {
         if value.text.contains("-----BEGIN") { return Array(value.text.utf8) }
-        guard let file = context.locator.find(value.text) else {
+        guard let file = context.input.files.find(value.text) else {
             // Text of several lines is damaged key material, not a path to show.
             blockers.append(Self.notFound(value.text.contains(where: \.isNewline) ? "…" : value.text, path))
             return nil
@@ -98,6 +92,6 @@ extension Draft {
     private static func holdsPrivateKey(_ pem: [UInt8]) -> Bool { pem.contains("PRIVATE KEY-----".utf8) }
 
     static func notFound(_ file: String, _ key: String) -> String {
-        "The file \(file) of \(key) cannot be read. Copy it beside the input, or mount it in the Compose file, and import again."
+        "The file \(file) of \(key) cannot be read. Copy it beside the input, and import again."
     }
 }

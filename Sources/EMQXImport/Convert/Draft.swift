@@ -53,6 +53,11 @@ final class Draft {
         if place != nil { context.usesInput = true }
     }
 
+    /// Reports an object that cannot be converted and that EMQX does not run, so that nothing is lost.
+    func skipAsDisabled() {
+        context.report.add(object, .changed, ["It is disabled in EMQX, and is not written."] + blockers, at: place)
+    }
+
     /// - Parameter consequence: what the output does instead.
     func reject(_ consequence: String? = nil) {
         context.report.add(object, .leftOut, blockers + (consequence.map { [$0] } ?? []), at: place)

@@ -8,10 +8,10 @@ final class ImportContext {
     /// The one chain that has the built-in users, by EMQX's name, and how their passwords are hashed.
     typealias BuiltInUsers = (group: String, hashes: PasswordHashSettings)
 
+    let input: EMQXInput
     var source: Setting
     /// Absolute.
     let folder: String
-    let locator: FileLocator
     let report: ReportBuilder
     var fileNames = UniqueNames()
     /// Secrets, certificates and access lists of the imported objects.
@@ -20,10 +20,10 @@ final class ImportContext {
     var usesInput = false
     var builtInUsers: BuiltInUsers?
 
-    init(source: Setting, folder: String, locator: FileLocator, report: ReportBuilder) {
-        self.source = source
+    init(_ input: EMQXInput, folder: String, report: ReportBuilder) {
+        self.input = input
+        source = input.configuration
         self.folder = folder
-        self.locator = locator
         self.report = report
     }
 

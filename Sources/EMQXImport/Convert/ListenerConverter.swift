@@ -16,6 +16,7 @@ struct ListenerConverter {
 
     let context: ImportContext
     let zones: Setting
+    let rates: RateLimits
     let authenticators: AuthenticationConverter
     /// Whether the node has an enabled authenticator.
     let authenticates: Bool
@@ -30,18 +31,25 @@ struct ListenerConverter {
     private static let policy = KeyPolicy(
         inert: [
             "parse_unit", "websocket.deflate_opts", "ssl_options.client_renegotiation", "ssl_options.user_lookup_fun",
+            "tcp_options.reuseaddr", "tcp_options.nolinger", "ssl_options.middlebox_comp_mode",
         ],
-        inertValues: ["max_conn_burst": "0", "messages_burst": "0", "bytes_burst": "0"],
+        inertValues: [
+            "max_conn_burst": "0", "messages_burst": "0", "bytes_burst": "0", "ssl_options.cacerts": "false",
+            "ssl_options.session_tickets": "disabled",
+        ],
         optional: [
-            "tcp_options", "acceptors", "limiter", "max_conn_burst", "messages_burst", "bytes_burst",
+            "tcp_options", "acceptors", "max_conn_burst", "messages_burst", "bytes_burst",
             "proxy_protocol_timeout", "websocket.compress", "websocket.mqtt_piggyback", "websocket.validate_utf8",
             "websocket.proxy_address_header", "websocket.proxy_port_header", "ssl_options.ocsp", "ssl_options.dhfile",
             "ssl_options.reuse_sessions", "ssl_options.session_tickets",
         ])
 
-    /// A port alone means IPv4 in EMQX, and would add IPv6 in Sluice.
+    /// A port alone means IPv4 in EMQX, and would add IPv6 in Sluice. EMQX needs no brackets around an IPv6 address.
     static func address(_ bind: String) -> String {
-        Int(bind.dropFirst(bind.hasPrefix(":") ? 1 : 0)).map { "0.0.0.0:\($0)" } ?? bind
+        let text = bind.filter { $0 != " " }
+        guard let match = text.wholeMatch(of: /(?:(.*):)?([0-9]+)/) else { return bind }
+        guard let host = match.1, !host.isEmpty else { return "0.0.0.0:\(match.2)" }
+        return host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(match.2)" : text
     }
 
     func convert() -> Setting? {
@@ -71,7 +79,9 @@ struct ListenerConverter {
                 let written = source?[kind]?[name]?["bind"].map { Self.address($0.text) }
                 if listener["allow_anonymous"]?.isTrue == true {
                     open.append(bind)
-                } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown {
+                } else if bind != written, BindAddress(bind)?.isLoopback == true, defaults != .unknown,
+                    !context.input.isHardened
+                {
                     local.append(bind)
                 }
             }
@@ -86,14 +96,18 @@ struct ListenerConverter {
             "These listeners accept every client from the network, as in the input: \(open.joined(separator: ", ")).")
     }
 
+    private var defaultHost: String { defaults == .open && !context.input.isHardened ? "0.0.0.0" : "127.0.0.1" }
+
     /// The listener `default` of a kind, which the input does not define.
     private func defaultListener(_ kind: String, _ bound: inout [BindAddress]) -> Setting? {
         let draft = Draft("listeners.\(kind).default", nil, context)
-        let address = BindAddress(host: defaults == .open ? "0.0.0.0" : "127.0.0.1", port: Self.defaultPorts[kind] ?? 0)
+        let address = BindAddress(host: defaultHost, port: Self.defaultPorts[kind] ?? 0)
         var absence: String?
         if bound.contains(where: address.overlaps) {
             absence = "Another listener uses its port."
-        } else if kind == "ssl" || kind == "wss", context.locator.find("${EMQX_ETC_DIR}/certs/key.pem") == nil {
+        } else if kind == "ssl" || kind == "wss",
+            context.input.files.findOriginal("${EMQX_ETC_DIR}/certs/key.pem") == nil
+        {
             absence = "EMQX's example certificate is not in the input. Add a listener with your own."
         }
         if let absence {
@@ -120,7 +134,7 @@ struct ListenerConverter {
             return nil
         }
         var source = listener
-        var bind = Self.address(source["bind"]?.text ?? "\(port)")
+        var bind = Self.address(source["bind"]?.text ?? (context.input.isHardened ? "127.0.0.1:\(port)" : "\(port)"))
         var address = BindAddress(bind)
         var disabled = Setting.map(["enable": .flag(false), "bind": address.map { _ in .text(bind) }])
         // A variable must not open it without its options.
@@ -177,6 +191,11 @@ struct ListenerConverter {
             draft.changes.append(
                 "PROXY headers are accepted only from loopback. Add your proxies to proxy_trusted_addresses.")
         }
+        if source.kind == .map { rates.apply(to: &source, draft) }
+        if source["mountpoint"]?.text.wholeMatch(of: /(\$\{client_attrs\.[^}]+\})+/) != nil {
+            source["allow_empty_mountpoint"] = .flag(true)
+            draft.changes.append("As in EMQX, a client whose authenticator sets an empty attribute has no mountpoint.")
+        }
         // EMQX's default; Sluice's own finds clients that have vanished.
         if source["tcp_options"]?["keepalive"]?.text == "none" { source["tcp_options"]?["keepalive"] = nil }
         if let origins = source["websocket"]?.take("check_origins"),
@@ -211,11 +230,11 @@ struct ListenerConverter {
             return
         }
         // Without verify_peer the file only completes the server's chain, so its absence does not close the listener.
-        if let file = tls["cacertfile"], !draft.hasPEM(file) {
+        if let file = tls["cacertfile"], !TLSCheck(context: context).hasCertificates(file) {
             tls["cacertfile"] = nil
             if !file.isBlank {
                 draft.changes.append(
-                    "The file of ssl_options.cacertfile cannot be read, so certfile must hold the server's whole chain."
+                    "The file of ssl_options.cacertfile is missing or has no certificate, so certfile must hold the server's whole chain."
                 )
             }
         }

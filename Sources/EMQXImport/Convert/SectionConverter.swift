@@ -8,33 +8,38 @@ import Topics
 struct SectionConverter {
     private let context: ImportContext
 
-    /// The default of EMQX's packages and images, which everybody knows.
-    private static let publicCookie = "emqxsecretcookie"
+    private static let mqttPolicy = KeyPolicy(
+        inert: ["allow_anonymous", "session", "keepalive_check_interval"],
+        inertValues: ["shared_subscription_initial_sticky_pick": "random", "namespace_as_mountpoint": "false"],
+        optional: ["*"])
+    private static let retainerPolicy = KeyPolicy(
+        inert: ["backend", "flow_control", "msg_clear_interval", "msg_clear_limit"],
+        inertValues: [
+            "delivery_rate": "1000/s", "max_publish_rate": "1000/s", "msg_expiry_interval_override": "disabled",
+        ], optional: ["*"])
+    /// The collectors measure Erlang. The other keys concern only the push gateway.
+    private static let prometheusPolicy = KeyPolicy(
+        inert: ["collectors", "latency_buckets", "interval", "headers", "job_name", "push_gateway_server"]
+            + ["vm_dist", "mnesia", "vm_statistics", "vm_system_info", "vm_memory", "vm_msacc"].map {
+                $0 + "_collector"
+            },
+        optional: ["*"])
 
     init(_ context: ImportContext) { self.context = context }
-
-    func node() -> Setting? {
-        section("node", KeyPolicy(inert: ["*"])) { node, draft in
-            if node.take("data_dir") != nil {
-                draft.changes.append("Sluice stores its data in data/ beside sluice.yaml, not in EMQX's data_dir.")
-            }
-            if node["cookie"]?.text == Self.publicCookie || node["cookie"]?.text == Setting.mask {
-                node["cookie"] = nil
-                draft.changes.append("The cookie is EMQX's default or masked; Sluice generates one.")
-            }
-            if let role = node.take("role"), role.text != "core" {
-                draft.omit("role", "Set it again when the node joins a cluster of Sluice cores.", at: role.place)
-            }
-        }.value
-    }
 
     /// - Returns: also why no listener may open: without these keys, clients could choose their own identity,
     ///   or escape a rule that denies by an attribute.
     func mqtt() -> (value: Setting?, blockers: [String]) {
         let identity = [
             "peer_cert_as_username", "peer_cert_as_clientid", "use_username_as_clientid", "clientid_override",
-            "client_attrs_init",
+            "client_attrs_init", "namespace_as_mountpoint",
         ]
+        // Its place in EMQX 5.0.
+        if let strategy = context.source["broker"]?.take("shared_subscription_strategy"),
+            context.source["mqtt"]?["shared_subscription_strategy"] == nil
+        {
+            context.source.merge(.nested(["mqtt", "shared_subscription_strategy"], strategy))
+        }
         // Variables write a list as a mapping of numbers.
         if let list = context.source["mqtt"]?["client_attrs_init"] {
             context.source["mqtt"]?["client_attrs_init"] = .list(list.elements)
@@ -42,29 +47,33 @@ struct SectionConverter {
         let source = context.source["mqtt"] ?? .map()
         let check = Draft("mqtt", source, context)
         for key in identity {
-            _ = check.convert(.map([key: source[key]]), by: ConfigurationFields.below("mqtt"), KeyPolicy())
+            _ = check.convert(
+                .map([key: source[key]]), by: ConfigurationFields.below("mqtt"),
+                KeyPolicy(inertValues: Self.mqttPolicy.inertValues))
         }
-        let result = section("mqtt", KeyPolicy(inert: ["allow_anonymous", "session"], optional: ["*"]))
+        let result = section("mqtt", Self.mqttPolicy)
         return (result.value, (result.isAccepted ? check.blockers : ["The mqtt settings cannot be imported."]))
     }
 
     func others() -> Setting {
         var result = Setting.map()
         result["retainer"] =
-            section("retainer", KeyPolicy(inert: ["backend", "flow_control", "msg_clear_interval"], optional: ["*"])) {
-                retainer, _ in
+            section("retainer", Self.retainerPolicy) { retainer, _ in
                 if let limit = retainer["backend"]?.take("max_retained_messages") {
                     retainer["max_retained_messages"] = limit
                 }
             }.value
-        for name in ["delayed", "sys_topics", "alarm", "flapping_detect", "prometheus", "rule_engine"] {
+        for name in ["delayed", "sys_topics", "alarm", "flapping_detect", "rule_engine"] {
             result[name] = section(name, .lenient).value
         }
+        result["prometheus"] = section("prometheus", Self.prometheusPolicy, prepare: Self.preparePrometheus).value
         result["rewrite"] = list(context.source.take("rewrite"), "rewrite", check: Self.checkRewrite)
         let topics = list(context.source["auto_subscribe"]?.take("topics"), "auto_subscribe.topics") { _, _ in }
         result["auto_subscribe"] = topics.map { .map(["topics": $0]) }
         result["log"] = section("log", KeyPolicy(), prepare: Self.prepareLog).value
-        reportReplaced()
+        if let sessions = context.source.take("durable_sessions"), !sessions.isBlank {
+            context.report.add("durable_sessions", .changed, "Sluice persists sessions by default.", at: sessions.place)
+        }
         return result
     }
 
@@ -112,17 +121,13 @@ struct SectionConverter {
         do { _ = try TextPattern(rule["re"]?.text ?? "") } catch { draft.blockers.append("re: \(error)") }
     }
 
-    /// Roots that Sluice does in its own way.
-    private func reportReplaced() {
-        if let sessions = context.source.take("durable_sessions"), !sessions.isBlank {
-            context.report.add("durable_sessions", .changed, "Sluice persists sessions by default.", at: sessions.place)
-        }
-        guard let cluster = context.source.take("cluster"), !cluster.isBlank else { return }
-        let discovers = !["manual", "singleton"].contains(cluster["discovery_strategy"]?.text ?? "manual")
-        context.report.add(
-            "cluster", discovers || cluster["links"]?.isBlank == false ? .leftOut : .changed,
-            "The node starts standalone: it cannot join EMQX nodes. To form a cluster, see docs/guide/cluster.md.",
-            at: cluster.place)
+    /// The push gateway is off unless `enable` is true, which older versions have in `prometheus` itself.
+    private static func preparePrometheus(_ prometheus: inout Setting, _ draft: Draft) {
+        let switches = [prometheus.take("enable"), prometheus.take("push_gateway")?["enable"]]
+        guard let enabled = switches.compactMap({ $0 }).first(where: \.isTrue) else { return }
+        draft.omit(
+            "push_gateway", "Sluice does not push metrics. Let Prometheus read from prometheus.listen.",
+            at: enabled.place)
     }
 
     private static func prepareLog(_ log: inout Setting, _ draft: Draft) {

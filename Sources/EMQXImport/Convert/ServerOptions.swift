@@ -6,7 +6,10 @@ enum ServerOptions {
         "insert into t_mqtt_msg(msgid, topic, qos, payload, arrived) "
         + "values (${id}, ${topic}, ${qos}, ${payload}, TO_TIMESTAMP((${timestamp} :: bigint)/1000))"
 
-    static func simplify(connector: inout Setting, _ draft: Draft) {
+    static func simplify(connector: inout Setting, type: String, _ draft: Draft) {
+        if type == "mqtt", let timeout = Draft.asDuration(connector["connect_timeout"], unit: "s") {
+            connector["connect_timeout"] = timeout
+        }
         if connector["server"]?.text.hasPrefix("mqtts://") == true { connector["ssl"]?["enable"] = .flag(true) }
         HTTPOptions.simplifyOptionalTLS(&connector, draft)
         if connector["authentication"]?.text == "none" { connector["authentication"] = nil }

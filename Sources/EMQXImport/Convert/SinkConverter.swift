@@ -47,8 +47,10 @@ final class SinkConverter {
                 }
                 if let type = Self.types[written], draft.blockers.isEmpty {
                     body(type, name, source, draft)
-                } else {
+                } else if source.isEnabled {
                     draft.reject()
+                } else {
+                    draft.skipAsDisabled()
                 }
             }
         }
@@ -58,7 +60,7 @@ final class SinkConverter {
         guard let fields = SinkRegistry.type(named: type)?.connectorFields else { return }
         var source = original
         if Self.servers.contains(type) {
-            ServerOptions.simplify(connector: &source, draft)
+            ServerOptions.simplify(connector: &source, type: type, draft)
         } else {
             HTTPOptions.simplify(&source, draft)
         }
@@ -109,6 +111,7 @@ final class SinkConverter {
         for (old, new) in [("max_queue_bytes", "max_buffer_bytes"), ("async_inflight_window", "inflight_window")] {
             if let value = options.take(old), options[new] == nil { options[new] = value }
         }
+        if let ttl = Draft.asDuration(options["request_ttl"], unit: "ms") { options["request_ttl"] = ttl }
         for (key, usual) in [("inflight_window", "100"), ("max_buffer_bytes", "256MB"), ("request_ttl", "45s")]
         where options[key]?.text == usual {
             options[key] = nil

@@ -5,11 +5,15 @@ enum UnusedRoots {
     /// They name the Erlang node or tune EMQX's internals, and no client sees the difference.
     private static let tuning: Set = [
         "sysmon", "force_gc", "force_shutdown", "overload_protection", "conn_congestion", "rpc", "license", "telemetry",
-        "stats", "durable_storage", "name", "host", "node_name", "node_cookie",
+        "stats", "durable_storage", "name", "host", "crl_cache", "trace",
+    ]
+    private static let brokerTuning: Set = [
+        "enable_session_registry", "session_history_retain", "session_locking_strategy", "route_batch_clean", "perf",
+        "routing", "shared_dispatch_ack_enabled",
     ]
     /// EMQX's features that ``Alternatives`` has no advice for.
     private static let features: Set = [
-        "file_transfer", "statsd", "trace", "banned", "message_validation", "session_persistence",
+        "file_transfer", "statsd", "banned", "message_validation", "session_persistence",
         "persistent_session_store", "multi_tenancy", "ai", "mq", "streams", "ft",
     ]
 
@@ -38,6 +42,10 @@ enum UnusedRoots {
         switch name {
         case "exhook": value["servers"]?.elements.contains(where: \.isEnabled) != true
         case "plugins": value["states"]?.elements.contains(where: \.isEnabled) != true
+        case "broker": value.keys.allSatisfy(brokerTuning.contains)
+        case "opentelemetry": !value.containsText { $0 == "true" }
+        case "psk_authentication", "slow_subs", "file_transfer", "statsd", "persistent_session_store":
+            value["enable"]?.isTrue != true && value["enabled"]?.isTrue != true
         case "gateway": value.kind == .map && !value.entries.contains { $0.value.isEnabled }
         default: !value.isEnabled
         }

@@ -4,8 +4,11 @@ import EMQXSyntax
 /// All input files as one configuration, in EMQX's order of precedence, and the access lists among them.
 struct EMQXInput {
     private(set) var configuration = Setting.map()
-    /// Finds the files that the configuration names.
-    let locator: FileLocator
+    let files: InputFiles
+    let unread: UnreadParts
+    private(set) var version = EMQXVersion.unknown
+    /// The value of `EMQX_SECURITY_PROFILE`; nil if the container's variables are not known.
+    private(set) var securityProfile: String?
     private(set) var accessLists: [SourceFile] = []
     /// By member name, from a data export.
     private(set) var tables: [String: MnesiaTable] = [:]
@@ -13,40 +16,50 @@ struct EMQXInput {
     private(set) var hasConfigurationFile = false
     /// Nil without a Compose file.
     private(set) var ports: PublishedPorts?
+    /// The settings that override `cluster.hocon`, and so apply whatever EMQX's dashboard has stored.
+    private(set) var overridingSettings = Setting.map()
 
-    init(_ inputs: [InputFile], environment host: Environment, report: ReportBuilder) throws {
-        let composeFiles = inputs.filter(ComposeService.isOne)
-        let variableFiles = inputs.filter { VariableFile.isOne($0) && !ComposeService.isOne($0) }
-        var files = inputs.filter { !ComposeService.isOne($0) && !VariableFile.isOne($0) }
-        var environment = host
-        let variables: [Variable]
+    /// Whether EMQX needs an authenticator, and opens its default listeners only on loopback. [EMQX emqx_security_profile]
+    var isHardened: Bool { securityProfile == "hardened" }
+
+    init(_ inputs: [InputFile], options: ImportOptions, environment host: Environment, report: ReportBuilder) throws {
+        unread = UnreadParts(areEmpty: options.isComplete)
+        let composeFiles = inputs.filter(ComposeProject.isOne)
+        let variableFiles = inputs.filter { VariableFile.isOne($0) && !ComposeProject.isOne($0) }
+        var named = inputs.filter { !ComposeProject.isOne($0) && !VariableFile.isOne($0) }
+        var service: ComposeService?
         if composeFiles.isEmpty {
-            variables = try variableFiles.flatMap {
-                try VariableFile.read($0.text(), known: host.variables) { $0.hasPrefix("EMQX_") }
-            }
-            locator = FileLocator(inputs: inputs.map(\.path), environment: host)
+            files = InputFiles(inputs: inputs, host: host)
         } else {
-            let service = try ComposeService(
-                composeFiles, variableFiles: variableFiles, environment: host, report: report)
-            variables = service.variables
-            ports = service.ports
-            environment = service.files.environment(over: host)
-            // Files that lie beside a Compose file without being mounted are not EMQX's.
-            locator = FileLocator(inputs: [ComposeService.home + "/etc/"] + files.map(\.path), environment: environment)
-            service.reportUnreadableMounts(in: environment, named: files, report)
-            files = try service.files.inputs(in: environment) + files
+            let project = try ComposeProject(composeFiles, variableFiles: variableFiles, environment: host)
+            let found = try ComposeService(project, environment: host, unread: unread, report: report)
+            files = InputFiles(container: found.files, composeFolder: project.folder, named: named, host: host)
+            service = found
         }
-        for variable in variables { environment.variables[variable.name] = variable.value }
-        hasConfigurationFile = try !composeFiles.isEmpty || variables.contains { try $0.setting() != nil }
-        files = try files.map { try unpacked($0, report) }
-        Self.reportUnnamedLayers(beside: files, environment, report)
-        try merge(files, environment, report)
-        // In the order of their names, `EMQX_AUTHENTICATION` comes before `EMQX_AUTHENTICATION__1__SECRET`.
-        let newest = Dictionary(variables.map { ($0.name, $0) }) { $1 }
-        for setting in try newest.sorted(by: { $0.key < $1.key }).compactMap({ try $0.value.setting() }) {
+        ports = service?.ports
+        version = service?.version ?? .unknown
+        let variables = StartScript(
+            try service?.variables
+                ?? variableFiles.flatMap {
+                    try VariableFile.read($0.text(), known: host.variables) { $0.hasPrefix("EMQX_") }
+                })
+        securityProfile =
+            variables.securityProfile ?? (service == nil ? nil : version.isAtLeast(7) == true ? "hardened" : "legacy")
+        named = try named.map { try unpacked($0, report) }
+        version = options.version ?? version
+        let settings = try variables.settings()
+        hasConfigurationFile = service != nil || !settings.isEmpty
+        var environment = files.environment
+        environment.variables.merge(variables.values) { $1 }
+        let mounted = try service?.files.inputs(in: environment) ?? []
+        try merge(mounted + named, environment, report)
+        for setting in settings {
             Self.reportOverrides(of: configuration, by: setting, path: [], report)
             configuration.merge(setting)
+            overridingSettings.merge(setting)
         }
+        findUnnamedLayers(beside: named, mounted: mounted, host)
+        if let service { findUnreadMounts(of: service, named: named) }
     }
 
     private mutating func merge(_ files: [InputFile], _ environment: Environment, _ report: ReportBuilder) throws {
@@ -66,12 +79,14 @@ struct EMQXInput {
                 } else {
                     Self.reportOverrides(of: merged, by: document, path: [], report)
                     merged.merge(document)
+                    if Self.rank(file) > 0 { overridingSettings.merge(document) }
                     hasConfigurationFile = true
                 }
             }
         }
         Self.reportOverrides(of: merged, by: rest.configuration, path: [], report)
         merged.merge(rest.configuration)
+        overridingSettings.merge(rest.configuration)
         configuration = try Substitutions(root: merged, variables: environment.variables) {
             report.add($0, .changed, $1, at: $2)
         }.resolved()
@@ -83,20 +98,54 @@ struct EMQXInput {
         return ends.firstIndex { !$0.isEmpty && file.name.hasSuffix($0) } ?? 2
     }
 
-    /// EMQX merges these files with `emqx.conf`, and its authentication and authorization may be in them.
-    private static func reportUnnamedLayers(
-        beside files: [InputFile], _ environment: Environment, _ report: ReportBuilder
-    ) {
-        let locator = FileLocator(inputs: files.filter { $0.name == "emqx.conf" }.map(\.path), environment: environment)
-        let layers =
-            ["etc/base.hocon"]
-            + ["cluster.hocon", "cluster-override.conf", "local-override.conf"].map { "data/configs/\($0)" }
-        for found in layers.compactMap({ locator.find($0) })
-        where !files.contains(where: { $0.name.hasSuffix(found.name) }) {
-            report.add(
-                found.path, .leftOut, "EMQX reads this file too. Add it as an input and import again.", at: nil)
+    /// EMQX merges these files with the named ones, and its authentication and authorization may be in them.
+    private func findUnnamedLayers(beside named: [InputFile], mounted: [InputFile], _ host: Environment) {
+        let layers = named.filter { ["emqx.conf", "cluster.hocon", "base.hocon"].contains($0.name) }
+        let locator = FileLocator(inputs: layers.map(\.path), environment: host)
+        for layer in ContainerFiles.configurationFiles where locator.exists(layer) {
+            let name = InputFile(path: layer, bytes: []).name
+            // Another configuration file stands for `emqx.conf`.
+            let isNamed = (named + mounted).contains {
+                $0.name.hasSuffix(name)
+                    || name == "emqx.conf" && Self.rank($0) == 2 && $0.name.hasSuffix(".conf")
+                        && !ErlangTerm.isAccessList(SourceFile(name: $0.path, bytes: $0.bytes))
+            }
+            guard !isNamed else { continue }
+            unread.add(
+                locator.find(layer)?.path ?? layer, "EMQX reads this file too. Add it as an input and import again.",
+                reach: .unnamedFile, at: nil)
         }
     }
+
+    /// - Parameter named: the other inputs, which replace what cannot be read.
+    private func findUnreadMounts(of service: ComposeService, named: [InputFile]) {
+        func isUnread(_ path: String) -> Bool {
+            let name = InputFile(path: path, bytes: []).name
+            return service.files.hides(path, from: files.environment) && !named.contains { $0.name.hasSuffix(name) }
+        }
+        let etc = ContainerFiles.home + "/etc/"
+        // EMQX does not start without this file, so the mount has more than is seen here.
+        let lacksMainFile =
+            service.files.isMounted(etc + "emqx.conf") && files.findOriginal(etc + "emqx.conf") == nil
+        if lacksMainFile || isUnread(etc + "base.hocon") && version.isAtLeast(5, 8, 4) != false {
+            unread.add(
+                "services.\(service.name).volumes, etc",
+                "The mount of etc cannot be read. Copy emqx.conf, base.hocon and acl.conf from the container, and add them as inputs.",
+                at: nil)
+        }
+        let data = configuration["node"]?["data_dir"]?.text ?? "data"
+        let stored = (data.hasPrefix("/") ? "" : ContainerFiles.home + "/") + data + "/configs/cluster.hocon"
+        let isRead = files.environment.readFile(stored) == files.environment.readFile(Self.storedSettingsPath)
+        guard isUnread(stored) || !isRead && !named.contains(where: { $0.name.hasSuffix("cluster.hocon") }) else {
+            return
+        }
+        unread.add(
+            "services.\(service.name).volumes",
+            "Settings made in EMQX's dashboard or API are in its data volume. Add an `emqx ctl data export` as an input.",
+            reach: .storedSettings, at: nil)
+    }
+
+    private static let storedSettingsPath = ContainerFiles.home + "/data/configs/cluster.hocon"
 
     private mutating func unpacked(_ file: InputFile, _ report: ReportBuilder) throws -> InputFile {
         guard ExportArchive.isOne(file) else { return file }
@@ -105,6 +154,7 @@ struct EMQXInput {
             report.add("\(file.name): \(name)", .leftOut, Alternatives.forArchiveMember(name), at: nil)
         }
         tables.merge(archive.tables) { $1 }
+        version = archive.version ?? version
         return archive.configuration
     }
 

@@ -6,7 +6,8 @@ import EMQXSyntax
 /// It is read as a stream, and nothing is unpacked to disk.
 struct ExportArchive {
     let configuration: InputFile
-    /// By member name, the tables of users and of access rules.
+    private(set) var version: EMQXVersion?
+    /// By member name, the tables of users, access rules and administrators.
     private(set) var tables: [String: MnesiaTable] = [:]
     /// The other members, without the top folder and without empty tables.
     private(set) var others: [String] = []
@@ -36,22 +37,27 @@ struct ExportArchive {
             let names = (field(345..<500) + "/" + field(0..<100)).split(separator: "/").filter { $0 != "." }
             let name = names.dropFirst(names.count > 1 ? 1 : 0).joined(separator: "/")
             let isFile = header[156] == UInt8(ascii: "0") || header[156] == 0
+            func table() throws -> MnesiaTable {
+                let member = InputFile(path: "\(file.path)/\(name)", bytes: try stream.read(size))
+                return MnesiaTable(file: member, object: "\(file.name): \(name)")
+            }
             if isFile, name == "cluster.hocon", found == nil {
                 guard size <= InputBudget.maxFileBytes else {
                     throw stream.failure(.inputLimit, "cluster.hocon is larger than 16 MiB")
                 }
                 found = InputFile(path: "\(file.path)/cluster.hocon", bytes: try stream.read(size))
-            } else if isFile, name == MnesiaTable.users || name == MnesiaTable.accessRules {
+            } else if isFile, name == "META.hocon", size <= Self.maxEmptyTableBytes {
+                let text = String(decoding: try stream.read(size), as: UTF8.self)
+                version = text.firstMatch(of: /version"?\s*[=:]\s*"?([^"\s,}]+)/).flatMap { EMQXVersion($0.1) }
+            } else if isFile, [MnesiaTable.users, MnesiaTable.accessRules, MnesiaTable.administrators].contains(name) {
                 guard size <= DiskLog.maxBytes else {
                     throw stream.failure(.inputLimit, "\(name) is larger than 256 MiB")
                 }
-                tables[name] = MnesiaTable(file: InputFile(path: "\(file.path)/\(name)", bytes: try stream.read(size)))
+                tables[name] = try table()
             } else if isFile, name.hasPrefix("mnesia/"), size <= Self.maxEmptyTableBytes {
-                if !MnesiaTable(file: InputFile(path: name, bytes: try stream.read(size))).isEmpty {
-                    others.append(name)
-                }
+                if try !table().isEmpty { others.append(name) }
             } else {
-                if isFile, name != "META.hocon" { others.append(name) }
+                if isFile { others.append(name) }
                 try stream.skip(size)
             }
             try stream.skip(-size & (Self.blockSize - 1))

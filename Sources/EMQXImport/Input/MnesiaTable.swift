@@ -5,16 +5,22 @@ import EMQXSyntax
 struct MnesiaTable {
     static let users = "mnesia/emqx_authn_mnesia"
     static let accessRules = "mnesia/emqx_acl"
+    static let administrators = "mnesia/emqx_admin"
 
     let file: InputFile
+    /// Its name in the report.
+    let object: String
 
     var place: Place { Place(source: SourceFile(name: file.path, bytes: []), offset: 0) }
 
-    /// Whether it is known to have no rows.
-    var isEmpty: Bool {
-        var hasRows = false
-        return (try? forEachRow { _ in hasRows = true }) != nil && !hasRows
+    /// Nil if it cannot be read.
+    var rowCount: Int? {
+        var count = 0
+        return (try? forEachRow { _ in count += 1 }).map { count }
     }
+
+    /// Whether it is known to have no rows.
+    var isEmpty: Bool { rowCount == 0 }
 
     /// Calls `body` with the fields of each row, after the log's header and the table's schema.
     func forEachRow(_ body: (ArraySlice<ErlangTerm>) throws -> Void) throws {

@@ -73,24 +73,3 @@ enum VariableFile {
         throw ImportFailure(.malformedInput, "the value is not terminated", hint: "add the closing quote", at: place)
     }
 }
-
-extension Variable {
-    /// What it sets in EMQX's configuration; nil if it is not EMQX's, or is empty.
-    func setting() throws -> Setting? {
-        guard name.hasPrefix("EMQX_"), !value.allSatisfy(\.isWhitespace) else { return nil }
-        let path = name.dropFirst("EMQX_".count).lowercased().split(separator: "__").map(String.init)
-        guard (1...InputBudget.maxDepth).contains(path.count) else { return nil }
-        // As in EMQX, what is not HOCON is a text. An unquoted text keeps its spaces, `#` and `//`.
-        let isHOCON =
-            value.first { !$0.isWhitespace }.map("{[\"".contains) == true || !value.contains { " #/".contains($0) }
-        let parsed = isHOCON ? try? HOCONParser.value(SourceFile(name: name, text: value)) : nil
-        let isStructure = path.count == 1 || path.last == "sources" || Int(path.last ?? "") != nil
-        if parsed == nil, isStructure, value.hasPrefix("[{") || value.hasPrefix("{") {
-            throw ImportFailure(
-                .malformedInput, "the value of \(name) is not valid HOCON",
-                hint: "check its brackets, commas and quotes",
-                at: place)
-        }
-        return .nested(path, (parsed ?? .text(value)).placed(at: place))
-    }
-}

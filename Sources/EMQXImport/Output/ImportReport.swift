@@ -5,6 +5,10 @@ package struct ImportReport {
     package enum Status: String, CaseIterable {
         case imported, changed
         case leftOut = "left_out"
+        /// Left out because the import cannot read it, so that it does not know which settings it has.
+        case unknown
+
+        package var isLeftOut: Bool { self == .leftOut || self == .unknown }
     }
 
     package struct Item {
@@ -25,11 +29,20 @@ package struct ImportReport {
 
     package func count(_ status: Status) -> Int { items.count { $0.status == status } }
 
+    /// With the unknown ones.
+    package var leftOutCount: Int { items.count(where: \.status.isLeftOut) }
+
     /// For a terminal: grouped by status, so that the objects that were left out come last.
     package var text: String {
         var lines = notices
         for status in Status.allCases {
-            let label = [.imported: "imported", .changed: "changed ", .leftOut: "left out"][status, default: ""]
+            let label =
+                switch status {
+                case .imported: "imported"
+                case .changed: "changed "
+                case .leftOut: "left out"
+                case .unknown: "unknown "
+                }
             for item in items where item.status == status {
                 let place = status == .imported ? nil : item.source
                 lines.append("\(label)  \(item.object)\(place.map { " (\($0))" } ?? "")")
@@ -37,7 +50,8 @@ package struct ImportReport {
             }
         }
         lines += warnings
-        lines.append("\(count(.imported)) imported, \(count(.changed)) changed, \(count(.leftOut)) left out.")
+        let unknown = count(.unknown) == 0 ? "" : " (\(count(.unknown)) unknown)"
+        lines.append("\(count(.imported)) imported, \(count(.changed)) changed, \(leftOutCount) left out\(unknown).")
         return lines.map(Self.printable).joined(separator: "\n")
     }
 
@@ -64,6 +78,6 @@ final class ReportBuilder {
         }
         let known = report.items[index].notes
         report.items[index].notes += notes.filter { !known.contains($0) }
-        if status != .imported, report.items[index].status != .leftOut { report.items[index].status = status }
+        if status != .imported, !report.items[index].status.isLeftOut { report.items[index].status = status }
     }
 }

@@ -11,9 +11,10 @@ struct Import: ParsableCommand {
     struct EMQX: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "emqx", abstract: "Convert an EMQX 5 configuration to sluice.yaml and rule files.",
-            discussion: "The report names every object as imported, changed or left out. Access control that cannot be "
-                + "converted denies access.\n\n"
-                + "Exit codes: 0 written; 1 bad input, a file exists, or --strict and something was left out; 2 usage.")
+            discussion: "The report names every object as imported, changed, left out or unknown. Access control that "
+                + "cannot be read or converted denies access.\n\n"
+                + "Exit codes: 0 written; 1 bad input, a file exists, or --strict and something was left out or is unknown; 2 usage."
+        )
 
         @Argument(
             help: ArgumentHelp(
@@ -22,14 +23,25 @@ struct Import: ParsableCommand {
         var files: [String]
         @Option(help: ArgumentHelp("The folder to write to.", valueName: "dir"), completion: .directory)
         var out: String
-        @Flag(help: "Fail, and write nothing, if anything is left out.") var strict = false
+        @Flag(help: "Fail, and write nothing, if anything is left out or unknown.") var strict = false
         @Flag(help: "Open EMQX's default listeners to the network even without authentication.") var allowAnonymous =
             false
+        @Option(
+            help: ArgumentHelp(
+                "The version whose defaults apply, such as 5.8.6. By default that of the image or the export.",
+                valueName: "version"))
+        var emqxVersion: String?
+        @Flag(
+            help: "Declare that the volumes, images and scripts that the import cannot read have no further settings.")
+        var complete = false
         @Flag(help: "Overwrite existing files.") var force = false
         @Flag(help: "Print the report as JSON.") var json = false
 
         func validate() throws {
             if out.isEmpty { throw ValidationError("--out needs a folder.") }
+            if let emqxVersion, EMQXVersion(emqxVersion)?.isSupported != true {
+                throw ValidationError("--emqx-version needs a version from 5.0 on, such as 5.8.6.")
+            }
         }
 
         func run() throws {
@@ -45,11 +57,15 @@ struct Import: ParsableCommand {
 
         private func convert() throws {
             let folder = try OutputFolder(out)
+            var options = ImportOptions()
+            options.allowsAnonymous = allowAnonymous
+            options.version = emqxVersion.flatMap { EMQXVersion($0) }
+            options.isComplete = complete
             let result = try EMQXConversion(
-                files.map { try InputFile(reading: $0) }, into: folder.path, allowsAnonymous: allowAnonymous)
-            guard !strict || result.report.count(.leftOut) == 0 else {
+                files.map { try InputFile(reading: $0) }, into: folder.path, options: options)
+            guard !strict || result.report.leftOutCount == 0 else {
                 print(json ? Self.json(result.report, written: [], others: []) : result.report.text)
-                Problems.print(line: "Nothing was written, because --strict allows nothing to be left out.")
+                Problems.print(line: "Nothing was written, because --strict allows nothing to be left out or unknown.")
                 throw ExitCode(1)
             }
             let others = try folder.write(result.files, overwrites: force)
@@ -64,8 +80,11 @@ struct Import: ParsableCommand {
         private static func json(_ report: ImportReport, written: [String], others: [String]) -> String {
             func texts(_ texts: [String]) -> JSONValue { .array(texts.map(JSONValue.string)) }
             let objects = report.items.map { item -> JSONValue in
-                .object([
-                    "object": .string(item.object), "status": .string(item.status.rawValue),
+                // Scripts know three states, and must not take an unknown object for an imported one.
+                let status = item.status.isLeftOut ? .leftOut : item.status
+                return .object([
+                    "object": .string(item.object), "status": .string(status.rawValue),
+                    "unknown": .boolean(item.status == .unknown),
                     "notes": texts(item.notes), "source": JSONValue(text: item.source),
                 ])
             }
@@ -75,6 +94,7 @@ struct Import: ParsableCommand {
                 "other_rule_files": texts(others),
             ])
             for status in ImportReport.Status.allCases { result[status.rawValue] = .integer(report.count(status)) }
+            result[ImportReport.Status.leftOut.rawValue] = .integer(report.leftOutCount)
             return String(decoding: result.encoded(pretty: true), as: UTF8.self)
         }
     }

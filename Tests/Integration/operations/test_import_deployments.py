@@ -6,10 +6,9 @@ import pytest
 
 from support.access import connack, suback
 from support.broker import free_port, run_sluice
-from support.importing import Imported, archive, table
+from support.importing import BUILT_IN, Imported, archive, compose, table
 
 NOT_AUTHORIZED = 0x87
-BUILT_IN = "authentication = [{mechanism = password_based, backend = built_in_database}]\n"
 COMPOSE = """
 x-shared: &shared
   EMQX_MQTT__MAX_INFLIGHT: ${INFLIGHT:-7}
@@ -181,10 +180,6 @@ def test_the_report_names_each_rule_that_is_stricter(imported):
     assert "yard/+ is refused" in changed[0]["notes"][0] and "rule 4" in changed[0]["notes"][0]
 
 
-def compose(keys, image="emqx/emqx:5.8.6"):
-    return {"compose.yml": f"services: {{broker: {{image: '{image}', {keys}}}}}"}
-
-
 def test_a_default_listener_with_an_option_stays_on_loopback(imported):
     result = imported({"emqx.conf": "listeners.tcp.default.max_connections = 9, listeners.ws.default.bind = 8083"})
     assert binds(result)[:2] == ["127.0.0.1:1883", "0.0.0.0:8083"]
@@ -208,22 +203,9 @@ def test_an_anonymous_listener_opens_only_if_compose_publishes_it(imported, port
     assert any("does not publish" in notice for notice in result.report["notices"]) == ports.startswith("ports")
 
 
-@pytest.mark.parametrize(
-    ("keys", "beside", "name"),
-    [
-        ("volumes: ['etc:/opt/emqx/etc']", {}, "volumes, etc"),
-        ("volumes: ['./missing:/opt/emqx/etc']", {}, "volumes, etc"),
-        ("ports: [1883]", {"compose.override.yml": "services: {}"}, "compose.override.yml"),
-    ],
-)
-def test_access_control_that_may_be_elsewhere_is_reported(imported, keys, beside, name):
-    (left_out,) = imported(compose(keys), beside=beside).left_out
-    assert left_out.endswith(name)
-
-
 def test_named_files_count_beside_a_compose_file(imported):
     files = {"emqx.env": "EMQX_MQTT__MAX_INFLIGHT=9", "prod.env.hocon": BUILT_IN}
-    text = imported({**compose("build: ."), **files}, "--strict").read()
+    text = imported({**compose("ports: [1883]"), **files}, "--strict").read()
     assert "max_inflight: 9" in text and "password_based" in text
 
 

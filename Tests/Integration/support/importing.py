@@ -8,6 +8,8 @@ import tarfile
 from support.api import API
 from support.broker import clean_environment, free_port, run_sluice
 
+BUILT_IN = "authentication = [{mechanism = password_based, backend = built_in_database}]\n"
+
 
 class Imported:
     """One run of the importer on `files`. Those in `beside` exist, and are not named on the command line."""
@@ -43,6 +45,10 @@ class Imported:
     def left_out(self):
         return [item["object"] for item in self.report["objects"] if item["status"] == "left_out"]
 
+    @property
+    def unknown(self):
+        return [item["object"] for item in self.report["objects"] if item["unknown"]]
+
     def read(self, name="sluice.yaml"):
         return (self.out / name).read_text()
 
@@ -60,6 +66,10 @@ class Imported:
         broker.environment["SLUICE_LISTENERS__WS__DEFAULT__BIND"] = "127.0.0.1:0"
         broker.config, broker.port = self.out / "sluice.yaml", port
         return broker.start()
+
+
+def compose(keys, image="emqx/emqx:5.8.6"):
+    return {"compose.yml": f"services: {{broker: {{image: '{image}', {keys}}}}}"}
 
 
 def archive(members):
