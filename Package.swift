@@ -151,7 +151,9 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "Archive",
-            dependencies: ["RuleEngine", "HTTPClient", "Cryptography", "Topics", "Buffers", "CZstd", "CZlib"],
+            dependencies: [
+                "RuleEngine", "HTTPClient", "Cryptography", "Topics", "Buffers", "CZstd", "CZlib", "CUnistring",
+            ],
             swiftSettings: settings),
         .target(
             name: "RuleState", dependencies: ["RuleEngine", "RowQueue", "Storage", "Buffers", log],

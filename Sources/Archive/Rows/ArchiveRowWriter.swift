@@ -20,7 +20,7 @@ package struct ArchiveRowWriter {
         // The members without a column are collected at the output's end, and then become one text.
         let mark = output.count
         for member in row.members where !writer.take(member) {
-            try appendDetail(member.key, writer.redacted(properties: member.value, redaction, arena), to: output, mark)
+            try appendDetail(member.key, writer.redacted(member, redaction, scratch: output, arena), to: output, mark)
         }
         if redaction != nil, writer.hasContent { try writer.redactContent(redaction, scratch: output, arena) }
         try writer.appendDetails(to: output, mark, arena)
@@ -55,6 +55,19 @@ package struct ArchiveRowWriter {
                 || key.equals("publish_received_at")
         }
         return true
+    }
+
+    private mutating func redacted(_ column: Member, _ redaction: Redaction?, scratch: OutputBuffer, _ arena: Arena)
+        throws(EvaluationError) -> Value
+    {
+        let value = column.value
+        guard let redaction, !Self.isEmpty(value) else { return value }
+        if value.kind == .object, value.member(Value.string("User-Property").bytes).kind == .object {
+            return try redacted(properties: value, redaction, arena)
+        }
+        guard let rest = try redaction.redacted(column: column, scratch: scratch, arena: arena) else { return value }
+        isRedacted = true
+        return rest
     }
 
     private mutating func redacted(properties value: Value, _ redaction: Redaction?, _ arena: Arena)

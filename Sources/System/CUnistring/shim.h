@@ -1,4 +1,5 @@
 #include <stdlib.h>
+#include <unicase.h>
 #include <uninorm.h>
 
 // Normalization form KC of UTF-8 text, in memory that the caller frees; NULL on failure.

@@ -156,6 +156,21 @@ def test_redacted_parts_reach_no_file_and_a_replay_warns(sluice, client):
     assert "2 messages were redacted" in command(broker, "archive", "replay", "--to-topic", "t").stdout
 
 
+def test_redaction_covers_the_columns_that_a_rule_takes_from_the_payload(sluice, client):
+    sql = 'SELECT *, payload AS raw, json_decode(payload) AS doc, payload.card AS card, payload.pin AS pin FROM "t"'
+    file = {
+        "version": 1,
+        "actions": {"archive": {"flow": {"redact": ["pin", "card.number"]}}},
+        "rule_engine": {"rules": {"copy": {"sql": sql, "actions": ["archive:flow"]}}},
+    }
+    broker = sluice(rules={"archive.yaml": json.dumps(file)})
+    client(broker).publish("t", '{"pin":"s3cret","card":{"number":"s3cret","kind":1}}', qos=1)
+    (row,) = wait_for(lambda: query(broker, *PUBLISHED))
+    rest = '{"card":{"kind":1}}'
+    assert row["payload"] == rest
+    assert json.loads(row["detail"]) == {"raw": rest, "doc": json.loads(rest), "card": {"kind": 1}, "redacted": True}
+
+
 @pytest.mark.parametrize("subscription", ["again", "$share/workers/again"])
 def test_a_replay_waits_for_subscribers_on_any_node(cluster, client, subscription):
     first, second = cores(cluster, "n1", "n2", config=SHORT_QUEUES, rules=archives(flow={"trigger": "t"}))
