@@ -56,9 +56,9 @@ install=("${as_root[@]}" env DEBIAN_FRONTEND=noninteractive timeout 900 apt-get 
     "${install[@]}" "${missing[@]}"
 }
 
-# Debian starts what it installs as services. Here Mosquitto and NATS are wanted as peers in the benchmarks and nginx by its tests, which
-# start them themselves. Of Prometheus, only promtool is used.
-for service in mosquitto nats-server nginx-light prometheus; do
+# Debian starts what it installs as services. Here Mosquitto and NATS are wanted as peers in the benchmarks and nginx and PgBouncer by
+# their tests, which start them themselves. Of Prometheus, only promtool is used.
+for service in mosquitto nats-server nginx-light pgbouncer prometheus; do
     [[ " ${missing[*]} " == *" $service "* ]] && command -v systemctl >/dev/null && [[ -d /run/systemd/system ]] || continue
     "${as_root[@]}" systemctl disable --now "${service%-light}" >/dev/null 2>&1 || true
     echo "setup: $service is installed for tests and benchmarks; its system service is switched off"

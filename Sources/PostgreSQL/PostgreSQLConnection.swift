@@ -6,10 +6,20 @@ import Glibc
 /// One connection to a server. Every call blocks until its deadline at most, except for the look-up of the host's name.
 /// Deadlines are monotonic milliseconds. Confined to one thread.
 ///
-/// After an error of the kind `data` the connection can be used again; after any other it must be dropped.
+/// Each call is one transaction with an unnamed statement, and leaves nothing in the session. So it works behind a pooler
+/// that gives each transaction another server connection.
+///
+/// After an error that concerns a value the connection can be used again; after any other it must be dropped.
 package final class PostgreSQLConnection {
     /// The values as text by column name, without the nulls.
     package typealias Row = [String: String]
+
+    private struct StatementResult {
+        var columns: [String] = []
+        var rows: [Row] = []
+        /// An error that concerns a value.
+        var failure: PostgreSQLError?
+    }
 
     package static let maxRows = 10_000
     package static let maxResultBytes = 4 << 20
@@ -18,71 +28,102 @@ package final class PostgreSQLConnection {
 
     package init(_ server: PostgreSQLServer, deadline: Int64) throws(PostgreSQLError) {
         handle = try server.startConnection()
+        PQsetErrorVerbosity(handle, PQERRORS_VERBOSE)
         var status = PQstatus(handle) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING
         while status != PGRES_POLLING_OK {
-            guard status != PGRES_POLLING_FAILED else { throw PostgreSQLError(connection: handle) }
+            guard status != PGRES_POLLING_FAILED else { throw PostgreSQLError(connecting: handle) }
             try wait(for: status == PGRES_POLLING_READING ? POLLIN : POLLOUT, deadline)
             status = PQconnectPoll(handle)
         }
+        PQsetErrorVerbosity(handle, PQERRORS_DEFAULT)
         guard PQsetnonblocking(handle, 1) == 0 else { throw PostgreSQLError(connection: handle) }
+        try check(PQenterPipelineMode(handle))
     }
 
     deinit { PQfinish(handle) }
 
-    /// - Parameter name: empty only checks the statement.
-    package func prepare(_ sql: String, named name: String, deadline: Int64) throws(PostgreSQLError) {
-        _ = try results(of: PQsendPrepare(handle, name, sql, 0, nil), deadline)
+    /// Checks that the server accepts the query and that its result has the required columns, without running it.
+    package func validate(_ query: PostgreSQLQuery, deadline: Int64) throws(PostgreSQLError) {
+        try begin(deadline) { PQsendPrepare(handle, "", query.sql, 0, nil) & PQsendDescribePrepared(handle, "") }
+        try readPreamble(deadline)
+        let columns = try readStatement(deadline).columns
+        try end(deadline)
+        try query.check(columns: columns)
     }
 
-    package func rows(prepared name: String, _ parameters: [[UInt8]], deadline: Int64) throws(PostgreSQLError) -> [Row]
+    package func rows(of query: PostgreSQLQuery, _ parameters: [[UInt8]], deadline: Int64) throws(PostgreSQLError)
+        -> [Row]
     {
-        try run(parameters, deadline) { PQsendQueryPrepared(handle, name, Int32(parameters.count), $0, nil, nil, 0) }
-    }
-
-    package func rows(of sql: String, _ parameters: [[UInt8]], deadline: Int64) throws(PostgreSQLError) -> [Row] {
-        try run(parameters, deadline) { PQsendQueryParams(handle, sql, Int32(parameters.count), nil, $0, nil, nil, 0) }
-    }
-
-    private func run(
-        _ parameters: [[UInt8]], _ deadline: Int64, send: (UnsafePointer<UnsafePointer<CChar>?>) -> Int32
-    ) throws(PostgreSQLError) -> [Row] {
         // libpq would cut the value there.
         guard !parameters.contains(where: { $0.contains(0) }) else {
             throw PostgreSQLError(.parameter, "a value contains a zero byte")
         }
-        let status = withCStrings(parameters, send)
+        try begin(deadline) {
+            withCStrings(parameters) {
+                PQsendQueryParams(handle, query.sql, Int32(parameters.count), nil, $0, nil, nil, 0)
+            }
+        }
         // Row by row, so that a result beyond the bounds is never in memory.
-        if status == 1 { PQsetSingleRowMode(handle) }
-        return try results(of: status, deadline)
+        try check(PQsetSingleRowMode(handle))
+        let result = try readStatement(deadline)
+        try end(deadline)
+        if let failure = result.failure { throw failure }
+        try query.check(columns: result.columns)
+        return result.rows
     }
 
-    /// - Parameter status: of the function that has sent the statement.
-    private func results(of status: Int32, _ deadline: Int64) throws(PostgreSQLError) -> [Row] {
-        guard status == 1 else { throw PostgreSQLError(connection: handle) }
+    /// Sends a whole transaction. Its first statement passes the deadline to the server, where a query that waits for a
+    /// lock would otherwise outlive the connection.
+    /// - Parameter send: queues the other statements, and returns libpq's status.
+    private func begin(_ deadline: Int64, send: () -> Int32) throws(PostgreSQLError) {
+        let limit = PostgreSQLQuery.timeout(milliseconds: deadline - MonotonicClock.milliseconds)
+        try check(PQsendQueryParams(handle, limit, 0, nil, nil, nil, nil, 0))
+        try check(send())
+        try check(PQpipelineSync(handle))
         try flush(deadline)
-        var rows: [Row] = []
+        try readPreamble(deadline)
+    }
+
+    /// Reads the result of a statement that has no parameters, so that none of its errors concerns a value.
+    private func readPreamble(_ deadline: Int64) throws(PostgreSQLError) {
+        if let failure = try readStatement(deadline).failure { throw PostgreSQLError(.statement, failure.description) }
+    }
+
+    private func end(_ deadline: Int64) throws(PostgreSQLError) {
+        guard let result = try nextResult(deadline) else { throw PostgreSQLError(connection: handle) }
+        defer { PQclear(result) }
+        guard PQresultStatus(result) == PGRES_PIPELINE_SYNC else {
+            throw PostgreSQLError(.statement, PostgreSQLError(result: result, of: handle).description)
+        }
+    }
+
+    private func readStatement(_ deadline: Int64) throws(PostgreSQLError) -> StatementResult {
+        var statement = StatementResult()
         var bytes = 0
-        var failure: PostgreSQLError?
         while let result = try nextResult(deadline) {
             defer { PQclear(result) }
             switch PQresultStatus(result) {
-            case PGRES_COMMAND_OK, PGRES_TUPLES_OK: continue
+            case PGRES_COMMAND_OK, PGRES_TUPLES_OK:
+                statement.columns = (0..<PQnfields(result)).map { String(cString: PQfname(result, $0)) }
             case PGRES_SINGLE_TUPLE:
                 let row = Self.row(result)
                 bytes += row.values.reduce(0) { $0 + $1.utf8.count }
-                guard rows.count < Self.maxRows, bytes <= Self.maxResultBytes else {
+                guard statement.rows.count < Self.maxRows, bytes <= Self.maxResultBytes else {
                     throw PostgreSQLError(.statement, "the result has more than \(Self.maxRows) rows or 4 MiB")
                 }
-                rows.append(row)
+                statement.rows.append(row)
             case PGRES_FATAL_ERROR:
                 let error = PostgreSQLError(result: result, of: handle)
                 guard error.concernsValue else { throw error }
-                failure = error
+                statement.failure = error
             default: throw PostgreSQLError(.statement, "the statement is not a query")
             }
         }
-        if let failure { throw failure }
-        return rows
+        return statement
+    }
+
+    private func check(_ status: Int32) throws(PostgreSQLError) {
+        guard status == 1 else { throw PostgreSQLError(connection: handle) }
     }
 
     private func flush(_ deadline: Int64) throws(PostgreSQLError) {

@@ -26,6 +26,13 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
     /// Whether the connection and the statement work for other parameters.
     package var concernsValue: Bool { kind == .parameter || kind == .data }
 
+    /// Whether a connection was refused because the role, the database, the server or PgBouncer has too many.
+    package var isConnectionLimit: Bool {
+        // PgBouncer has one SQLSTATE for all its errors, and does not translate them.
+        let poolerMessages = ["no more connections allowed", "client connections exceeded"]
+        return state == "53300" || state == "08P01" && poolerMessages.contains { description.hasPrefix($0) }
+    }
+
     static let timeout = PostgreSQLError(.timeout, "the database did not respond in time")
 
     package init(_ kind: Kind, _ description: String) {
@@ -59,7 +66,8 @@ package struct PostgreSQLError: Error, CustomStringConvertible {
         let isDisconnected = state.hasPrefix("08") || state.hasPrefix("57P")
         // From PostgreSQL 13 on, the context names the parameter, in every language as `$1`.
         let value: Kind = field("W")?.firstMatch(of: /\$\d/) == nil ? .data : .parameter
-        self.init(isDisconnected ? .connection : state.hasPrefix("22") ? value : .statement, message)
+        let other: Kind = state == "57014" ? .timeout : .statement
+        self.init(isDisconnected ? .connection : state.hasPrefix("22") ? value : other, message)
         (self.state, detail) = (state, field("D"))
         let isOfParameter = field("W")?.wholeMatch(of: /[^\n"«]*\$\d+(?: = '.*)?/) != nil
         isCausedByRow = isOfParameter || field("R") == "ExecWithCheckOptions"

@@ -54,7 +54,7 @@ package final class PostgreSQLPipeline {
     package func begin(_ sql: String, timeout: Duration) throws(PostgreSQLError) {
         assert(state == .idle, "One transaction runs at a time.")
         (state, added, executed, failure) = (.preparing, 0, 0, nil)
-        let limit = "SELECT set_config('statement_timeout', '\(Int(timeout / .milliseconds(1)))', true)"
+        let limit = PostgreSQLQuery.timeout(milliseconds: Int64(timeout / .milliseconds(1)))
         try check(PQsendQueryParams(handle, limit, 0, nil, nil, nil, nil, 0))
         try check(PQsendPrepare(handle, "", sql, 0, nil))
         try check(PQsendDescribePrepared(handle, ""))

@@ -9,8 +9,6 @@ package struct PostgreSQLServer: Sendable {
     package let username: String
     package let password: SecretString?
     package var tls: ClientTLSSettings
-    /// False behind a pooler in transaction mode, where a connection has no state of its own.
-    package let preparesStatements: Bool
 
     package static let defaultPort = 5432
 
@@ -19,7 +17,6 @@ package struct PostgreSQLServer: Sendable {
     ) {
         (host, port) = (address.host, address.port)
         (self.database, self.username, self.password, self.tls) = (database, username, password, tls)
-        preparesStatements = false
     }
 
     package init(_ keys: KeySection) {
@@ -31,10 +28,13 @@ package struct PostgreSQLServer: Sendable {
         username = keys.declare("username", .nonEmptyString, .required, doc: "The role to log in as.")
         password = keys.declare("password", .secret, doc: "The role's password.")
         tls = ClientTLSSettings(keys.group("ssl", doc: "TLS settings for the server."), isOptional: true)
-        preparesStatements = !keys.declare(
-            "disable_prepared_statements", .bool, default: false,
-            doc: "For PgBouncer in transaction mode: the statement is sent with each query.")
+        keys.accept(IgnoredField("disable_prepared_statements", because: "no statement outlives its transaction"))
         keys.accept(IgnoredField("auto_reconnect", because: "connections are always reopened"))
+    }
+
+    /// Whether a connection to one can stand for a connection to the other.
+    package func connects(like other: PostgreSQLServer) -> Bool {
+        connectionOptions.elementsEqual(other.connectionOptions, by: ==)
     }
 
     private static func address(_ text: String) -> ServerAddress? { ServerAddress(text, defaultPort: defaultPort) }

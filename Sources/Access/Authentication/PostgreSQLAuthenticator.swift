@@ -38,7 +38,8 @@ final class PostgreSQLAuthenticator: Authenticator {
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(
-            options.query, allowed: Template.credentials, failure: "The PostgreSQL authenticator's query failed.",
+            options.query, allowed: Template.credentials, columns: [["password_hash", "password"]],
+            failure: "The PostgreSQL authenticator's query failed.",
             resources)
         hash = options.hash
         self.resources = resources

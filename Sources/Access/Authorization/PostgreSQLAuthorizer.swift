@@ -31,7 +31,8 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(
-            options.query, allowed: Template.client, failure: "The PostgreSQL authorizer failed; access is denied.",
+            options.query, allowed: Template.client, columns: [["permission"], ["action"], ["topic"]],
+            failure: "The PostgreSQL authorizer failed; access is denied.",
             resources)
         lines = resources.lines
     }

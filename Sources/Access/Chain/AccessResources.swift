@@ -7,6 +7,7 @@ struct AccessResources: Sendable {
     let users: UserStore
     let rules: BuiltInRules
     let hashing = WorkPool(threads: 2, capacity: 32_768)
+    let databases = ConnectionPools()
     let lines: LogThrottle
     let dataDirectory: String?
 

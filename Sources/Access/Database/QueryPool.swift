@@ -3,8 +3,8 @@ import Logging
 import PostgreSQL
 import Synchronization
 
-/// Runs one query on a bounded number of threads, each with a connection. The queue is bounded too, and client addresses
-/// take turns in it.
+/// Runs one query on a bounded number of threads, with connections from a ``ConnectionPool``. The queue is bounded too, and
+/// client addresses take turns in it.
 ///
 /// While the database fails, an idle thread tries it every few seconds, so that the alarm ends without a client. Any thread.
 final class QueryPool: Sendable {
@@ -20,6 +20,7 @@ final class QueryPool: Sendable {
     private enum Work {
         case query(Request)
         case probe
+        case closeIdleConnections
     }
 
     private struct State {
@@ -28,31 +29,38 @@ final class QueryPool: Sendable {
         var idleThreads = 0
         /// Monotonic milliseconds; nil while the database works.
         var nextProbe: Int64? = 0
+        /// When the connection that was used last will have been idle for too long; nil if that has been handled.
+        var nextIdleCheck: Int64?
         var isStopped = false
     }
 
     private static let maxQueued = 16_384
     private static let probeInterval: Int64 = 2000
-    private static let statementName = "sluice_access"
 
     let health: SourceHealth
     private let lines: LogThrottle
     private let settings: QuerySettings
     private let template: SQLTemplate
+    private let statement: PostgreSQLQuery
+    private let connections: ConnectionPool
     /// Guards `state` across waits; the mutex only makes it `Sendable`.
     private let monitor = Monitor()
     private let state = Mutex(State())
 
-    /// - Parameter failure: the log line about a failed query.
+    /// - Parameters:
+    ///   - columns: for each column that the result must have, the names that it may have.
+    ///   - failure: the log line about a failed query.
     init(
-        _ settings: QuerySettings, allowed: Set<Template.Placeholder>, failure: Logger.Message,
+        _ settings: QuerySettings, allowed: Set<Template.Placeholder>, columns: [[String]], failure: Logger.Message,
         _ resources: AccessResources
     ) throws(AccessFailure) {
         var settings = settings
         settings.server.tls = try resources.withFiles(settings.server.tls)
         self.settings = settings
         template = try SQLTemplate(settings.query, allowed: allowed)
+        statement = PostgreSQLQuery(template.sql, columns: columns)
         lines = resources.lines
+        connections = resources.databases.pool(for: settings.server, lines: lines)
         health = SourceHealth(failure, lines: lines)
         try monitor.withLock { () throws(AccessFailure) in try addThread() }
     }
@@ -98,15 +106,20 @@ final class QueryPool: Sendable {
     // MARK: On a thread of the pool
 
     private func run() {
-        var connection: PostgreSQLConnection?
         while let work = nextWork() {
             switch work {
             case .query(let request):
-                finish(Result { () throws(PostgreSQLError) in try rows(request, on: &connection) }, request.done)
+                let result = withConnection(request.deadline) { connection throws(PostgreSQLError) in
+                    try connection.rows(of: statement, request.parameters, deadline: request.deadline)
+                }
+                finish(result, request.done)
             case .probe:
-                connection = nil
-                let result = Result { () throws(PostgreSQLError) in connection = try connect(deadline) }
+                let deadline = deadline
+                let result = withConnection(deadline) { connection throws(PostgreSQLError) in
+                    try connection.validate(statement, deadline: deadline)
+                }
                 finish(result.map { [] }) { _ in }
+            case .closeIdleConnections: connections.closeIdleConnections()
             }
         }
     }
@@ -116,13 +129,20 @@ final class QueryPool: Sendable {
         monitor.withLock {
             while true {
                 if let request = state.withLock({ $0.queue.popFirst() }) { return .query(request) }
-                let (isStopped, nextProbe) = state.withLock { ($0.isStopped, $0.nextProbe) }
+                let (isStopped, nextProbe, nextIdleCheck) = state.withLock {
+                    ($0.isStopped, $0.nextProbe, $0.nextIdleCheck)
+                }
                 if isStopped { return nil }
-                let wait = nextProbe.map { $0 - MonotonicClock.milliseconds }
-                if let wait, wait <= 0 {
+                let now = MonotonicClock.milliseconds
+                if let nextIdleCheck, nextIdleCheck <= now {
+                    state.withLock { $0.nextIdleCheck = nil }
+                    return .closeIdleConnections
+                }
+                if let nextProbe, nextProbe <= now {
                     state.withLock { $0.nextProbe = nil }
                     return .probe
                 }
+                let wait = [nextProbe, nextIdleCheck].compactMap { $0 }.min().map { $0 - now }
                 state.withLock { $0.idleThreads += 1 }
                 if let wait { monitor.wait(milliseconds: wait) } else { monitor.wait() }
                 state.withLock { $0.idleThreads -= 1 }
@@ -130,38 +150,25 @@ final class QueryPool: Sendable {
         }
     }
 
-    private func rows(_ request: Request, on connection: inout PostgreSQLConnection?) throws(PostgreSQLError)
-        -> [PostgreSQLConnection.Row]
-    {
-        guard request.deadline > MonotonicClock.milliseconds else {
-            throw PostgreSQLError(.timeout, "the query timed out in the queue")
+    private func withConnection<Value>(
+        _ deadline: Int64, _ body: (PostgreSQLConnection) throws(PostgreSQLError) -> Value
+    ) -> Result<Value, PostgreSQLError> {
+        var isRetry = false
+        while true {
+            let lease: ConnectionPool.Lease
+            do { lease = try connections.lease(deadline: deadline) } catch { return .failure(error) }
+            let result = Result { () throws(PostgreSQLError) in try body(lease.connection) }
+            guard case .failure(let error) = result, !error.concernsValue else {
+                connections.release(lease)
+                return result
+            }
+            connections.discard(lease)
+            // A restart has closed all idle connections. After a failover, another connection may reach another server.
+            guard lease.isReused, error.kind == .connection || error.kind == .statement && !isRetry else {
+                return result
+            }
+            isRetry = true
         }
-        let isReused = connection != nil
-        let open = if let connection { connection } else { try connect(request.deadline) }
-        connection = open
-        do throws(PostgreSQLError) {
-            return settings.server.preparesStatements
-                ? try open.rows(prepared: Self.statementName, request.parameters, deadline: request.deadline)
-                : try open.rows(of: template.sql, request.parameters, deadline: request.deadline)
-        } catch {
-            guard !error.concernsValue else { throw error }
-            connection = nil
-            // The server may have restarted, or a table may have changed under the prepared statement.
-            guard isReused, error.kind != .timeout else { throw error }
-            return try rows(request, on: &connection)
-        }
-    }
-
-    private func connect(_ deadline: Int64) throws(PostgreSQLError) -> PostgreSQLConnection {
-        let connection = try PostgreSQLConnection(settings.server, deadline: deadline)
-        let prepares = settings.server.preparesStatements
-        if prepares {
-            // A query that waits for a lock would otherwise keep its server process after the connection is dropped.
-            let limit = "SET statement_timeout = \(settings.timeout.inMilliseconds)"
-            _ = try connection.rows(of: limit, [], deadline: deadline)
-        }
-        try connection.prepare(template.sql, named: prepares ? Self.statementName : "", deadline: deadline)
-        return connection
     }
 
     private func finish(_ result: Result<[PostgreSQLConnection.Row], PostgreSQLError>, _ done: Completion) {
@@ -176,7 +183,12 @@ final class QueryPool: Sendable {
         } else {
             health.succeeded()
         }
-        monitor.withLock { state.withLock { $0.nextProbe = nextProbe } }
+        monitor.withLock {
+            state.withLock {
+                $0.nextProbe = nextProbe
+                $0.nextIdleCheck = MonotonicClock.milliseconds + ConnectionPool.idleTimeout
+            }
+        }
         done(result)
     }
 }

@@ -10,7 +10,7 @@ from support.api import serve
 from support.broker import run_sluice
 from support.cluster import alarms
 from support.mqtt import unique
-from support.postgres import PASSWORD, Postgres
+from support.postgres import PASSWORD, Postgres, pgbouncer
 from support.waiting import wait_for
 
 BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE = 0x86, 0x87, 0x88
@@ -57,10 +57,9 @@ def login(node, name, password="pw"):
     return connack(node.port, username=name, password=password)
 
 
-@pytest.mark.parametrize("unprepared", [False, True])
-def test_the_first_row_decides_and_no_row_passes_on(sluice, database, users, unprepared):
+def test_the_first_row_decides_and_no_row_passes_on(sluice, database, users):
     chain = [
-        authenticator(database, users, disable_prepared_statements=unprepared),
+        authenticator(database, users, disable_prepared_statements=True),
         {"mechanism": "password_based", "backend": "built_in_database"},
     ]
     node = serve(sluice, config={"authentication": chain}, env=database.environment)
@@ -157,6 +156,87 @@ def test_a_hanging_database_is_bounded_and_delays_no_connected_client(sluice, cl
         assert set(logins) == {UNAVAILABLE}
         # Two of the pool, and two whose statement_timeout has not ended yet.
         assert int(database.sql(waiting)) <= 4
+        # The server ends the queries although the lock remains.
+        wait_for(lambda: database.sql(waiting) == "0")
+    wait_for(lambda: login(node, "ada") == 0)
+
+
+def test_entries_and_brokers_behind_pgbouncer_run_their_own_queries(sluice, client, database, users):
+    with pgbouncer(database) as port:
+        server = f"127.0.0.1:{port}"
+        _, rules = source(database, "('ada', 'deny', 'all', 'vault/#', NULL, NULL)", server=server)
+        config = {
+            "authentication": [authenticator(database, users, server=server)],
+            "authorization": {"no_match": "allow", "sources": [rules]},
+        }
+        production = sluice(config=config, env=database.environment)
+        guests = authenticator(database, "", server=server, password_hash_algorithm={"name": "plain"})
+        guests["query"] = "SELECT 'pw' AS password WHERE ${username} = 'guest'"
+        staging = sluice(config={"authentication": [guests]}, env=database.environment)
+        for _ in range(3):
+            assert [login(staging, "guest"), login(production, "guest")] == [0, BAD_PASSWORD]
+            ada = client(production, version=5, username="ada", password="pw")
+            assert suback(ada, "vault/#", "hall") == [NOT_AUTHORIZED, 0]
+        assert database.sql("SHOW statement_timeout; SELECT count(*) FROM pg_prepared_statements", port) == "0\n0"
+
+
+def test_a_result_without_the_required_columns_denies_even_without_rows(sluice, client, database):
+    rules = {"type": "postgresql", **database.keys, "query": "SELECT 'deny' AS permission, 'all' AS action WHERE false"}
+    node = sluice(config={"authorization": {"no_match": "allow", "sources": [rules]}}, env=database.environment)
+    wait_for(lambda: "has no column topic" in node.ctl("alarms", "list").stdout)
+    assert suback(client(node, version=5), "t") == [NOT_AUTHORIZED]
+
+    entry = {**authenticator(database, ""), "query": "SELECT 'pw' AS secret WHERE false"}
+    node = sluice(config={"authentication": [entry]}, env=database.environment)
+    assert login(node, "ada") == UNAVAILABLE
+    node.wait_for_output("has no column password_hash or password")
+
+
+def limited_role(database, limit):
+    role = unique("role").replace("-", "_")
+    database.sql(f"CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}' CONNECTION LIMIT {limit}")
+    return role
+
+
+def slow_entries(database, **keys):
+    """Everybody has the password pw, and may use the topic t. A login takes 20 ms."""
+    users = authenticator(database, "", password_hash_algorithm={"name": "plain"}, **keys)
+    users["query"] = "SELECT 'pw' AS password FROM pg_sleep(0.02)"
+    query = "SELECT 'allow' AS permission, 'all' AS action, 't' AS topic"
+    rules = {"type": "postgresql", **database.keys, "query": query, **keys}
+    return {"authentication": [users], "authorization": {"no_match": "deny", "sources": [rules]}}
+
+
+def log_in_together(node):
+    with ThreadPoolExecutor(24) as pool:
+        return set(pool.map(lambda _: login(node, "ada"), range(24)))
+
+
+@pytest.mark.parametrize("limit", ["role", "pgbouncer"])
+def test_a_limit_of_one_connection_serves_all_logins_and_rules(sluice, client, database, limit):
+    with pgbouncer(database, max_client_conn=1) as port:
+        keys = {"username": limited_role(database, 1)} if limit == "role" else {"server": f"127.0.0.1:{port}"}
+        node = sluice(config=slow_entries(database, query_timeout="30s", **keys), env=database.environment)
+        assert log_in_together(node) == {0}
+        assert suback(client(node, version=5, username="ada", password="pw"), "t") == [0]
+        assert alarms(node) == []
+        node.wait_for_output("access queries are queued")
+
+
+def test_a_node_waits_for_the_connections_that_another_no_longer_uses(sluice, database):
+    role = limited_role(database, 3)
+    config = slow_entries(database, username=role, query_timeout="30s")
+    first = sluice(config=config, env=database.environment)
+    assert log_in_together(first) == {0}
+    assert login(sluice(config=config, env=database.environment), "ada") == 0
+
+
+def test_a_limit_that_leaves_no_connection_denies_with_an_alarm(sluice, database):
+    role = limited_role(database, 0)
+    node = sluice(config=slow_entries(database, username=role, query_timeout="500ms"), env=database.environment)
+    assert login(node, "ada") == UNAVAILABLE
+    wait_for(lambda: "too many connections for role" in node.ctl("alarms", "list").stdout)
+    database.sql(f"ALTER ROLE {role} CONNECTION LIMIT 1")
     wait_for(lambda: login(node, "ada") == 0)
 
 

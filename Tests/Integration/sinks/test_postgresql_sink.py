@@ -7,7 +7,7 @@ import pytest
 from support.broker import run_sluice
 from support.cluster import alarms
 from support.mqtt import unique
-from support.postgres import PASSWORD, Postgres
+from support.postgres import PASSWORD, Postgres, pgbouncer
 from support.servers import full_batches, letters, rule_file, wait_for_alarm, wait_for_counters
 from support.waiting import wait_for
 
@@ -54,6 +54,17 @@ def test_values_are_parameters_and_keep_their_types(start, client, database, tab
         {"c": name, "raw": "\\x" + payloads[0].hex(), "gone": None} | sent,
         {"c": name, "raw": "\\x" + payloads[1].hex(), "gone": None} | dict.fromkeys(sent),
     ]
+
+
+def test_behind_pgbouncer_the_timeout_applies_and_nothing_stays_on_the_connection(start, client, database, table):
+    database.sql(f"CREATE TABLE {table} (n int, timeout text)")
+    with pgbouncer(database) as port:
+        sql = f"INSERT INTO {table} VALUES (${{payload}}, current_setting('statement_timeout'))"
+        broker = start(sql, server=f"127.0.0.1:{port}")
+        client(broker).publish_all("in/a", ["1", "bad", "2"], 1)
+        wait_for_counters(broker, SINK, success=2, failed=1)
+        assert database.sql(f"SELECT count(*) FROM {table} WHERE timeout <> '0'") == "2"
+        assert database.sql("SHOW statement_timeout; SELECT count(*) FROM pg_prepared_statements", port) == "0\n0"
 
 
 def test_bad_rows_become_dead_letters_alone_and_are_replayed(start, client, database, table):

@@ -1,9 +1,10 @@
-"""Debian's PostgreSQL on loopback, in a folder of its own."""
+"""Debian's PostgreSQL and PgBouncer on loopback, each in a folder of its own."""
 
 import contextlib
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from pathlib import Path
 
@@ -73,22 +74,22 @@ class Postgres:
     def environment(self):
         return {"DATABASE_PASSWORD": PASSWORD}
 
-    def _command(self):
+    def _command(self, port=None):
         return [
             program("psql"),
             "-XAtq",
             "-vON_ERROR_STOP=1",
-            f"postgres://sluice:{PASSWORD}@127.0.0.1:{self.port}/postgres",
+            f"postgres://sluice:{PASSWORD}@127.0.0.1:{port or self.port}/postgres",
         ]
 
-    def _run(self, statements):
+    def _run(self, statements, port=None):
         return subprocess.run(
-            self._command(), input=statements, capture_output=True, text=True, timeout=60, check=False
+            self._command(port), input=statements, capture_output=True, text=True, timeout=60, check=False
         )
 
-    def sql(self, statements):
-        """The result's rows, one per line."""
-        result = self._run(statements)
+    def sql(self, statements, port=None):
+        """The result's rows, one per line. `port` is that of a pooler."""
+        result = self._run(statements, port)
         assert result.returncode == 0, result.stderr
         return result.stdout.strip()
 
@@ -100,3 +101,40 @@ class Postgres:
             session.stdin.flush()
             assert session.stdout.readline() == "locked\n"
             yield
+
+
+@contextlib.contextmanager
+def pgbouncer(database, **settings):
+    """Yields the port of a pooler in transaction mode, with one server connection that all its clients share."""
+    path = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin")
+    assert path, "PgBouncer is missing; `make test` installs it"
+    folder, port = short_folder(), free_port()
+    settings = {
+        "listen_addr": "127.0.0.1",
+        "listen_port": port,
+        "unix_socket_dir": "",
+        "auth_type": "any",
+        "pool_mode": "transaction",
+        "default_pool_size": 1,
+        **settings,
+    }
+    lines = ["[databases]", f"postgres = host=127.0.0.1 port={database.port} user=sluice password={PASSWORD}"]
+    lines += ["[pgbouncer]", *(f"{key} = {value}" for key, value in settings.items())]
+    (folder / "pool.ini").write_text("\n".join(lines) + "\n")
+    if USER:
+        for file in (folder, folder / "pool.ini"):
+            shutil.chown(file, USER["user"], USER["group"])
+
+    def listens():
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    with (folder / "log").open("ab") as log:
+        process = subprocess.Popen([path, "pool.ini"], cwd=folder, stdout=log, stderr=log, **USER)
+    try:
+        wait_for(listens, what="PgBouncer to start")
+        yield port
+    finally:
+        process.kill()
+        process.wait()
+        shutil.rmtree(folder)
