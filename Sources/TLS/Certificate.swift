@@ -48,7 +48,7 @@ package final class Certificate: @unchecked Sendable {
         return Array(chain.dropFirst())
     }
 
-    private func isIssued(by issuer: Certificate) -> Bool {
+    func isIssued(by issuer: Certificate) -> Bool {
         defer { ERR_clear_error() }
         return X509_check_issued(issuer.pointer, pointer) == X509_V_OK
             && X509_verify(pointer, X509_get0_pubkey(issuer.pointer)) == 1

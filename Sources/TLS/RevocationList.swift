@@ -4,18 +4,18 @@ import CSSL
 ///
 /// `@unchecked Sendable`: it owns an `X509_CRL`, whose look-ups OpenSSL synchronizes.
 package final class RevocationList: @unchecked Sendable {
-    private let pointer: OpaquePointer
+    let pointer: OpaquePointer
 
     init(owning pointer: OpaquePointer) { self.pointer = pointer }
 
     deinit { X509_CRL_free(pointer) }
 
-    /// Checks that one of the authorities signed the list, and that the list is complete: delta, partitioned and indirect
-    /// lists carry a critical extension.
-    package func validate(authorities: [Certificate]) throws(TLSError) {
+    /// Checks that the list has all revocations within its scope, and finds who signed it.
+    /// - Returns: at least one of the authorities.
+    package func validate(authorities: [Certificate]) throws(TLSError) -> [Certificate] {
         defer { ERR_clear_error() }
-        guard X509_CRL_get_ext_by_critical(pointer, 1, -1) < 0, !hasCriticalEntry else {
-            throw TLSError("it has a critical extension: only complete lists of one authority are supported")
+        if let problem = unsupportedFeature {
+            throw TLSError("\(problem): only complete lists of one authority are supported")
         }
         guard hasStrongSignature else {
             throw TLSError(
@@ -23,24 +23,37 @@ package final class RevocationList: @unchecked Sendable {
         }
         let issuers = authorities.filter { isIssued(by: X509_get_subject_name($0.pointer)) }
         guard !issuers.isEmpty else { throw TLSError("its issuer is not in cacertfile") }
-        guard issuers.contains(where: { X509_CRL_verify(pointer, X509_get0_pubkey($0.pointer)) == 1 }) else {
-            throw TLSError("its signature does not match its issuer")
+        let signers = issuers.filter { X509_CRL_verify(pointer, X509_get0_pubkey($0.pointer)) == 1 }
+        guard !signers.isEmpty else { throw TLSError("its signature does not match its issuer") }
+        return signers
+    }
+
+    /// - Parameter list: an `X509_CRL`.
+    static func isCurrent(_ list: OpaquePointer?) -> Bool {
+        guard X509_cmp_current_time(X509_CRL_get0_lastUpdate(list)) < 0 else { return false }
+        return X509_CRL_get0_nextUpdate(list).map { X509_cmp_current_time($0) > 0 } ?? true
+    }
+
+    /// OpenSSL would ignore such a list or fail on it in each handshake. Refusing it here tells the operator why.
+    private var unsupportedFeature: String? {
+        guard X509_CRL_get_ext_by_NID(pointer, NID_delta_crl, -1) < 0 else { return "it is a delta list" }
+        guard !hasUnknownCriticalExtension, !hasCriticalEntry else { return "it has an unknown critical extension" }
+        guard X509_CRL_get_ext_by_NID(pointer, NID_issuing_distribution_point, -1) >= 0 else { return nil }
+        let decoded = X509_CRL_get_ext_d2i(pointer, NID_issuing_distribution_point, nil, nil)
+        guard let scope = decoded?.assumingMemoryBound(to: ISSUING_DIST_POINT.self) else {
+            return "its Issuing Distribution Point is malformed"
         }
+        defer { ISSUING_DIST_POINT_free(scope) }
+        if scope.pointee.indirectCRL > 0 { return "it is an indirect list" }
+        return scope.pointee.onlysomereasons == nil ? nil : "it covers only some reasons for revocation"
     }
 
-    package func covers(_ certificate: Certificate) -> Bool { isIssued(by: X509_get_issuer_name(certificate.pointer)) }
-
-    package func isOlder(than other: RevocationList) -> Bool {
-        ASN1_TIME_compare(X509_CRL_get0_lastUpdate(pointer), X509_CRL_get0_lastUpdate(other.pointer)) < 0
-    }
-
-    package var isCurrent: Bool {
-        guard X509_cmp_current_time(X509_CRL_get0_lastUpdate(pointer)) < 0 else { return false }
-        return X509_CRL_get0_nextUpdate(pointer).map { X509_cmp_current_time($0) > 0 } ?? true
-    }
-
-    package func revokes(_ certificate: Certificate) -> Bool {
-        X509_CRL_get0_by_cert(pointer, nil, certificate.pointer) != 0
+    private var hasUnknownCriticalExtension: Bool {
+        (0..<X509_CRL_get_ext_count(pointer)).contains {
+            let item = X509_CRL_get_ext(pointer, $0)
+            return X509_EXTENSION_get_critical(item) == 1
+                && OBJ_obj2nid(X509_EXTENSION_get_object(item)) != NID_issuing_distribution_point
+        }
     }
 
     private var hasCriticalEntry: Bool {

@@ -7,7 +7,7 @@ final class CertificateSet: Sendable {
     let context: TLSContext
     private let identities: [TLSIdentity]
     /// Empty without `crlfile`.
-    private let revocationLists: [RevocationList]
+    private let revocationChecks: [RevocationCheck]
 
     /// Blocks on the files.
     init(_ options: TLSOptions) throws(TLSError) {
@@ -30,23 +30,21 @@ final class CertificateSet: Sendable {
         }
         context = try TLSContext(main)
         self.identities = identities
-        revocationLists = try Self.readRevocationLists(options.revocationListFile, authorities: authorities)
+        revocationChecks = try Self.readRevocationLists(options.revocationListFile, authorities: authorities)
     }
 
     /// The files whose certificate has expired.
     var expiredFiles: [String] { identities.filter(\.certificate.hasExpired).map(\.origin) }
 
     /// Checks a client's own certificate after the handshake. OpenSSL's verification, and so its CRL check, is skipped when a
-    /// session is resumed. Fails closed: the issuer must have a current list.
+    /// session is resumed. Fails closed: a current list of the issuer must cover the certificate.
     func checkClient(_ certificate: Certificate) throws(TLSError) {
         guard !certificate.hasExpired else { throw TLSError("the client's certificate has expired") }
-        guard !revocationLists.isEmpty else { return }
-        let lists = revocationLists.reversed().filter { $0.covers(certificate) }
-        guard let list = lists.max(by: { $0.isOlder(than: $1) }) else {
+        guard !revocationChecks.isEmpty else { return }
+        guard let revocations = revocationChecks.first(where: { $0.applies(to: certificate) }) else {
             throw TLSError("crlfile has no revocation list from the authority that issued the client's certificate")
         }
-        guard list.isCurrent else { throw TLSError("the revocation list in crlfile is out of date") }
-        guard !list.revokes(certificate) else { throw TLSError("the client's certificate has been revoked") }
+        try revocations.check(certificate)
     }
 
     private static func settings(_ options: TLSOptions, identity: TLSIdentity, authorities: [Certificate])
@@ -83,16 +81,21 @@ final class CertificateSet: Sendable {
 
     private static func readRevocationLists(
         _ path: String?, authorities: [Certificate]
-    ) throws(TLSError) -> [RevocationList] {
+    ) throws(TLSError) -> [RevocationCheck] {
         guard let path else { return [] }
         let file = try TLSFile(path)
         let lists = try file.revocationLists()
         guard !lists.isEmpty else { throw file.problem("it contains no revocation list") }
-        for list in lists {
-            do throws(TLSError) { try list.validate(authorities: authorities) } catch {
-                throw file.problem(error.description)
+        do throws(TLSError) {
+            let signers = try lists.map { list throws(TLSError) in try list.validate(authorities: authorities) }
+            var checks: [RevocationCheck] = []
+            for authority in authorities {
+                let signed = zip(lists, signers).filter { $1.contains(authority) }.map(\.0)
+                if !signed.isEmpty { checks.append(try RevocationCheck(authority: authority, lists: signed)) }
             }
+            return checks
+        } catch {
+            throw file.problem(error.description)
         }
-        return lists
     }
 }

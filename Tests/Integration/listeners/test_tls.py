@@ -220,6 +220,69 @@ def test_where_certificates_are_optional_a_revoked_one_is_refused_all_the_same(s
         assert is_refused(port, trusting(tmp_path, name)) == refused, name
 
 
+def scope(*lines, critical=True):
+    """The extensions of a list with an Issuing Distribution Point."""
+    return "\n".join([f"issuingDistributionPoint = {'critical, ' * critical}@scope", "[scope]", *lines])
+
+
+def test_a_list_with_a_distribution_point_covers_the_certificates_that_name_it(sluice, tmp_path):
+    authority = Authority(tmp_path)
+    for name in ("server", "nowhere"):
+        authority.issue(name)
+    for name, address in [("good", "a"), ("bad", "a"), ("later", "a"), ("other", "b")]:
+        authority.issue(name, extensions=f"crlDistributionPoints = URI:https://ca.test/{address}")
+    # As step-ca writes it.
+    first = scope("fullname = URI:https://ca.test/a", "onlyuser = TRUE")
+    file = authority.revocation_list("bad", to="crl.pem", extensions=first)
+    broker, port = start(sluice, tmp_path, cacertfile=str(tmp_path / "ca.pem"), verify="verify_peer", crlfile=str(file))
+
+    def accepted():
+        names = ("good", "bad", "later", "other", "nowhere")
+        return [name for name in names if not is_refused(port, trusting(tmp_path, name))]
+
+    assert accepted() == ["good", "later"]
+    second = scope("fullname = URI:https://ca.test/b", critical=False)
+    lists = [authority.revocation_list("later", to="a.pem", extensions=first),
+             authority.revocation_list(to="b.pem", extensions=second),
+             authority.revocation_list(to="c.pem", extensions=scope("onlyCA = TRUE"))]
+    before = len(broker.output)
+    (tmp_path / "all.pem").write_text("".join(path.read_text() for path in lists))
+    (tmp_path / "all.pem").rename(file)
+    broker.wait_for_output("Certificates were reloaded", since=before)
+    assert accepted() == ["good", "other"]
+
+
+def test_a_list_covers_no_certificate_of_another_authority_with_the_same_name(sluice, tmp_path):
+    (tmp_path / "twin").mkdir()
+    authority, twin = Authority(tmp_path), Authority(tmp_path / "twin")
+    for name in ("server", "good"):
+        authority.issue(name)
+    twin.issue("uncovered")
+    (tmp_path / "both.pem").write_text((tmp_path / "ca.pem").read_text() + (tmp_path / "twin/ca.pem").read_text())
+    _, port = start(sluice, tmp_path, cacertfile=str(tmp_path / "both.pem"), verify="verify_peer",
+                    crlfile=str(authority.revocation_list(to="crl.pem")))
+    assert [is_refused(port, trusting(tmp_path, name)) for name in ("good", "twin/uncovered")] == [False, True]
+
+
+@pytest.mark.parametrize(("extensions", "problem"), [
+    ("2.5.29.27 = DER:02:01:01", "it is a delta list"),
+    (scope("indirectCRL = TRUE"), "it is an indirect list"),
+    (scope("onlysomereasons = keyCompromise", critical=False), "it covers only some reasons"),
+    ("1.2.3.4 = critical, DER:05:00", "unknown critical extension"),
+], ids=["delta", "indirect", "reasons", "unknown"])
+def test_a_partial_list_stops_the_start(sluice, tmp_path, extensions, problem):
+    authority = Authority(tmp_path)
+    authority.issue("server")
+    authority.revocation_list(to="crl.pem", extensions=extensions)
+    names = {"certfile": "server.pem", "keyfile": "server.key", "cacertfile": "ca.pem", "crlfile": "crl.pem"}
+    options = {key: str(tmp_path / name) for key, name in names.items()} | {"verify": "verify_peer"}
+    listener = {"bind": f"127.0.0.1:{free_port()}", "ssl_options": options}
+    broker = sluice({"listeners": {"ssl": {"default": listener}}}, run=False)
+    broker.launch()
+    assert broker.exit_code() != 0
+    assert problem in broker.output
+
+
 def test_an_outdated_list_vouches_for_nobody(sluice, tmp_path):
     authority = Authority(tmp_path)
     for name in ("server", "good"):

@@ -38,9 +38,10 @@ class Authority:
     def run(self, *arguments) -> None:
         subprocess.run(["openssl", *arguments], check=True, capture_output=True, cwd=self.folder, timeout=30)
 
-    def issue(self, name: str, subject: str | None = None, names="IP:127.0.0.1,DNS:localhost", kind="P-256") -> Path:
+    def issue(self, name: str, subject: str | None = None, names="IP:127.0.0.1,DNS:localhost", kind="P-256",
+              extensions="") -> Path:
         """Makes `NAME.pem` and `NAME.key`."""
-        (self.folder / f"{name}.ext").write_text(f"subjectAltName={names}\n")
+        (self.folder / f"{name}.ext").write_text(f"subjectAltName={names}\n{extensions}\n")
         self.run("req", *self.key(kind), "-nodes", "-utf8", "-subj", subject or f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.csr")
         self.run("x509", "-req", "-in", f"{name}.csr", "-CA", f"{self.name}.pem", "-CAkey", f"{self.name}.key", "-CAcreateserial",
                  "-days", "2", "-extfile", f"{name}.ext", "-out", f"{name}.pem")
@@ -58,13 +59,14 @@ class Authority:
                  "-in", f"{name}.csr", "-out", f"{name}.pem")
         return self.folder / f"{name}.pem"
 
-    def revocation_list(self, *revoked: str, to: str, days=2) -> Path:
+    def revocation_list(self, *revoked: str, to: str, days=2, extensions="") -> Path:
         """A list that also has the certificates of these names, beside those of earlier lists."""
         common = ["-config", f"{self.name}.cnf", "-keyfile", f"{self.name}.key", "-cert", f"{self.name}.pem"]
         for name in revoked:
             self.run("ca", *common, "-revoke", f"{name}.pem")
         span = ["-crldays", str(days)] if days else ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"]
-        self.run("ca", *common, "-gencrl", *span, "-out", f"{to}.new")
+        (self.folder / f"{self.name}.cnf").write_text(CA_CONFIG.format(name=self.name) + f"[list]\n{extensions}\n")
+        self.run("ca", *common, "-gencrl", "-crlexts", "list", *span, "-out", f"{to}.new")
         (self.folder / f"{to}.new").rename(self.folder / to)
         return self.folder / to
 
