@@ -10,10 +10,16 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
         static let name = "postgresql"
 
         let query: QuerySettings
+        let allowsDollar: Bool
 
         init(_ keys: KeySection) {
             query = QuerySettings(
                 keys, queryDoc: "Rows must have `permission`, `action` and `topic`, and may have `qos` and `retain`.")
+            allowsDollar = keys.declare(
+                "match_dollar", .bool, default: true, emqx: .absent,
+                doc:
+                    "Whether a leading `+` or `#` in a row that allows also matches `$SYS/…`. In a row that denies, it always does."
+            )
         }
 
         var files: [String] { query.server.tls.files }
@@ -28,6 +34,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
     let source = AccessSource.postgresql
     private let pool: QueryPool
     private let lines: LogThrottle
+    private let allowsDollar: Bool
 
     private init(_ options: Options, _ resources: AccessResources) throws(AccessFailure) {
         pool = try QueryPool(
@@ -35,6 +42,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
             failure: "The PostgreSQL authorizer failed; access is denied.",
             resources)
         lines = resources.lines
+        allowsDollar = options.allowsDollar
     }
 
     var problem: String? { pool.health.current }
@@ -56,7 +64,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
     {
         for row in rows {
             do throws(AccessRuleError) {
-                let rule = try Self.rule(row)
+                let rule = try rule(row)
                 if question.withRequest({ rule.applies(client, $0) }) {
                     return rule.permission == .allow ? .allows : .denies
                 }
@@ -70,8 +78,8 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
         return .none
     }
 
-    private static func rule(_ row: PostgreSQLConnection.Row) throws(AccessRuleError) -> AccessRule {
-        var rule: JSONValue = ["match_dollar": true]
+    private func rule(_ row: PostgreSQLConnection.Row) throws(AccessRuleError) -> AccessRule {
+        var rule: JSONValue = ["match_dollar": .boolean(allowsDollar || row["permission"] != "allow")]
         for name in ["permission", "action", "topic", "qos"] { rule[name] = row[name].map(JSONValue.string) }
         rule["retain"] = row["retain"].map { .string(["t": "true", "f": "false"][$0] ?? $0) }
         return try AccessRule(SubmittedRule(rule).stored)

@@ -138,6 +138,14 @@ final class AuthorizationConverter {
         }
         if type == "file" { return addFile(original, draft, to: &chain) }
         HTTPOptions.simplify(&source, of: .authorization, draft)
+        if type == "postgresql", input.version.wildcardsMatchDollar != true {
+            source["match_dollar"] = .flag(false)
+            if input.version.wildcardsMatchDollar == nil {
+                draft.changes.append(
+                    "\(input.version.uncertainty), so a row that allows # or + does not cover $SYS/…, as since EMQX 5.8.2."
+                )
+            }
+        }
         let entry = draft.convert(source, by: fields, Self.policy)
         let loaded = draft.validate(in: .nested(["authorization", "sources"], .list([entry])))
         do { try loaded?.access.authorization.sources.first?.check { _ in nil } } catch {

@@ -1,14 +1,16 @@
 """Users and access rules in PostgreSQL."""
 
 import hashlib
+import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from support.access import connack, suback
 from support.api import serve
-from support.broker import run_sluice
+from support.broker import free_port, run_sluice
 from support.cluster import alarms
+from support.importing import Imported
 from support.mqtt import unique
 from support.postgres import PASSWORD, Postgres, pgbouncer
 from support.waiting import wait_for
@@ -282,3 +284,13 @@ def test_the_import_keeps_the_keys(tmp_path):
     run_sluice("import", "emqx", "emqx.conf", "--out", "good", "--strict", cwd=tmp_path)
     written = (tmp_path / "good/sluice.yaml").read_text()
     assert "backend: postgresql" in written and "hunter22" not in written
+
+
+@pytest.mark.parametrize(("version", "code"), [("5.8.1", 0), ("5.8.2", NOT_AUTHORIZED), ("5", NOT_AUTHORIZED)])
+def test_an_imported_row_that_allows_all_covers_sys_as_its_version_does(
+    tmp_path, sluice, client, database, version, code
+):
+    _, entry = source(database, "('ada', 'allow', 'all', '#', NULL, NULL)", password=PASSWORD)
+    files = {"emqx.conf": json.dumps({"authorization": {"no_match": "deny", "sources": [entry]}})}
+    node = Imported(tmp_path, files, "--strict", "--emqx-version", version).start(sluice, free_port())
+    assert suback(client(node, version=5, username="ada"), "news", "$SYS/#") == [0, code]
