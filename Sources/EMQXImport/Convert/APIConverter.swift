@@ -31,13 +31,13 @@ struct APIConverter {
         let definesListener = context.source["dashboard"]?["listeners"]?["http"]?.isBlank == false
         let keys = apiKeys()
         let administrator = FirstAdministrator(context: context)
-        var isPasswordReplaced = false
+        var isPasswordWithheld = false
         var dashboard =
             SectionConverter(context).section("dashboard", Self.policy) { dashboard, draft in
                 Self.prepareListeners(&dashboard, taken: taken, draft)
-                isPasswordReplaced = administrator.prepare(&dashboard, draft)
+                isPasswordWithheld = administrator.prepare(&dashboard, draft)
             }.value ?? .map()
-        if isPasswordReplaced { dashboard[ImportPin.key] = .text("default_password") }
+        if isPasswordWithheld { dashboard[ImportPin.key] = .text("default_password") }
         administrator.reportOthers(isImported: dashboard["default_password"] != nil)
         if !definesListener, defaults != .unknown {
             let hasCredentials = dashboard["default_password"] != nil || keys != nil

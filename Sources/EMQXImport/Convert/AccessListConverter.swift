@@ -19,7 +19,7 @@ struct AccessListConverter {
                 continue
             }
             if ErlangAccessList.matchesNothing(term) { continue }
-            if let rule = ErlangAccessList.rule(term).map(applyingVersion) {
+            if let rule = ErlangAccessList.rule(expandingAll(term)).map(applyingVersion) {
                 rules.append(rule)
                 if rule["topics"]?.items.contains(where: { $0.text.contains("${$}{") }) == true {
                     draft.context.report.add(
@@ -48,12 +48,19 @@ struct AccessListConverter {
         guard rule["match_dollar"] != nil else { return rule }
         let version = draft.context.input.version
         let note =
-            "\(version.uncertainty), so a leading # or + covers $SYS/… only in rules that deny. "
-            + "In EMQX, it does in all rules before 5.8.2, and in none since; choose with --emqx-version."
+            "\(version.uncertainty), so `all` or a leading # or + covers $SYS/… only in rules that deny. "
+            + "EMQX's meaning changed in 5.8.2; choose with --emqx-version."
         if version.wildcardsMatchDollar == nil, !isDefault, !draft.changes.contains(note) { draft.changes.append(note) }
         var result = rule
         if !(version.wildcardsMatchDollar ?? (rule["permission"]?.text == "deny")) { result["match_dollar"] = nil }
         return result
+    }
+
+    private func expandingAll(_ term: ErlangTerm) -> ErlangTerm {
+        guard term == .tuple([.atom("allow"), .atom("all")]), !draft.context.input.version.allCoversDollar else {
+            return term
+        }
+        return .tuple([.atom("allow"), .atom("all"), .atom("all"), .list([.string("#")])])
     }
 
     /// `{allow, {security_profile, legacy}}` is `{allow, all}` under that profile; nil under the other.

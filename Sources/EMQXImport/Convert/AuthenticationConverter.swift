@@ -42,7 +42,8 @@ struct AuthenticationConverter {
             let draft = Draft("\(object).\(index + 1)", source, context)
             var own = source
             own["enable"] = nil
-            let deniesOthers = own.take("on_missing_jwt")?.text == "deny"
+            let deniesByDefault = context.input.isHardened && own["mechanism"]?.text == "jwt"
+            let deniesOthers = own.take("on_missing_jwt").map { $0.text == "deny" } ?? deniesByDefault
             let entry = convert(own, draft, group: source.isEnabled ? group : nil)
             if sources[(index + 1)...].contains(where: \.isEnabled),
                 let note = Self.endsChain[own["backend"]?.text ?? ""]
@@ -140,7 +141,8 @@ struct AuthenticationConverter {
 
     private func adding(bootstrapFile written: Setting?, to entry: Setting, _ draft: Draft) -> Setting {
         let path = written?.text ?? Self.defaultBootstrapFile
-        guard !path.isEmpty else { return entry }
+        let isRead = written != nil || context.input.version.mayRead(InputFile(path: path, bytes: []).name)
+        guard !path.isEmpty, isRead else { return entry }
         let files = context.input.files
         let isDefault = path == Self.defaultBootstrapFile
         guard let file = isDefault ? files.findOriginal(path) : files.find(path) else {

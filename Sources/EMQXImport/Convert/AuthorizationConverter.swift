@@ -108,7 +108,7 @@ final class AuthorizationConverter {
 
     private func decideNoMatch(_ draft: Draft, hasGap: Bool) -> String {
         let isOverriding = input.overridingSettings.at("authorization.no_match") != nil
-        if input.unread.first != nil, !isOverriding, !isExhaustive, !usesDefaultList, !hasGap {
+        if input.unread.first != nil, !isOverriding, !isExhaustive, !hasGap {
             input.unread.failClosed("Its no_match is unknown, so requests without a rule are denied.")
             return "deny"
         }

@@ -15,6 +15,7 @@ struct ConfigurationConverter {
 
     func convert() throws -> OutputFile {
         let zones = applyDefaultZone()
+        UnusedRoots.findPlugins(context)
         let hasClients =
             input.hasConfigurationFile
             || ["listeners", "authentication"].contains { context.source[$0]?.isBlank == false }

@@ -87,7 +87,7 @@ extension Draft {
         if value.isBlank { return nil }
         let advice = Alternatives.forKey(path).map { " \($0)" } ?? ""
         if KeyPolicy.names(policy.inert, path) || policy.inertValues[path] == value.text
-            || !value.isEnabled
+            || !value.isEnabled || value.kind == .map && !value.entries.contains(where: \.value.isEnabled)
         {
             keysWithoutEffect.append(path)
         } else if KeyPolicy.names(policy.optional, path) {

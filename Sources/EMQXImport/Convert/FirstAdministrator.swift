@@ -9,7 +9,7 @@ struct FirstAdministrator {
     private static let saltBytes = 4
 
     /// Removes a password that must not log in.
-    /// - Returns: whether EMQX has replaced it, so that its variable must not apply either.
+    /// - Returns: whether its variable must not apply either.
     func prepare(_ dashboard: inout Setting, _ draft: Draft) -> Bool {
         guard let password = dashboard["default_password"]?.text else { return false }
         let advice = "Choose your own, or use the link that the node prints at startup."
@@ -19,13 +19,21 @@ struct FirstAdministrator {
                 "default_password is EMQX's public one or masked, and creates no administrator. \(advice)")
             return false
         }
-        guard let table = context.input.tables[MnesiaTable.administrators], !table.isEmpty,
-            !Self.accepts(table, dashboard["default_username"]?.text ?? "admin", password)
-        else { return false }
+        guard let reason = reasonToWithhold(password, dashboard) else { return false }
         dashboard["default_password"] = nil
-        draft.changes.append(
-            "The export shows that default_password or its user was changed, so it creates no administrator. \(advice)")
+        draft.changes.append("\(reason), so default_password creates no administrator. \(advice)")
         return true
+    }
+
+    private func reasonToWithhold(_ password: String, _ dashboard: Setting) -> String? {
+        if dashboard["default_mfa"]?.kind == .map { return "EMQX also asks for a second factor" }
+        if let table = context.input.tables[MnesiaTable.administrators], !table.isEmpty {
+            let isCurrent = Self.accepts(table, dashboard["default_username"]?.text ?? "admin", password)
+            return isCurrent ? nil : "The export shows that the password or its user was changed"
+        }
+        guard context.input.unread.mayHaveStoredSettings else { return nil }
+        context.input.unread.failClosed("The administrator's password is unknown, so none is set.")
+        return "The password may have been changed in EMQX's dashboard"
     }
 
     /// Reports the export's dashboard users, unless the imported password creates the only one.

@@ -151,9 +151,12 @@ struct ListenerConverter {
         let isAnonymous =
             !authenticates && !chain.contains(where: \.isEnabled) || source["enable_authn"]?.text == "false"
         let isDefault = defaults == .loopback && source["bind"] == nil
-        if isAnonymous, !allowsAnonymous, let open = address, isDefault || ports?.hides(open) == true {
-            address = BindAddress(host: "127.0.0.1", port: open.port)
-            bind = "127.0.0.1:\(open.port)"
+        if isAnonymous, !allowsAnonymous, let open = address, !open.isLoopback,
+            let host = isDefault ? "127.0.0.1" : ports?.onlyHost(of: open.port)
+        {
+            let limited = BindAddress(host: host, port: open.port)
+            address = limited
+            bind = limited.description
         }
         if source.kind == .map { source["bind"] = .text(bind) }
         var value = draft.convert(source, by: ConfigurationFields.below("listeners.\(kind)"), Self.policy)
@@ -225,6 +228,7 @@ struct ListenerConverter {
             tls["depth"] = nil
         }
         guard tls["verify"]?.text ?? "verify_none" == "verify_none" else {
+            if tls["cacertfile"] == nil { tls["cacertfile"] = .text("${EMQX_ETC_DIR}/certs/cacert.pem") }
             // EMQX's default. Sluice's own trusts the intermediates of a file without a root.
             if tls["partial_chain"] == nil { tls["partial_chain"] = .flag(false) }
             return

@@ -32,10 +32,20 @@ enum UnusedRoots {
         }
     }
 
-    /// Why no listener may open: hooks may decide who connects.
+    /// A plugin may authenticate or authorize clients, and the import cannot see whether it does.
+    static func findPlugins(_ context: ImportContext) {
+        guard let plugins = context.source["plugins"], !isOff("plugins", plugins) else { return }
+        context.input.unread.add("plugins", "A plugin may control access.", at: plugins.place)
+    }
+
+    /// Why no listener may open: these decide who connects.
     static func accessBlockers(_ context: ImportContext) -> [String] {
-        guard let hooks = context.source["exhook"], !isOff("exhook", hooks) else { return [] }
-        return ["The setting exhook may control access and cannot be imported. Replace it, remove it and import again."]
+        let usesHooks = context.source["exhook"].map { !isOff("exhook", $0) } == true
+        let namespaces = "multi_tenancy.allow_only_managed_namespaces"
+        let names = (usesHooks ? ["exhook"] : []) + (context.source.at(namespaces)?.isTrue == true ? [namespaces] : [])
+        return names.map {
+            "The setting \($0) may control access and cannot be imported. Replace it, remove it and import again."
+        }
     }
 
     private static func isOff(_ name: String, _ value: Setting) -> Bool {
@@ -43,6 +53,7 @@ enum UnusedRoots {
         case "exhook": value["servers"]?.elements.contains(where: \.isEnabled) != true
         case "plugins": value["states"]?.elements.contains(where: \.isEnabled) != true
         case "broker": value.keys.allSatisfy(brokerTuning.contains)
+        case "multi_tenancy": !value.containsText { !["", "infinity", "false"].contains($0) }
         case "opentelemetry": !value.containsText { $0 == "true" }
         case "psk_authentication", "slow_subs", "file_transfer", "statsd", "persistent_session_store":
             value["enable"]?.isTrue != true && value["enabled"]?.isTrue != true

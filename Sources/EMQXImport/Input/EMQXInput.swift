@@ -52,8 +52,11 @@ struct EMQXInput {
         var environment = files.environment
         environment.variables.merge(variables.values) { $1 }
         let mounted = try service?.files.inputs(in: environment) ?? []
-        try merge(mounted + named, environment, report)
-        for setting in settings {
+        let layers = (mounted + named).filter { isRead($0, report) }
+        let budget = InputBudget()
+        configuration = try read(layers.filter { !Self.overridesVariables($0) }, budget, environment, report)
+        let overrides = try read(layers.filter(Self.overridesVariables), budget, environment, report)
+        for setting in settings + [overrides] {
             Self.reportOverrides(of: configuration, by: setting, path: [], report)
             configuration.merge(setting)
             overridingSettings.merge(setting)
@@ -62,8 +65,16 @@ struct EMQXInput {
         if let service { findUnreadMounts(of: service, named: named) }
     }
 
-    private mutating func merge(_ files: [InputFile], _ environment: Environment, _ report: ReportBuilder) throws {
-        let budget = InputBudget()
+    private func isRead(_ file: InputFile, _ report: ReportBuilder) -> Bool {
+        if version.mayRead(file.name) { return true }
+        report.add(file.path, .changed, "EMQX \(version) does not read it, and neither does the import.", at: nil)
+        return false
+    }
+
+    /// Merges files, and collects the access lists among them.
+    private mutating func read(
+        _ files: [InputFile], _ budget: InputBudget, _ environment: Environment, _ report: ReportBuilder
+    ) throws -> Setting {
         var merged = Setting.map()
         var rest = RESTDocument(report: report)
         for file in files.sorted(by: { Self.rank($0) < Self.rank($1) }) {
@@ -87,7 +98,7 @@ struct EMQXInput {
         Self.reportOverrides(of: merged, by: rest.configuration, path: [], report)
         merged.merge(rest.configuration)
         overridingSettings.merge(rest.configuration)
-        configuration = try Substitutions(root: merged, variables: environment.variables) {
+        return try Substitutions(root: merged, variables: environment.variables) {
             report.add($0, .changed, $1, at: $2)
         }.resolved()
     }
@@ -97,6 +108,8 @@ struct EMQXInput {
         let ends = ["base.hocon", "cluster.hocon", "", "emqx.conf", "cluster-override.conf", "local-override.conf"]
         return ends.firstIndex { !$0.isEmpty && file.name.hasSuffix($0) } ?? 2
     }
+
+    private static func overridesVariables(_ file: InputFile) -> Bool { rank(file) > 3 }
 
     /// EMQX merges these files with the named ones, and its authentication and authorization may be in them.
     private func findUnnamedLayers(beside named: [InputFile], mounted: [InputFile], _ host: Environment) {
@@ -110,7 +123,7 @@ struct EMQXInput {
                     || name == "emqx.conf" && Self.rank($0) == 2 && $0.name.hasSuffix(".conf")
                         && !ErlangTerm.isAccessList(SourceFile(name: $0.path, bytes: $0.bytes))
             }
-            guard !isNamed else { continue }
+            guard !isNamed, version.mayRead(name) else { continue }
             unread.add(
                 locator.find(layer)?.path ?? layer, "EMQX reads this file too. Add it as an input and import again.",
                 reach: .unnamedFile, at: nil)
@@ -118,16 +131,19 @@ struct EMQXInput {
     }
 
     /// - Parameter named: the other inputs, which replace what cannot be read.
-    private func findUnreadMounts(of service: ComposeService, named: [InputFile]) {
+    private mutating func findUnreadMounts(of service: ComposeService, named: [InputFile]) {
+        let environment = files.environment
         func isUnread(_ path: String) -> Bool {
             let name = InputFile(path: path, bytes: []).name
-            return service.files.hides(path, from: files.environment) && !named.contains { $0.name.hasSuffix(name) }
+            let names = name == "cluster.hocon" ? [name, "cluster-override.conf"] : [name]
+            return service.files.hides(path, from: environment)
+                && !named.contains { names.contains(where: $0.name.hasSuffix) }
         }
         let etc = ContainerFiles.home + "/etc/"
         // EMQX does not start without this file, so the mount has more than is seen here.
         let lacksMainFile =
             service.files.isMounted(etc + "emqx.conf") && files.findOriginal(etc + "emqx.conf") == nil
-        if lacksMainFile || isUnread(etc + "base.hocon") && version.isAtLeast(5, 8, 4) != false {
+        if lacksMainFile || isUnread(etc + "base.hocon") && version.mayRead("base.hocon") {
             unread.add(
                 "services.\(service.name).volumes, etc",
                 "The mount of etc cannot be read. Copy emqx.conf, base.hocon and acl.conf from the container, and add them as inputs.",
@@ -135,7 +151,7 @@ struct EMQXInput {
         }
         let data = configuration["node"]?["data_dir"]?.text ?? "data"
         let stored = (data.hasPrefix("/") ? "" : ContainerFiles.home + "/") + data + "/configs/cluster.hocon"
-        let isRead = files.environment.readFile(stored) == files.environment.readFile(Self.storedSettingsPath)
+        let isRead = environment.readFile(stored) == environment.readFile(Self.storedSettingsPath)
         guard isUnread(stored) || !isRead && !named.contains(where: { $0.name.hasSuffix("cluster.hocon") }) else {
             return
         }
@@ -143,6 +159,8 @@ struct EMQXInput {
             "services.\(service.name).volumes",
             "Settings made in EMQX's dashboard or API are in its data volume. Add an `emqx ctl data export` as an input.",
             reach: .storedSettings, at: nil)
+        // EMQX 5.0 stores them in `cluster-override.conf`, which nothing overrides.
+        if version.isAtLeast(5, 0, 23) == false { overridingSettings = .map() }
     }
 
     private static let storedSettingsPath = ContainerFiles.home + "/data/configs/cluster.hocon"

@@ -35,6 +35,22 @@ package struct EMQXVersion: CustomStringConvertible, Sendable {
     /// Whether a leading wildcard of an access rule matches topics that begin with `$`. [EMQX emqx_topic:match_words]
     var wildcardsMatchDollar: Bool? { isAtLeast(5, 8, 2).map(!) }
 
+    /// Whether `{allow, all}` is known to cover topics that begin with `$`. For a while it meant `#`. [EMQX ALL_TOPICS]
+    var allCoversDollar: Bool {
+        wildcardsMatchDollar == true || isAtLeast(5, 10, 1) == true
+            || isAtLeast(5, 8, 9) == true && isAtLeast(5, 9) == false
+            || isAtLeast(5, 9, 2) == true && isAtLeast(5, 10) == false
+    }
+
+    /// False if the version is known to be older than the file.
+    func mayRead(_ fileName: String) -> Bool {
+        switch fileName {
+        case "base.hocon": isAtLeast(5, 8, 4) != false
+        case "auth-built-in-db-bootstrap.csv": isAtLeast(5, 7, 2) != false
+        default: true
+        }
+    }
+
     /// The first words of a note on a meaning that was chosen because it is the stricter one.
     var uncertainty: String {
         numbers.isEmpty ? "The input does not name its EMQX version" : "The input names only EMQX \(self)"

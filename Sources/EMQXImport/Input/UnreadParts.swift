@@ -38,6 +38,9 @@ final class UnreadParts {
     /// Whether the files that EMQX ships with, such as `acl.conf`, may have been replaced.
     var mayReplaceFiles: Bool { !areEmpty && parts.contains { $0.reach == .anySetting } }
 
+    /// Whether changes made in EMQX's dashboard, such as a new password, may be missing.
+    var mayHaveStoredSettings: Bool { !areEmpty && parts.contains { $0.reach == .storedSettings } }
+
     private func mayHaveSettings(_ part: Part) -> Bool { !areEmpty || part.reach == .unnamedFile }
 
     /// Records what the output denies because a setting is unknown.
@@ -49,10 +52,10 @@ final class UnreadParts {
                 builder.add(
                     part.object, .changed, "It is not read; --complete says that it has no settings.", at: part.place)
             } else if part.reach == .storedSettings, consequences.isEmpty {
-                let note = "The input overrides its authenticators and sources, but not its rules, users or passwords."
+                let note = "The input overrides its authenticators and sources, but not its rules or users."
                 builder.add(part.object, .changed, [part.reason, note], at: part.place)
             } else {
-                let advice = "If it has no settings that the inputs lack, import with --complete."
+                let advice = "Once the inputs have all its settings, import with --complete."
                 builder.add(
                     part.object, .unknown, [part.reason] + (part.reach == .unnamedFile ? [] : [advice]), at: part.place)
             }

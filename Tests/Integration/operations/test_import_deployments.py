@@ -79,9 +79,9 @@ def test_default_tls_listeners_need_their_certificate(imported, certificates):
 
 
 def test_a_compose_file_brings_its_variables_and_mounts(imported, sluice, client):
-    result = imported({"compose.yaml": COMPOSE}, "--strict", beside=BESIDE)
+    result = imported({"compose.yaml": COMPOSE}, "--strict", "--complete", beside=BESIDE)
     assert "max_inflight: 7" in result.read() and "max_packet_size: 2MB" in result.read()
-    assert "data export" in result.notes("services.broker.volumes")
+    assert "--complete" in result.notes("services.broker.volumes")
     node = result.start(sluice, free_port())
     assert suback(client(node, "c", version=5, username="ada", password="pw"), "own/c", "other") == [0, NOT_AUTHORIZED]
     assert node.api.login("admin", "p#$s word //1").get("subscriptions")["data"][0]["topic"] == "ada/own/c"
@@ -193,6 +193,7 @@ def test_a_default_listener_with_an_option_stays_on_loopback(imported):
         ("ports: ['127.0.0.1:11883:11883']", "127.0.0.1"),
         ("ports: [{target: 11883, host_ip: 127.0.0.1}]", "127.0.0.1"),
         ("ports: !override ['${UNSET}:11880-11890/tcp']", "0.0.0.0"),
+        ("ports: ['192.0.2.5:11883:11883']", "192.0.2.5"),
         ("network_mode: host", "0.0.0.0"),
     ],
 )

@@ -48,6 +48,7 @@ def test_keys_without_effect_do_not_fail_strict(imported):
         mqtt {shared_subscription_initial_sticky_pick = random, namespace_as_mountpoint = false}
         authorization {include_mountpoint = false, sources = [{type = redis, enable = false}]}
         retainer {delivery_rate = "1000/s", msg_clear_limit = 50000}
+        dashboard.sso.ldap.enable = false, multi_tenancy.default_max_sessions = infinity
         limiter {max_conn_rate = infinity}, broker.session_locking_strategy = quorum
         connectors.mysql.old {enable = false}, slow_subs.threshold = 500ms, opentelemetry.metrics.enable = false"""
     assert imported({"emqx.conf": text}, "--strict").left_out == []
@@ -150,3 +151,10 @@ def test_strict_refuses_what_would_not_start(imported, certificates, text, name,
     beside = {file: (certificates / file).read_text() for file in ("server.pem", "server.key", "ca.pem")}
     result = imported({"emqx.conf": BUILT_IN + text}, "--strict", beside={**beside, "keys.txt": "a:b\nc\n"}, code=1)
     assert result.left_out == [name] and cause in result.notes(name)
+
+
+def test_verify_peer_trusts_emqxs_default_ca_file(imported, certificates):
+    names = {"cert.pem": "server.pem", "key.pem": "server.key", "cacert.pem": "ca.pem"}
+    beside = {f"certs/{name}": (certificates / file).read_text() for name, file in names.items()}
+    text = BUILT_IN + "listeners.ssl.default.ssl_options.verify = verify_peer"
+    assert "cacertfile" in imported({"emqx.conf": text}, "--strict", beside=beside).read()

@@ -43,6 +43,23 @@ UNREAD = {
     "command": (compose(f"{OPEN}, command: [sh, -c, 'setup && emqx foreground']"), {}, "command"),
     "optional env_file": (compose(f"{OPEN}, env_file: [{{path: a.env, required: false}}]"), {}, "env_file"),
     "passed variable": (compose("environment: [EMQX_AUTHENTICATION]"), {}, "EMQX_AUTHENTICATION"),
+    "script of another service": (
+        {"compose.yml": "services: {broker: {image: emqx}, setup: {volumes: ['./init.sh:/init.sh']}}"},
+        {"init.sh": "curl -d @login.json $EMQX/api/v5/authentication"},
+        "services.setup",
+    ),
+    "include": ({"compose.yml": "{include: [missing.yml], services: {broker: {image: emqx}}}"}, {}, "include"),
+    "COMPOSE_FILE": (compose(OPEN), {".env": "COMPOSE_FILE=compose.yml:prod.yml"}, "prod.yml"),
+    ".dockerignore": (
+        compose(f"{OPEN}, build: ."),
+        {"Dockerfile": "FROM emqx:5.8.6\nCOPY . etc", ".dockerignore": "*.conf"},
+        "build",
+    ),
+    "volume of 5.0": (
+        {**compose(VOLUME, "emqx:5.0.20"), "emqx.conf": BUILT_IN + "authorization {no_match = allow, sources = []}"},
+        {},
+        "volumes",
+    ),
     "override": (compose(OPEN), {"compose.override.yml": "services: {}"}, "compose.override.yml"),
     "cluster.hocon": ({"emqx.conf": "listeners.tcp.default.bind = 1883"}, {"cluster.hocon": ""}, "cluster.hocon"),
     "emqx.conf": ({"data/configs/cluster.hocon": "mqtt.max_inflight = 8"}, {"etc/emqx.conf": ""}, "emqx.conf"),
@@ -210,3 +227,50 @@ def test_the_default_password_logs_in_only_while_the_export_has_it(imported, slu
     env = clean_environment(EMQX_DASHBOARD__DEFAULT_PASSWORD="first-day-1")
     shown = run_sluice("config", "show", "--config", str(node.config), check=False, env=env)
     assert (shown.returncode == 0) == (status == 200)
+
+
+@pytest.mark.parametrize(("keys", "text"), [(VOLUME, ""), ("ports: [1883]", "dashboard.default_mfa.mechanism = totp")])
+def test_a_default_password_that_may_not_be_enough_is_withheld(imported, keys, text):
+    settings = f"authorization {{no_match = deny, sources = []}}, dashboard.default_password = first-day-1\n{text}"
+    result = imported({**compose(keys), "emqx.conf": BUILT_IN + settings})
+    assert result.left_out and "x-pinned: default_password" in result.read() and "${file:" not in result.read()
+
+
+def test_a_plugin_may_control_access(imported):
+    text = 'listeners.tcp.default.bind = 1883, plugins.states = [{name_vsn = "login-1.0", enable = true}]'
+    assert "allow_anonymous" not in imported({"emqx.conf": text}).read()
+
+
+def test_the_override_file_of_emqx_5_0_wins_over_variables(imported):
+    files = compose("environment: {EMQX_AUTHENTICATION: '[]'}", "emqx:5.0.20")
+    assert "password_based" in imported({**files, "cluster-override.conf": BUILT_IN}, "--strict").read()
+
+
+@pytest.mark.parametrize(("version", "is_read"), [("5.7.1", False), ("5.8.4", True)])
+def test_files_that_a_version_does_not_read_grant_nothing(imported, version, is_read):
+    files = {"base.hocon": "listeners.tcp.default.enable_authn = false", "emqx.conf": BUILT_IN}
+    beside = {"auth-built-in-db-bootstrap.csv": "user_id,password\nada,pw\n"}
+    text = imported(files, "--strict", "--emqx-version", version, beside=beside).read()
+    assert ("enable_authn" in text, "bootstrap_file" in text) == (is_read, is_read)
+
+
+@pytest.mark.parametrize(
+    ("version", "covers_sys"),
+    [
+        ("5.8.1", True),
+        ("5.8.6", False),
+        ("5.8.9", True),
+        ("5.9.1", False),
+        ("5.10.0", False),
+        ("5", False),
+        ("6", True),
+    ],
+)
+def test_allowing_all_covers_sys_as_in_its_version(imported, version, covers_sys):
+    rules = imported({"acl.conf": "{allow, all}."}, "--emqx-version", version).read("acl.yaml")
+    assert ("topics" not in rules) == covers_sys and "match_dollar" not in rules
+
+
+def test_a_service_that_runs_by_default_is_preferred(imported):
+    text = f"services: {{dev: {{image: emqx, profiles: [dev]}}, live: {{image: emqx, environment: {JWT}}}}}"
+    assert "mechanism: jwt" in imported({"compose.yml": text}).read()

@@ -49,9 +49,26 @@ struct ComposeProject {
 
     /// The files that Compose merges without being told, and that are not among the inputs.
     var unnamedOverrides: [String] {
-        ["yml", "yaml"].map { files[0].path.replacing(/\.ya?ml$/, with: ".override.\($0)") }.filter { path in
-            environment.readFile(path) != nil && !files.contains { path.hasSuffix($0.name) }
+        let overrides = ["yml", "yaml"].map { files[0].path.replacing(/\.ya?ml$/, with: ".override.\($0)") }
+        let listed = interpolation.variables["COMPOSE_FILE"]?.split(whereSeparator: ":;".contains)
+        let paths =
+            listed?.map { hostPath(String($0), in: folder) } ?? overrides.filter { environment.readFile($0) != nil }
+        return paths.filter { path in !files.contains { path.hasSuffix($0.name) } }
+    }
+
+    /// The other services and the included files that may change access control through EMQX's API.
+    func apiCallers(besides name: String) -> [(object: String, place: Place)] {
+        let route = "/api/v5/auth"
+        func calls(_ path: String) -> Bool? { environment.readFile(hostPath(path, in: folder))?.contains(route.utf8) }
+        let callers = services.filter { entry in
+            let mounted = (entry.value["volumes"]?.items ?? []).compactMap { roughText($0["source"] ?? $0) }
+            let hasScript = mounted.contains { calls(String($0.prefix { $0 != ":" })) == true }
+            return entry.name != name && (hasScript || entry.value.json.contains(route))
         }
+        let includes = roots.flatMap { $0["include"]?.items ?? [] }.filter {
+            roughText($0["path"] ?? $0).flatMap(calls) != false
+        }
+        return callers.map { ("services.\($0.name)", Place($0.key)) } + includes.map { ("include", Place($0)) }
     }
 
     /// An entry of the top-level `configs` or `secrets`.
@@ -63,17 +80,19 @@ struct ComposeProject {
             { $0.service["image"]?.text?.firstMatch(of: /(^|\/|:-)emqx(-enterprise|-ee)?($|[:@}])/) != nil },
             { $0.service["environment"]?.json.firstMatch(of: /EMQX_[A-Z]+__/) != nil },
             { $0.service["volumes"]?.json.contains(ContainerFiles.home) == true },
-            { $0.service["build"]?.json.lowercased().contains("emqx") == true },
+            { ($0.service["build"] ?? $0.service["image"])?.json.lowercased().contains("emqx") == true },
         ]
         let all = try services.map { (entry: $0, chain: try extended(Definition(service: $0.value, folder: folder))) }
         let candidates = signs.lazy.map { sign in all.filter { $0.chain.definitions.contains(where: sign) } }
-        guard let found = candidates.first(where: { !$0.isEmpty })?.map(\.entry), let name = found.first?.name else {
+        let found = candidates.first { !$0.isEmpty }?.map(\.entry) ?? []
+        // A service with profiles does not run by default.
+        guard let name = (found.first { $0.value["profiles"] == nil } ?? found.first)?.name else {
             throw ImportFailure(
                 .missingInput, "no service has EMQX's image or its variables", hint: nil, file: files[0].path)
         }
         for other in found where other.name != name {
             report.add(
-                "services.\(other.name)", .changed, "Only the first EMQX service, \(name), is read.",
+                "services.\(other.name)", .changed, "Only one EMQX service, \(name), is read.",
                 at: Place(other.key))
         }
         return name

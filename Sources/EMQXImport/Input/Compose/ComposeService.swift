@@ -68,11 +68,11 @@ struct ComposeService {
                 "It may provide configuration files or variables. Copy them from the container and add them as inputs.",
                 at: Place(node))
         }
-        for other in project.services where other.name != name && other.value.json.contains("/api/v5/auth") {
+        for caller in project.apiCallers(besides: name) {
             unread.add(
-                "services.\(other.name)",
+                caller.object,
                 "It may create authenticators or sources through EMQX's API. Add an `emqx ctl data export` as an input.",
-                reach: .storedSettings, at: Place(other.key))
+                reach: .storedSettings, at: caller.place)
         }
     }
 

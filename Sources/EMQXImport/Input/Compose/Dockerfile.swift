@@ -21,6 +21,8 @@ struct Dockerfile {
     private var image: ContainerImage
     private let context: String
     private let buildArguments: [String: String]
+    /// Whether `.dockerignore` may keep settings out of a copied folder.
+    private let ignoresSettings: Bool
     private var values: [String: String] = [:]
     private var workingFolder = ContainerFiles.home
 
@@ -42,7 +44,7 @@ struct Dockerfile {
             + (build["args"]?.items ?? []).compactMap(project.roughText).map(assignment)
         var reader = Dockerfile(
             image: ContainerImage(unreadBecause: "\(path) has no FROM.", at: Place(build)), context: context,
-            buildArguments: Dictionary(pairs) { $1 })
+            buildArguments: Dictionary(pairs) { $1 }, ignored: environment.readFile(context + ".dockerignore") ?? [])
         for instruction in instructions(in: try InputFile(path: path, bytes: bytes).text()) {
             guard try !reader.apply(instruction) else { continue }
             reader.image.addUnread(
@@ -51,7 +53,8 @@ struct Dockerfile {
         return reader.image
     }
 
-    private init(image: ContainerImage, context: String, buildArguments: [String: String]) {
+    private init(image: ContainerImage, context: String, buildArguments: [String: String], ignored: [UInt8]) {
+        ignoresSettings = String(decoding: ignored, as: UTF8.self).contains(/conf|hocon|csv|etc|\*(\s|$)/)
         self.image = image
         self.context = context
         self.buildArguments = buildArguments
@@ -112,6 +115,7 @@ struct Dockerfile {
             let source = context + written
             // ADD unpacks archives.
             guard let kind = FileKind(of: source), written.firstMatch(of: /\.(tar|tgz)/) == nil else { return false }
+            if kind == .folder, ignoresSettings { return false }
             let name = kind == .file && isFolder ? InputFile(path: source, bytes: []).name : ""
             let path = "\(target)/\(name)"
             // A replaced start script may do anything.
