@@ -43,10 +43,10 @@ struct EMQXInput {
                 ?? variableFiles.flatMap {
                     try VariableFile.read($0.text(), known: host.variables) { $0.hasPrefix("EMQX_") }
                 })
-        securityProfile =
-            variables.securityProfile ?? (service == nil ? nil : version.isAtLeast(7) == true ? "hardened" : "legacy")
         named = try named.map { try unpacked($0, report) }
         version = options.version ?? version
+        let defaultProfile = version.isAtLeast(7) == true ? "hardened" : "legacy"
+        securityProfile = variables.securityProfile ?? (service == nil ? nil : defaultProfile)
         let settings = try variables.settings()
         hasConfigurationFile = service != nil || !settings.isEmpty
         var environment = files.environment
@@ -61,8 +61,12 @@ struct EMQXInput {
             configuration.merge(setting)
             overridingSettings.merge(setting)
         }
-        findUnnamedLayers(beside: named, mounted: mounted, host)
-        if let service { findUnreadMounts(of: service, named: named) }
+        let missing = MissingLayers(named: named, version: version, unread: unread)
+        missing.findUnnamed(besides: mounted, on: host)
+        guard let service else { return }
+        missing.findInMounts(of: service, files, dataFolder: configuration.at("node.data_dir")?.text ?? "data")
+        // EMQX 5.0 stores the dashboard's settings in `cluster-override.conf`, which nothing overrides.
+        if unread.mayHaveStoredSettings, version.isAtLeast(5, 0, 23) == false { overridingSettings = .map() }
     }
 
     private func isRead(_ file: InputFile, _ report: ReportBuilder) -> Bool {
@@ -110,60 +114,6 @@ struct EMQXInput {
     }
 
     private static func overridesVariables(_ file: InputFile) -> Bool { rank(file) > 3 }
-
-    /// EMQX merges these files with the named ones, and its authentication and authorization may be in them.
-    private func findUnnamedLayers(beside named: [InputFile], mounted: [InputFile], _ host: Environment) {
-        let layers = named.filter { ["emqx.conf", "cluster.hocon", "base.hocon"].contains($0.name) }
-        let locator = FileLocator(inputs: layers.map(\.path), environment: host)
-        for layer in ContainerFiles.configurationFiles where locator.exists(layer) {
-            let name = InputFile(path: layer, bytes: []).name
-            // Another configuration file stands for `emqx.conf`.
-            let isNamed = (named + mounted).contains {
-                $0.name.hasSuffix(name)
-                    || name == "emqx.conf" && Self.rank($0) == 2 && $0.name.hasSuffix(".conf")
-                        && !ErlangTerm.isAccessList(SourceFile(name: $0.path, bytes: $0.bytes))
-            }
-            guard !isNamed, version.mayRead(name) else { continue }
-            unread.add(
-                locator.find(layer)?.path ?? layer, "EMQX reads this file too. Add it as an input and import again.",
-                reach: .unnamedFile, at: nil)
-        }
-    }
-
-    /// - Parameter named: the other inputs, which replace what cannot be read.
-    private mutating func findUnreadMounts(of service: ComposeService, named: [InputFile]) {
-        let environment = files.environment
-        func isUnread(_ path: String) -> Bool {
-            let name = InputFile(path: path, bytes: []).name
-            let names = name == "cluster.hocon" ? [name, "cluster-override.conf"] : [name]
-            return service.files.hides(path, from: environment)
-                && !named.contains { names.contains(where: $0.name.hasSuffix) }
-        }
-        let etc = ContainerFiles.home + "/etc/"
-        // EMQX does not start without this file, so the mount has more than is seen here.
-        let lacksMainFile =
-            service.files.isMounted(etc + "emqx.conf") && files.findOriginal(etc + "emqx.conf") == nil
-        if lacksMainFile || isUnread(etc + "base.hocon") && version.mayRead("base.hocon") {
-            unread.add(
-                "services.\(service.name).volumes, etc",
-                "The mount of etc cannot be read. Copy emqx.conf, base.hocon and acl.conf from the container, and add them as inputs.",
-                at: nil)
-        }
-        let data = configuration["node"]?["data_dir"]?.text ?? "data"
-        let stored = (data.hasPrefix("/") ? "" : ContainerFiles.home + "/") + data + "/configs/cluster.hocon"
-        let isRead = environment.readFile(stored) == environment.readFile(Self.storedSettingsPath)
-        guard isUnread(stored) || !isRead && !named.contains(where: { $0.name.hasSuffix("cluster.hocon") }) else {
-            return
-        }
-        unread.add(
-            "services.\(service.name).volumes",
-            "Settings made in EMQX's dashboard or API are in its data volume. Add an `emqx ctl data export` as an input.",
-            reach: .storedSettings, at: nil)
-        // EMQX 5.0 stores them in `cluster-override.conf`, which nothing overrides.
-        if version.isAtLeast(5, 0, 23) == false { overridingSettings = .map() }
-    }
-
-    private static let storedSettingsPath = ContainerFiles.home + "/data/configs/cluster.hocon"
 
     private mutating func unpacked(_ file: InputFile, _ report: ReportBuilder) throws -> InputFile {
         guard ExportArchive.isOne(file) else { return file }
