@@ -120,7 +120,7 @@ extension BrokerConfiguration {
         for file in keys.files where environment.readFile(file.path) == nil {
             context.report(file.node.problem(.unreadableFile, "the file \(file.path) cannot be read"))
         }
-        configuration.checkAnonymous(&context)
+        configuration.checkLogins(environment, &context)
         if configuration.access.authorization.deniesAllByDefault, !configuration.access.grantsRules,
             let node = root["authorization"]
         {
@@ -173,26 +173,6 @@ extension BrokerConfiguration {
             else { continue }
             let place = other.bind == bind ? "\(bind)" : "\(bind), the second as \(other.bind)"
             context.report(node.problem(.conflict, "\(listener.id) and \(other.id) both bind \(place)"))
-        }
-    }
-
-    /// By the configured authenticators; the API may add others.
-    package func authenticates(_ listener: ListenerOptions) -> Bool {
-        !(access.authenticators + listener.authenticators).isEmpty && listener.authentication != .off
-    }
-
-    /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]
-    private func checkAnonymous(_ context: inout ReadContext) {
-        for listener in listeners {
-            let allows = listener.allowsAnonymous ?? access.allowsAnonymous
-            guard !authenticates(listener), !allows, !listener.bind.isLoopback, let node = listener.bindNode else {
-                continue
-            }
-            context.report(
-                node.problem(
-                    .openListener,
-                    "\(listener.id) listens on \(listener.bind) and does not authenticate its clients",
-                    hint: "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\""))
         }
     }
 }

@@ -92,7 +92,18 @@ package struct BrokerConfiguration: Sendable {
 
         api = APISettings(root: keys)
         access = AccessSettings(root: keys)
-        for listener in listeners { access.listenerAuthenticators[listener.id] = listener.authenticators }
+        access.listeners = listeners.map { [access] listener in
+            let list = keys.values?.node.at("listeners", listener.kind.rawValue, listener.name, "authentication")
+            return ListenerAccess(
+                id: listener.id, asksAuthenticators: listener.authentication != .off,
+                mayBeOpen: listener.bind.isLoopback || listener.allowsAnonymous ?? access.allowsAnonymous,
+                usesTLS: listener.tls != nil, authenticators: listener.authenticators,
+                listsAuthenticators: list?.items?.isEmpty == false)
+        }
+        access.names.usesUsernameAsClientID = mqtt.useUsernameAsClientID
+        access.names.usesCertificateAsClientID = mqtt.certificateAsClientID != .disabled
+        access.names.usesCertificateAsUsername = mqtt.certificateAsUsername != .disabled
+        access.names.attributeInitializers = mqtt.attributeInitializers
         for name in Self.unsupportedRoots { keys.accept(UnsupportedField(name)) }
     }
 

@@ -172,6 +172,7 @@ struct RunningNode {
         cluster?.awaitMembers(for: node, logger: logger)
         // The node has started with the state on its disk. Clients must not meet rules or bans that the cluster has replaced.
         if cluster?.node.isCurrent == true { applyClusterState() }
+        node.logClientIDWarnings()
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
         cluster?.awaitCatchUp(of: node)
@@ -230,9 +231,7 @@ struct RunningNode {
         if let listener = node.listeners.first(where: { $0.id.hasPrefix("tcp:") }),
             let address = BindAddress(listener.address)
         {
-            let needsLogin = configuration.listeners.contains {
-                $0.id == listener.id && configuration.authenticates($0)
-            }
+            let needsLogin = listener.login?.state != .open
             say("Next: \(FirstCommands(address, needsLogin: needsLogin))")
         }
     }

@@ -18,8 +18,9 @@ struct AccessSettingsTests {
         #expect(refused.configuration == nil)
         #expect(
             refused.problems.map(\.headline) == [
-                "sluice.yaml:1:29: error SEC003: tcp:a listens on \(everywhere(1883)) and does not authenticate its clients; "
-                    + "configure \"authentication\", bind to 127.0.0.1, or write \"allow_anonymous: true\""
+                "sluice.yaml:1:29: error SEC003: tcp:a listens on \(everywhere(1883)) and does not authenticate its clients: "
+                    + "there is no authenticator; require a login with \"authentication\", or in the dashboard or the API while it is "
+                    + "bound to 127.0.0.1; to accept every client, write \"allow_anonymous: true\""
             ])
         #expect(load(open + "allow_anonymous: true\n").configuration != nil)
         #expect(load("listeners: {tcp: {a: {bind: 1883, allow_anonymous: true}}}\n").configuration != nil)

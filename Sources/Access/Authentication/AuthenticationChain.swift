@@ -30,6 +30,12 @@ package final class AuthenticationChain: Sendable {
         return nil
     }
 
+    private func isTokenLogin(_ request: AuthenticationRequest) -> Bool {
+        let count = links.count { $0.instance is TokenAuthenticator }
+        let texts = [request.username, request.password.map { String(decoding: $0, as: UTF8.self) }].compactMap { $0 }
+        return count == links.count || count > 0 && texts.contains(where: JSONWebToken.isPart)
+    }
+
     private func ask(
         _ index: Int, _ request: AuthenticationRequest, sawCredentials: Bool,
         _ done: @escaping @Sendable (AuthenticationOutcome) -> Void
@@ -45,8 +51,7 @@ package final class AuthenticationChain: Sendable {
         _ done: @escaping @Sendable (AuthenticationOutcome) -> Void
     ) {
         guard index < links.count else {
-            // An unknown user is told what a known one with another password is told.
-            done(.refused(sawCredentials ? .badCredentials : .notAuthorized))
+            done(.refused(!sawCredentials ? .noCredentials : isTokenLogin(request) ? .invalidToken : .unknownUser))
             return
         }
         let authenticator = links[index].instance

@@ -46,14 +46,31 @@ package struct AuthenticationRequest: Sendable {
     }
 }
 
-/// Why a client is not let in.
-package enum AuthenticationRefusal: Sendable, Equatable {
-    /// Wrong or unknown user name or password, or a token that does not hold.
-    case badCredentials
-    case notAuthorized
-    /// Whoever knows could not be asked.
-    case unavailable
-    /// Too many wait.
+/// Why a login is refused. The log output has the raw value; the client learns only a reason code.
+package enum AuthenticationRefusal: String, Sendable {
+    case noCredentials = "no_credentials"
+    case unknownUser = "unknown_user"
+    case badCredentials = "wrong_password"
+    /// It is malformed or has a wrong signature, or its claims do not match.
+    case invalidToken = "invalid_token"
+    /// It has expired or is not valid yet.
+    case expiredToken = "expired_token"
+    /// A service has denied the client, or its SCRAM messages are not valid.
+    case rejected
+    /// The credentials are right, but the rights or the expiry that came with them are not valid.
+    case notAuthorized = "invalid_grant"
+    case unknownMethod = "unknown_method"
+    /// The client has not completed its exchange of AUTH packets.
+    case incomplete = "exchange_incomplete"
+    case noCertificateName = "no_certificate_name"
+    /// A name or attribute is too long, or not valid in the mountpoint.
+    case invalidName = "invalid_name"
+    case foreignSession = "session_of_another_user"
+    case banned
+    /// The listener has no authenticator, and must not be open.
+    case noAuthenticator = "no_authenticator"
+    case unavailable = "backend_unavailable"
+    /// Too many clients are waiting.
     case busy
 }
 

@@ -9,6 +9,7 @@ protocol AuthenticatorType: EntryType {
     static var grantsRules: Bool { get }
     /// Set if it asks the built-in users.
     var builtInUsers: BuiltInUserOptions? { get }
+    var verifiedNames: VerifiedNames { get }
     func make(_ resources: AccessResources) throws(AccessFailure) -> any Authenticator
 }
 

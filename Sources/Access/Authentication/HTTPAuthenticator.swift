@@ -12,7 +12,7 @@ final class HTTPAuthenticator: Authenticator {
         static let backend: String? = "http"
         static let grantsRules = true
 
-        private let http: HTTPAccessSettings
+        let http: HTTPAccessSettings
 
         init(_ keys: KeySection) { http = HTTPAccessSettings(keys) }
 
@@ -46,14 +46,14 @@ final class HTTPAuthenticator: Authenticator {
             switch reply {
             case .answer(let answer): done(step(answer, request))
             case .none: done(.deny(.unavailable))
-            case .unaskable: done(.deny(.badCredentials))
+            case .unaskable: done(.deny(.rejected))
             }
         }
     }
 
     private func step(_ answer: HTTPRequestQueue.Answer, _ request: AuthenticationRequest) -> AuthenticationStep {
         if answer.status == 204 { return .allow(Grant()) }
-        if answer.status == 401 || answer.status == 403 { return .deny(.badCredentials) }
+        if answer.status == 401 || answer.status == 403 { return .deny(.rejected) }
         guard answer.status == 200, let json = answer.fields, let result = json["result"]?.string else {
             lines.warning(
                 "The HTTP authenticator's response is invalid.",
@@ -63,7 +63,7 @@ final class HTTPAuthenticator: Authenticator {
         switch result {
         case "allow": return allow(json, request)
         case "ignore": return .ignore(sawCredentials: request.username != nil || request.password != nil)
-        default: return .deny(.badCredentials)
+        default: return .deny(.rejected)
         }
     }
 

@@ -21,7 +21,7 @@ final class PasswordAuthenticator: Authenticator {
         static let mechanism = "password_based"
         static let backend: String? = "built_in_database"
 
-        private let userID: UserID
+        let userID: UserID
         private let algorithm: PasswordAlgorithm
         let builtInUsers: BuiltInUserOptions?
 
@@ -55,7 +55,7 @@ final class PasswordAuthenticator: Authenticator {
         static let mechanism = "password_based"
         static let backend: String? = "file"
 
-        private let userID: UserID
+        let userID: UserID
         private let hash: PasswordHashSettings
         private let path: String
 

@@ -7,7 +7,7 @@ final class TokenAuthenticator: Authenticator {
         static let mechanism = "jwt"
         static let grantsRules = true
 
-        private let token: TokenSettings
+        let token: TokenSettings
 
         init(_ keys: KeySection) { token = TokenSettings(keys) }
 
@@ -72,7 +72,8 @@ final class TokenAuthenticator: Authenticator {
     {
         // Another authenticator may have the key.
         guard keys.verifies(token) else { return .ignore(sawCredentials: true) }
-        guard token.isInTime(now: unixSeconds()), claimsHold(token, request) else { return .deny(.badCredentials) }
+        guard token.isInTime(now: unixSeconds()) else { return .deny(.expiredToken) }
+        guard claimsHold(token, request) else { return .deny(.invalidToken) }
         do throws(AccessFailure) { return .allow(try grant(token, username: request.username)) } catch {
             lines.warning(
                 "A correctly signed token has an invalid claim.",

@@ -42,9 +42,14 @@ struct FileSourceOptions: SourceType {
     var files: [String] { path.map { [$0] } ?? [] }
 
     func make(_ resources: AccessResources) throws(AccessFailure) -> AuthorizationSource {
-        guard let rules else { return .file(try AccessFile.read(path ?? "")) }
-        guard let text = rules.text else { return .file(try AccessFile.rules(rules, name: "authorization.sources")) }
-        return .file(try AccessFile.rules(in: SourceFile(name: "rules", text: text)))
+        .file(try read(SecretFile.read))
+    }
+
+    /// - Parameter readFile: returns nil for a missing file.
+    func read(_ readFile: (String) throws(AccessFailure) -> [UInt8]?) throws(AccessFailure) -> AccessRules {
+        guard let rules else { return try AccessFile.read(path ?? "", with: readFile) }
+        guard let text = rules.text else { return try AccessFile.rules(rules, name: "authorization.sources") }
+        return try AccessFile.rules(in: SourceFile(name: "rules", text: text))
     }
 }
 

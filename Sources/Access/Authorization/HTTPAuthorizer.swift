@@ -8,7 +8,7 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     struct Options: SourceType {
         static let name = "http"
 
-        private let http: HTTPAccessSettings
+        let http: HTTPAccessSettings
 
         init(_ keys: KeySection) { http = HTTPAccessSettings(keys) }
 

@@ -37,7 +37,7 @@ package final class AccessControl: Sendable {
         rules = try BuiltInRules(path: path(BuiltInRules.fileName))
         bans = try BanTable(path: path("banned.json"))
         accounts = try AccountTable(path: path("accounts.json"))
-        chainTable = try ChainTable(path: path("chains.json"))
+        chainTable = try ChainTable(path: path(ChainTable.fileName))
         flapping =
             settings.flapping.isEnabled
             ? FlappingDetector(maximum: settings.flapping.maximumCount, window: settings.flapping.window.inMilliseconds)
@@ -67,6 +67,11 @@ package final class AccessControl: Sendable {
     package func authenticationChain(on listenerID: String) -> AuthenticationChain? {
         let chain = active.authentication(on: listenerID)
         return chain.links.isEmpty ? nil : chain
+    }
+
+    /// Nil for a listener that this node does not have.
+    package func login(on listenerID: String) -> ListenerLogin? {
+        chains.withLock { $0.logins }.first { $0.listener.id == listenerID }
     }
 
     // MARK: The built-in users and rules
@@ -149,6 +154,17 @@ package final class AccessControl: Sendable {
 
     /// The enabled entries, in the order of the chains.
     package var statuses: [ChainEntryStatus] { active.statuses }
+
+    package var logins: [ListenerLogin] { active.logins }
+
+    package var clientIDCheck: ClientIDCheck { ClientIDCheck(settings.names, logins: logins) }
+
+    /// Of the enabled sources; those of the built-in rules, which may be many, come last.
+    package func clientIDWarnings() -> [ClientIDWarning] {
+        let check = clientIDCheck
+        return active.sources.flatMap { check.warnings($0.settings, rules: $0.rules) }
+            + (asksRules ? check.warnings(rules) : [])
+    }
 
     /// Logs how many lines were left out lately. To be called now and then.
     package func flushLines() { resources.lines.flush() }

@@ -7,11 +7,26 @@ package struct AccessSettings: Sendable {
     /// The enabled ones, in the order in which they are asked.
     package var authenticators: [AuthenticatorSettings]
     package var authorization: AuthorizationSettings
-    /// By listener id: the authenticators that it asks instead.
-    package var listenerAuthenticators: [String: [AuthenticatorSettings]] = [:]
+    package var listeners: [ListenerAccess] = []
+    package var names = ClientNames()
     package var flapping: FlappingSettings
     /// Paths of files in the format of the data directory.
     let seed: (users: String?, rules: String?)
+
+    /// Whether `authentication` has entries, enabled or not.
+    private let listsAuthenticators: Bool
+
+    /// By listener id: the authenticators that it asks instead.
+    package var listenerAuthenticators: [String: [AuthenticatorSettings]] {
+        Dictionary(listeners.map { ($0.id, $0.authenticators) }) { first, _ in first }
+    }
+
+    /// - Parameter chain: the enabled authenticators of the configuration and of `stored`; nil for one that cannot be
+    ///   read or started.
+    func logins(chain: [AuthenticatorSettings?], stored: ChainDefinitions) -> [ListenerLogin] {
+        let hasEntries = listsAuthenticators || stored.entries[.authentication]?.isEmpty == false
+        return listeners.map { ListenerLogin($0, chain: chain, hasEntries: hasEntries) }
+    }
 
     /// Whether a client can get access rules from its authenticator.
     package var grantsRules: Bool {
@@ -27,6 +42,7 @@ package struct AccessSettings: Sendable {
             doc: "Whether listeners that other machines can reach may accept unauthenticated clients.")
         authenticators = AuthenticatorSettings.list(
             root, doc: "Authenticators, tried in this order. [EMQX authentication]")
+        listsAuthenticators = root.values?.node["authentication"]?.items?.isEmpty == false
         authorization = AuthorizationSettings(
             root.group("authorization", doc: "Publish and subscribe permissions. [EMQX authorization]"),
             isConfigured: root.isSet("authorization"))

@@ -8,6 +8,9 @@ struct ActiveChains: Sendable {
     let authorization: AuthorizationChain
     /// Of all authenticators: the global chain's in their order, then the listeners'.
     let authenticators: [AuthenticatorSettings]
+    /// Of the sources that run, with the rules of those that are files.
+    let sources: [(settings: SourceSettings, rules: AccessRules?)]
+    let logins: [ListenerLogin]
 
     func authentication(on listenerID: String) -> AuthenticationChain { listeners[listenerID] ?? authentication }
 
@@ -39,6 +42,7 @@ struct ActiveChains: Sendable {
 /// connections and counts.
 struct ChainBuilder: Sendable {
     private typealias RunningAuthenticator = (settings: AuthenticatorSettings?, link: AuthenticatorLink)
+    private typealias RunningSource = (settings: SourceSettings?, link: SourceLink)
 
     private let settings: AccessSettings
     private let resources: AccessResources
@@ -94,10 +98,12 @@ struct ChainBuilder: Sendable {
             return runningAuthenticators[key]
         }
         var runningSources: [String: SourceLink] = [:]
-        let sources = definitions.merged(.authorization, with: sources) { entry in
+        let configured: [RunningSource] = zip(settings.authorization.sources, sources).map { ($0, $1) }
+        let sources = definitions.merged(.authorization, with: configured) { entry in
             let key = entry.definition.text
             runningSources[key] = apiSources[key].flatMap { $0.member is BrokenEntry ? nil : $0 } ?? source(entry)
-            return runningSources[key]
+            // An entry that cannot be read has a link that reports it.
+            return runningSources[key].map { (try? SourceSettings.read(entry.definition).settings, $0) }
         }
         apiAuthenticators = runningAuthenticators
         apiSources = runningSources
@@ -113,9 +119,13 @@ struct ChainBuilder: Sendable {
         }
         return ActiveChains(
             authentication: AuthenticationChain(authenticators.map(\.link), pool: resources.hashing),
-            listeners: listeners, authorization: AuthorizationChain(sources, authorization),
+            listeners: listeners, authorization: AuthorizationChain(sources.map(\.link), authorization),
             authenticators: authenticators.compactMap(\.settings)
-                + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value))
+                + settings.listenerAuthenticators.sorted { $0.key < $1.key }.flatMap(\.value),
+            sources: sources.compactMap { source in
+                let rules: AccessRules? = if case .file(let rules) = source.link.instance { rules } else { nil }
+                return source.settings.map { ($0, rules) }
+            }, logins: settings.logins(chain: authenticators.map(\.settings), stored: definitions))
     }
 
     /// Nil for a disabled entry.

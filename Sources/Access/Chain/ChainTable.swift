@@ -11,6 +11,7 @@ package struct ChainDefinitions: Sendable, Equatable {
         var position: Int?
     }
 
+    /// A kind whose entries were all deleted keeps an empty list.
     var entries: [ChainKind: [Entry]] = [:]
     /// Keys of `authorization` that replace the configuration's.
     var settings: JSONValue?
@@ -42,11 +43,14 @@ package struct ChainDefinitions: Sendable, Equatable {
 }
 
 extension ChainDefinitions {
-    fileprivate init?(_ json: JSONValue?) {
+    init?(_ json: JSONValue?) {
         guard let json, json.members != nil else { return nil }
         settings = json["settings"]
         for kind in ChainKind.allCases {
-            for item in json[kind.rawValue]?.items ?? [] {
+            guard let list = json[kind.rawValue] else { continue }
+            guard let items = list.items else { return nil }
+            entries[kind] = []
+            for item in items {
                 guard let id = item["id"]?.string, let definition = item["definition"] else { return nil }
                 let position = item["position"]?.integer.map { max(0, $0) }
                 entries[kind, default: []].append(Entry(id: id, definition: definition, position: position))
@@ -59,6 +63,7 @@ extension ChainDefinitions {
 package final class ChainTable: AccessTable {
     package typealias Change = @Sendable (inout ChainDefinitions) throws(AccessFailure) -> Void
 
+    static let fileName = "chains.json"
     private static let key = "chains".bytes
 
     private let path: String?

@@ -3,8 +3,8 @@ import JSONTree
 
 /// An entry of `mqtt.client_attrs_init`: sets one attribute from what a client sends, before it is authenticated.
 package struct AttributeInitializer: Sendable {
-    private let name: String
-    private let expression: AttributeExpression
+    let name: String
+    let expression: AttributeExpression
 
     package init(_ keys: KeySection) {
         let type = FieldType<AttributeExpression>.compiled("an expression") { text throws(AccessRuleError) in

@@ -4,6 +4,12 @@ extension String {
         unicodeScalars.contains(where: \.isHarmful)
             ? unicodeScalars.map { $0.isHarmful ? $0.escaped(asASCII: true) : String($0) }.joined() : self
     }
+
+    /// For the log: ``escaped``, and cut after 128 Unicode scalars.
+    package var bounded: String {
+        let shown = String(unicodeScalars.prefix(128))
+        return shown.escaped + (shown.utf8.count < utf8.count ? "…" : "")
+    }
 }
 
 extension Unicode.Scalar {

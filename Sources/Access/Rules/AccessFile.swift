@@ -6,8 +6,10 @@ package import JSONTree
 package enum AccessFile {
     /// - Throws: when it is not there, is empty, or has a rule that can't be understood: an access list that says nothing
     ///   is a mistake, not an open door. [CVE-2018-12550]
-    package static func read(_ path: String) throws(AccessFailure) -> AccessRules {
-        guard let bytes = try SecretFile.read(path) else { throw AccessFailure("the access list \(path) is missing") }
+    static func read(_ path: String, with readFile: (String) throws(AccessFailure) -> [UInt8]?) throws(AccessFailure)
+        -> AccessRules
+    {
+        guard let bytes = try readFile(path) else { throw AccessFailure("the access list \(path) is missing") }
         return try rules(in: SourceFile(name: path, bytes: bytes))
     }
 

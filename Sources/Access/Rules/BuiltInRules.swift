@@ -54,10 +54,19 @@ package final class BuiltInRules: AccessTable {
     /// The number of rules of all subjects.
     package var count: Int { entries.withLock { $0.values.reduce(0) { $0 + $1.source.count } } }
 
-    package init(path: String?) throws(AccessFailure) {
+    package convenience init(path: String?) throws(AccessFailure) {
+        guard let path, let bytes = try SecretFile.read(path) else {
+            try self.init(path: path, content: nil)
+            return
+        }
+        try self.init(path: path, content: (path, bytes))
+    }
+
+    /// - Parameter path: where changes are written.
+    init(path: String?, content: (path: String, bytes: [UInt8])?) throws(AccessFailure) {
         self.path = path
         var known: [Subject: Entry] = [:]
-        if let path, let bytes = try SecretFile.read(path) {
+        if let (path, bytes) = content {
             guard let list = JSONValue(bytes)?["acl"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is not an access list")
             }
@@ -101,6 +110,11 @@ package final class BuiltInRules: AccessTable {
         }
         return nil
     }
+
+    /// Sorted by name.
+    var subjects: [Subject] { entries.withLock { $0 }.keys.map { ($0.name, $0) }.sorted { $0.0 < $1.0 }.map(\.1) }
+
+    package func rules(for subject: Subject) -> [AccessRule] { entries.withLock { $0[subject]?.rules.rules ?? [] } }
 
     /// The content of the file.
     package var exported: JSONValue { Self.file(entries.withLock { $0 }) }

@@ -16,6 +16,8 @@ package final class AuthenticationExchange: Sendable {
     private let request: AuthenticationRequest
     private let pool: WorkPool
     private let exchange: Mutex<ScramExchange>
+    /// The user that the client has named in the exchange.
+    private let claim = Mutex<(username: String, isKnown: Bool)?>(nil)
 
     init(_ authenticator: ScramAuthenticator, _ request: AuthenticationRequest, pool: WorkPool) {
         self.authenticator = authenticator
@@ -24,6 +26,9 @@ package final class AuthenticationExchange: Sendable {
         let nonce = Encoding.base64((0..<18).map { _ in UInt8.random(in: .min ... .max) })
         exchange = Mutex(ScramExchange(serverNonce: nonce))
     }
+
+    /// Not verified; nil until the client has named a user.
+    package var claimedUsername: String? { claim.withLock { $0?.username } }
 
     /// The client's Authentication Data.
     /// - Parameter done: called once, on any thread.
@@ -34,15 +39,20 @@ package final class AuthenticationExchange: Sendable {
 
     private func step(_ data: [UInt8]) -> Step {
         let answer = exchange.withLock { exchange in
-            exchange.take(data) { [authenticator] in authenticator.credentials(of: $0) }
+            exchange.take(data) { username in
+                let credentials = authenticator.credentials(of: username)
+                claim.withLock { $0 = (username, !credentials.isDecoy) }
+                return credentials
+            }
         }
         switch answer {
         case .challenge(let challenge): return .challenge(challenge)
-        case .failed: return .refused(.badCredentials)
+        case .failed:
+            return .refused(claim.withLock { $0.map { $0.isKnown ? .badCredentials : .unknownUser } } ?? .rejected)
         case .proven(let username, let isSuperuser, let final):
             // A user name in CONNECT is a claim like the one that was proved: they may not differ.
             guard request.username.map({ $0.utf8.elementsEqual(username.utf8) }) ?? true else {
-                return .refused(.badCredentials)
+                return .refused(.rejected)
             }
             return .allowed(
                 ClientAccess(

@@ -36,6 +36,20 @@ package struct JSONWebToken {
         return bytes.count > longestRead ? bytes.allSatisfy(isOfToken) : JSONWebToken(bytes) != nil
     }
 
+    /// Whether a name may hold a token, even a damaged one. Only its first bytes are read.
+    static func isPart(of name: String) -> Bool {
+        let bytes = Array(name.utf8.prefix(1024))
+        // `eyJ` is `{"` in Base64.
+        let hasHeader = bytes.ranges(of: "eyJ".utf8).contains { range in
+            guard bytes.count - range.upperBound >= 12 else { return false }
+            return range.lowerBound == 0 || !Character(Unicode.Scalar(bytes[range.lowerBound - 1])).isLetter
+        }
+        return hasHeader || stands(inName: name)
+    }
+
+    /// Stands for a token in logs and events.
+    package static let mask = "******"
+
     private static let longestRead = 2048
 
     private static func isOfToken(_ byte: UInt8) -> Bool {
@@ -48,7 +62,7 @@ package struct JSONWebToken {
     }
 
     /// A user name as people may see it.
-    package static func hidden(inName name: String?) -> String? { name.map { stands(inName: $0) ? "******" : $0 } }
+    package static func hidden(inName name: String?) -> String? { name.map { stands(inName: $0) ? mask : $0 } }
 
     private static func object(_ part: ArraySlice<UInt8>) -> JSONValue? {
         guard let bytes = Encoding.unbase64URL(String(decoding: part, as: UTF8.self)), let json = JSONValue(bytes),

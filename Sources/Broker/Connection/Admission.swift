@@ -7,6 +7,7 @@ import MQTTCodec
 
 /// Joins authenticated connections to their sessions, sends CONNACK, and separates them again. Confined to its shard.
 final class Admission {
+    let refusals: LoginRefusals
     private let context: ShardContext
     private let router: Router
     private let opener: SessionOpener
@@ -21,10 +22,12 @@ final class Admission {
     private let persistence: (any SessionPersistence)?
 
     init(
-        router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher, review: AccessReview,
+        refusals: LoginRefusals, router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher,
+        review: AccessReview,
         delivery: Delivery, subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
         systemEvents: ClientSystemEvents, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
+        self.refusals = refusals
         self.context = context
         self.router = router
         self.opener = opener
@@ -58,6 +61,14 @@ final class Admission {
         connection.pauseWhileAwaitingSession()
     }
 
+    /// Logs a refused login, and refuses the connection.
+    func refuseLogin(_ connection: Connection, _ refusal: AuthenticationRefusal, _ packet: ConnectPacket) {
+        refusals.record(refusal, reason: refusal.reasonCode, packet, from: connection)
+        var packet = packet
+        packet.username = packet.username ?? connection.authentication.enhanced?.claimedUsername
+        refuse(connection, refusal.reasonCode, packet)
+    }
+
     /// Sends a CONNACK with an error and closes; nothing after the CONNECT is read. [MQTT-3.2.2-6] [MQTT-3.2.2-7]
     /// [MQTT-3.1.4-6] [MQTT-4.13.2-1] [MQTT3-3.2.2-4] [MQTT3-3.2.2-5] [MQTT3-3.1.4-5]
     /// - Parameters:
@@ -86,6 +97,11 @@ final class Admission {
     /// [MQTT3-3.1.4-4]
     func enter(_ connection: Connection, _ session: Session, isPresent: Bool) {
         guard connection.state == .awaitingSession, let packet = connection.terms.connect else { return }
+        // Its listener may have begun to require a login while it waited for the session.
+        guard !review.lacksLogin(connection.authorization.client) else {
+            sessions.kick(session, reason: .kicked, publishesWill: false)
+            return refuseLogin(connection, .noCredentials, packet)
+        }
         connection.attach(session)
         connection.terms.connectedAt = context.wall
         apply(packet, to: session, from: connection)

@@ -34,22 +34,26 @@ final class Authenticator {
 
     /// Authenticates a CONNECT without an Authentication Method. Bans come first, so that they cost no password hash.
     func authenticate(_ packet: ConnectPacket, for connection: Connection) {
-        if isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
+        if isBanned(packet, from: connection) { return admission.refuseLogin(connection, .banned, packet) }
         let (endpoints, listener) = (connection.endpoints, connection.listener)
         let hasCredentials = packet.username != nil || packet.password != nil || endpoints.certificate != nil
         if listener.authentication == .quickDeny, !hasCredentials {
-            return finish(packet, .init(reason: .notAuthorized, isAnonymous: true), client: nil, for: connection)
+            return refuse(packet, .noCredentials, isAnonymous: true, for: connection)
         }
         let request = request(for: packet, from: connection)
         guard listener.authentication != .off, let chain = access?.authenticationChain(on: listener.id) else {
+            guard access?.login(on: listener.id)?.state != .closed else {
+                return refuse(packet, .noAuthenticator, isAnonymous: true, for: connection)
+            }
             let client = access.map { _ in
                 ClientAccess(
                     clientID: packet.clientID, username: packet.username, peerHost: endpoints.peerHost,
                     listenerID: listener.id, certificate: endpoints.certificate, isAnonymous: true,
                     attributes: request.attributes)
             }
-            return finish(packet, .init(reason: .success, isAnonymous: true), client: client, for: connection)
+            return accept(packet, .init(reason: .success, isAnonymous: true), client: client, for: connection)
         }
+        connection.terms.connect = packet
         connection.authentication.deadline = context.now + AuthenticationState.timeout
         connection.advance(to: .authenticating)
         let answered = scheduler.callback { (outcome: AuthenticationOutcome) in
@@ -70,18 +74,18 @@ final class Authenticator {
             packet.username = client.username
             if let username = usernameAsClientID(client.username), !username.isEmpty {
                 guard username.utf8.count <= context.settings.maxClientIDLength else {
+                    admission.refusals.record(.invalidName, reason: .clientIdentifierNotValid, packet, from: connection)
                     return connection.refuse(.clientIdentifierNotValid, packet)
                 }
                 packet.clientID = username
                 client = client.with(clientID: username)
             }
             // A certificate, a token or SCRAM has only now told who the client is.
-            if isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
+            if isBanned(packet, from: connection) { return admission.refuseLogin(connection, .banned, packet) }
             if couldHarm(packet), connection.hasPeerEndedAfterConnect { return connection.abortAbandoned() }
-            finish(packet, .init(reason: .success, isSuperuser: client.isSuperuser), client: client, for: connection)
+            accept(packet, .init(reason: .success, isSuperuser: client.isSuperuser), client: client, for: connection)
         case .refused(let refusal):
-            packet.username = JSONWebToken.hidden(inName: packet.username)
-            finish(packet, .init(reason: Self.reason(for: refusal)), client: nil, for: connection)
+            refuse(packet, refusal, isAnonymous: false, for: connection)
         }
     }
 
@@ -130,25 +134,27 @@ final class Authenticator {
         return true
     }
 
-    private func finish(
+    private func refuse(
+        _ packet: ConnectPacket, _ refusal: AuthenticationRefusal, isAnonymous: Bool, for connection: Connection
+    ) {
+        var shown = packet
+        shown.username = JSONWebToken.hidden(inName: packet.username)
+        events.authenticationChecked(
+            connection, packet: shown, result: .init(reason: refusal.reasonCode, isAnonymous: isAnonymous))
+        context.counters.authenticationFailed.add(1)
+        admission.refuseLogin(connection, refusal, packet)
+    }
+
+    private func accept(
         _ packet: ConnectPacket, _ result: AuthenticationResult, client: ClientAccess?, for connection: Connection
     ) {
-        var result = result
-        let mounted = client.flatMap { self.mounted($0, on: connection) }
-        if client != nil, mounted == nil { result = .init(reason: .notAuthorized, isAnonymous: result.isAnonymous) }
-        let client = mounted
-        if let client { authorizer.setClient(client, of: connection) }
-        events.authenticationChecked(connection, packet: packet, result: result)
-        guard result.reason == .success else {
-            context.counters.authenticationFailed.add(1)
-            context.lines.info(
-                "A client was refused.",
-                metadata: [
-                    "client.id": "\(packet.clientID.escaped)", "client.peer": "\(connection.endpoints.peerName)",
-                    "reason": "\(result.reason.eventName)",
-                ])
-            return connection.refuse(result.reason, packet)
+        if let client {
+            guard let mounted = mounted(client, on: connection) else {
+                return refuse(packet, .invalidName, isAnonymous: result.isAnonymous, for: connection)
+            }
+            authorizer.setClient(mounted, of: connection)
         }
+        events.authenticationChecked(connection, packet: packet, result: result)
         context.counters.authenticated.add(1)
         if result.isAnonymous { context.counters.authenticatedAnonymous.add(1) }
         if let expiry = client?.expiry {
@@ -175,14 +181,5 @@ final class Authenticator {
     private func couldHarm(_ packet: ConnectPacket) -> Bool {
         packet.will != nil || registry.find(packet.clientID) != nil
             || persistence?.hasPeers == true && !packet.cleanStart
-    }
-
-    private static func reason(for refusal: AuthenticationRefusal) -> ReasonCode {
-        switch refusal {
-        case .badCredentials: .badUserNameOrPassword
-        case .notAuthorized: .notAuthorized
-        case .unavailable: .serverUnavailable
-        case .busy: .serverBusy
-        }
     }
 }

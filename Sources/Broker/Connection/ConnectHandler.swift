@@ -54,7 +54,13 @@ final class ConnectHandler {
         case .wait where context.now < deadline: return postpone(packet, from: connection, deadline: deadline)
         case .wait, .refuse: return connection.refuse(.serverUnavailable, packet)
         }
+        if context.isDraining || connection.listener.isStopped.load(ordering: .relaxed) {
+            return connection.refuse(.serverUnavailable, packet)
+        }
         var packet = packet
+        guard applyCertificateNames(to: &packet, from: connection) else {
+            return admission.refuseLogin(connection, .noCertificateName, packet)
+        }
         if let refusal = refusal(of: &packet, from: connection) { return connection.refuse(refusal, packet) }
         if let method = packet.properties.authenticationMethod {
             enhancedAuthenticator.begin(packet, method: method, for: connection)
@@ -107,8 +113,6 @@ final class ConnectHandler {
     /// [MQTT3-3.1.3-9]
     private func refusal(of packet: inout ConnectPacket, from connection: Connection) -> ReasonCode? {
         let settings = context.settings
-        if context.isDraining || connection.listener.isStopped.load(ordering: .relaxed) { return .serverUnavailable }
-        if !applyCertificateNames(to: &packet, from: connection) { return .notAuthorized }
         if let username = authenticator.usernameAsClientID(packet.username) { packet.clientID = username }
         if packet.clientID.isEmpty {
             // [MQTT3-3.1.3-8] [MQTT 3.1 §3.1]

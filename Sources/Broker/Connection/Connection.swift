@@ -3,6 +3,7 @@ import Buffers
 import Listeners
 import Logging
 import MQTTCodec
+import Synchronization
 
 /// One client connection: its state, its pause reasons and its deadlines. Confined to its shard.
 ///
@@ -69,6 +70,8 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     @inline(__always)
     var version: ProtocolVersion { writer.version }
     var isV5: Bool { version == .v5 }
+    /// It does not change while the client is connected.
+    private var isAnonymous: Bool { authorization.client?.isAnonymous ?? true }
 
     // MARK: State
 
@@ -92,6 +95,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
 
     func markConnected() {
         transition(to: .connected)
+        if isAnonymous { listener.clientsWithoutLogin.wrappingAdd(1, ordering: .relaxed) }
         reader.markActivity()
         scheduleDeadline()
     }
@@ -216,14 +220,13 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     /// [MQTT-3.1.3-8]
     func refuseSession(_ packet: ConnectPacket) {
         guard state == .awaitingSession else { return }
-        log("A client was refused: the session belongs to another user.", clientID: packet.clientID)
-        refuse(.clientIdentifierNotValid, packet)
+        handlers.admission.refuseLogin(self, .foreignSession, packet)
     }
 
     func dropAsStale(_ packet: ConnectPacket) {
-        log(
+        context.lines.info(
             "A client reconnected before its earlier connection was accepted; that connection's packets are dropped.",
-            clientID: packet.clientID)
+            metadata: ["client.id": "\(packet.clientID.escaped)", "client.peer": "\(endpoints.peerName)"])
         abortAbandoned()
     }
 
@@ -239,7 +242,9 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
             close(reason: "idle_timeout", code: nil)
         case .authenticating, .awaitingAuth:
             guard context.now >= authentication.deadline else { return scheduleDeadline() }
-            refuse(state == .awaitingAuth ? .notAuthorized : .serverUnavailable, nil)
+            let refusal: AuthenticationRefusal = state == .awaitingAuth ? .incomplete : .unavailable
+            guard let packet = terms.connect else { return refuse(refusal.reasonCode, nil) }
+            handlers.admission.refuseLogin(self, refusal, packet)
         case .awaitingSession, .connected:
             if context.now >= authentication.credentialsExpireAt, !handlers.authenticator.expireCredentials(of: self) {
                 return
@@ -355,6 +360,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         writer.close()
         reader.discardPending()
         handlers.connections.remove(self)
+        if wasConnected, isAnonymous { listener.clientsWithoutLogin.wrappingSubtract(1, ordering: .relaxed) }
         if wasConnected { handlers.admission.leave(self, reason: reason) }
     }
 
@@ -363,10 +369,5 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         handlers.connections.setDeadline(.max, of: self)
         transport.close()
         writer.delegate = nil
-    }
-
-    private func log(_ message: Logger.Message, clientID: String) {
-        context.lines.info(
-            message, metadata: ["client.id": "\(clientID.escaped)", "client.peer": "\(endpoints.peerName)"])
     }
 }

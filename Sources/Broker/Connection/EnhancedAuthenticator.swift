@@ -11,6 +11,8 @@ final class EnhancedAuthentication {
     fileprivate var exchange: AuthenticationExchange?
     /// The client's data is being verified, so it must not send more.
     fileprivate var isVerifying = false
+    /// The user that the latest exchange has named, for the log output.
+    fileprivate(set) var claimedUsername: String?
 
     fileprivate init(method: String) { self.method = method }
 }
@@ -20,17 +22,20 @@ final class EnhancedAuthenticator {
     private let context: ShardContext
     private let access: AccessControl?
     private let authenticator: Authenticator
+    private let admission: Admission
     private let authorizer: Authorizer
     private let events: ClientRuleEvents
     private let scheduler: TaskScheduler
 
     init(
-        access: AccessControl?, authenticator: Authenticator, authorizer: Authorizer, events: ClientRuleEvents,
+        access: AccessControl?, authenticator: Authenticator, admission: Admission, authorizer: Authorizer,
+        events: ClientRuleEvents,
         scheduler: TaskScheduler, context: ShardContext
     ) {
         self.context = context
         self.access = access
         self.authenticator = authenticator
+        self.admission = admission
         self.authorizer = authorizer
         self.events = events
         self.scheduler = scheduler
@@ -38,12 +43,14 @@ final class EnhancedAuthenticator {
 
     /// Begins the exchange of a CONNECT that names a method. CONNACK follows when it ends. [MQTT-4.12.0-2]
     func begin(_ packet: ConnectPacket, method: String, for connection: Connection) {
-        if authenticator.isBanned(packet, from: connection) { return connection.refuse(.banned, packet) }
+        if authenticator.isBanned(packet, from: connection) {
+            return admission.refuseLogin(connection, .banned, packet)
+        }
         guard connection.listener.authentication != .off,
             let exchange = exchange(method, packet, connection)
         else {
             // [MQTT-4.12.0-1]
-            return connection.refuse(.badAuthenticationMethod, packet)
+            return admission.refuseLogin(connection, .unknownMethod, packet)
         }
         let state = EnhancedAuthentication(method: method)
         state.exchange = exchange
@@ -108,6 +115,7 @@ final class EnhancedAuthenticator {
             // The connection may have closed or timed out meanwhile.
             guard state.exchange === exchange, !connection.state.hasEnded else { return }
             state.isVerifying = false
+            state.claimedUsername = exchange.claimedUsername
             switch step {
             case .challenge(let data): self.challenge(data, state, connection)
             case .allowed(let client, let data): self.finish(.allowed(client), data, state, connection)
@@ -119,7 +127,7 @@ final class EnhancedAuthenticator {
 
     private func challenge(_ data: [UInt8], _ state: EnhancedAuthentication, _ connection: Connection) {
         guard sendAuth(.continueAuthentication, data, state, connection) else {
-            return finish(.refused(.notAuthorized), [], state, connection)
+            return finish(.refused(.incomplete), [], state, connection)
         }
         // The answer may take as long as a CONNECT.
         let deadline = min(connection.authentication.deadline, context.now + context.settings.idleTimeout)
@@ -152,12 +160,9 @@ final class EnhancedAuthenticator {
         guard case .allowed(let client) = outcome, connection.session?.belongs(to: client.owner) == true else {
             context.counters.authenticationFailed.add(1)
             events.authenticationChecked(connection, packet: packet, result: .init(reason: .notAuthorized))
-            context.lines.info(
-                "A client was disconnected: re-authentication failed.",
-                metadata: [
-                    "client.id": "\((connection.session?.clientID ?? "").escaped)",
-                    "client.peer": "\(connection.endpoints.peerName)",
-                ])
+            let refusal =
+                if case .refused(let refusal) = outcome { refusal } else { AuthenticationRefusal.foreignSession }
+            admission.refusals.record(refusal, reason: .notAuthorized, packet, from: connection)
             return connection.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
         }
         authorizer.setClient(client.with(mountpoint: connection.authorization.client?.mountpoint), of: connection)

@@ -1,7 +1,8 @@
 import Access
 import Buffers
+import MQTTCodec
 
-/// Applies changed access rules and bans to existing sessions. Confined to its shard. [CVE-2018-12546]
+/// Applies changed authenticators, access rules and bans to existing sessions. Confined to its shard. [CVE-2018-12546]
 final class AccessReview {
     private let context: ShardContext
     private let access: AccessControl?
@@ -13,7 +14,7 @@ final class AccessReview {
         self.sessions = sessions
     }
 
-    /// Ends the sessions of banned clients, and the subscriptions that would no longer be granted.
+    /// Ends the sessions of banned clients and of those that lack a required login, and the subscriptions that would no longer be granted.
     func reviewAll() {
         guard let access else { return }
         for session in sessions.settled where !session.isTerminated {
@@ -22,10 +23,31 @@ final class AccessReview {
                 now: context.wall / 1000)
             if isBanned {
                 sessions.kick(session, reason: .banned, publishesWill: false)
-            } else {
+            } else if !endIfLoginIsMissing(session) {
                 reviewSubscriptions(of: session)
             }
         }
+    }
+
+    /// Whether the client was accepted without a login on a listener that accepts no such client any more.
+    func lacksLogin(_ client: ClientAccess?) -> Bool {
+        guard let client, client.isAnonymous, let login = access?.login(on: client.listenerID) else { return false }
+        return login.state != .open
+    }
+
+    /// Ends such a client's session, connected or offline, without its will. Otherwise the session would go on queueing
+    /// messages for whoever connects with its client id.
+    /// - Returns: whether the session was ended.
+    @discardableResult
+    func endIfLoginIsMissing(_ session: Session) -> Bool {
+        guard !session.isTerminated, lacksLogin(session.access) else { return false }
+        context.lines.warning(
+            "A session without a login was ended: its listener requires one.",
+            metadata: [
+                "client.id": "\(session.clientID.bounded)", "listener.id": "\(session.access?.listenerID ?? "")",
+            ])
+        sessions.kick(session, reason: .kicked, publishesWill: false, code: .notAuthorized)
+        return true
     }
 
     /// - Parameter endsUndecided: whether to end the subscriptions that only a remote source could allow.

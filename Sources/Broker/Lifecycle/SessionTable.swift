@@ -213,10 +213,10 @@ final class SessionTable {
     }
 
     /// Ends a client's connection and session.
-    func kick(_ session: Session, reason: DropReason, publishesWill: Bool) {
+    func kick(_ session: Session, reason: DropReason, publishesWill: Bool, code: ReasonCode = .administrativeAction) {
         if !publishesWill { session.will = nil }
         session.endReason = reason
-        session.connection?.close(reason: "kicked", code: .administrativeAction)
+        session.connection?.close(reason: code == .administrativeAction ? "kicked" : code.eventName, code: code)
         terminate(session, reason: reason)
     }
 

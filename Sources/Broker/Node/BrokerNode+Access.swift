@@ -1,4 +1,5 @@
 import Access
+import Logging
 import MQTTCodec
 
 extension BrokerNode {
@@ -15,7 +16,21 @@ extension BrokerNode {
         let (problems, removed) = access?.reload() ?? ([], [])
         accessChanged()
         disconnect(users: removed)
+        logClientIDWarnings()
         return problems
+    }
+
+    /// Logs the first rules that trust a client id that no login binds, and counts the rest. Not for a shard's thread.
+    package func logClientIDWarnings() {
+        let warnings = access?.clientIDWarnings() ?? []
+        let shown = warnings.prefix(10)
+        for warning in shown {
+            logger.warning("An access rule lets clients pose as each other.", metadata: ["problem": "\(warning)"])
+        }
+        guard warnings.count > shown.count else { return }
+        logger.warning(
+            "More access rules let clients pose as each other; sluice config show lists all.",
+            metadata: ["count": "\(warnings.count - shown.count)"])
     }
 
     /// Ends the connections and sessions of users who are none any more. From any thread.

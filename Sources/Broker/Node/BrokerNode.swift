@@ -247,7 +247,8 @@ package final class BrokerNode: @unchecked Sendable {
     package var listeners: [ListenerStatus] {
         listenerContexts.map {
             ListenerStatus(
-                $0.context, address: $0.address, isRunning: acceptor?.isListening($0.context) ?? false)
+                $0.context, address: $0.address, isRunning: acceptor?.isListening($0.context) ?? false,
+                login: access?.login(on: $0.context.id))
         }
     }
 

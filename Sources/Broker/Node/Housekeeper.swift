@@ -22,6 +22,7 @@ final class Housekeeper: @unchecked Sendable {
     private var thread: NamedThread?
     /// The sources of access control that have an active alarm.
     private var accessAlarms: Set<String> = []
+    private var closedListeners: Set<String> = []
     private var ruleAlarms = RuleAlarms()
     /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
@@ -52,8 +53,9 @@ final class Housekeeper: @unchecked Sendable {
         reportClockStep(time)
         node.peaks.note(node.gauges)
         boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
-        flushThrottledLines()
+        flushThrottledLines(now: time.now)
         updateAccessAlarms()
+        updateListenerAlarms()
         ruleAlarms.update(node.core.rules.active.rules, in: node.alarms, now: time.now)
         node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
@@ -80,7 +82,8 @@ final class Housekeeper: @unchecked Sendable {
     }
 
     /// Logs how many lines were suppressed.
-    private func flushThrottledLines() {
+    private func flushThrottledLines(now: Int64) {
+        node.services.refusals.flush(now: now)
         node.lines.flush()
         for listener in node.listenerContexts { listener.context.flushLines() }
         node.access?.flushLines()
@@ -99,5 +102,20 @@ final class Housekeeper: @unchecked Sendable {
                 message: "resource down: \(problem.reason)")
         }
         accessAlarms = sources
+    }
+
+    /// One alarm for each listener that refuses all clients because it has no usable authenticator.
+    private func updateListenerAlarms() {
+        for login in node.access?.logins ?? [] {
+            let id = login.listener.id
+            guard login.state == .closed else {
+                if closedListeners.remove(id) != nil { node.alarms.deactivate("listener_closed:\(id)") }
+                continue
+            }
+            closedListeners.insert(id)
+            node.alarms.activate(
+                "listener_closed:\(id)", details: ["listener": .text(id), "reason": .text(login.reason.rawValue)],
+                message: "\(id) refuses all clients: \(login.reason.text). Create or enable an authenticator.")
+        }
     }
 }

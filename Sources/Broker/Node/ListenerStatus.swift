@@ -1,4 +1,6 @@
+package import Access
 import Listeners
+import Synchronization
 
 /// A listener as administration shows it.
 package struct ListenerStatus: Sendable {
@@ -14,8 +16,13 @@ package struct ListenerStatus: Sendable {
     package let refused: Int
     /// Of these, those whose address had too many connections already.
     package let refusedByAddress: Int
+    /// Nil on a node without access control.
+    package let login: ListenerLogin?
+    package let clientsWithoutLogin: Int
 
-    init(_ context: ListenerContext, address: String, isRunning: Bool) {
+    init(_ context: ListenerContext, address: String, isRunning: Bool, login: ListenerLogin?) {
+        self.login = login
+        clientsWithoutLogin = context.clientsWithoutLogin.load(ordering: .relaxed)
         id = context.id
         self.isRunning = isRunning
         self.address = address

@@ -21,6 +21,7 @@ final class NodeServices: @unchecked Sendable {
     let logger: Logger
     /// For log lines that clients can cause.
     let lines: LogThrottle
+    let refusals: RefusalLog
 
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
@@ -32,6 +33,7 @@ final class NodeServices: @unchecked Sendable {
         self.runtime = runtime
         self.logger = logger
         lines = LogThrottle(logger)
+        refusals = RefusalLog(logger)
     }
 
     func makeContext(index: Int, of count: Int, settings: MQTTZone) -> ShardContext {

@@ -94,10 +94,10 @@ final class Shard: @unchecked Sendable {
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             persistence: persistence, context: context)
-        opener = SessionOpener(
-            registry: registry, router: router, sessions: sessions, moves: moves, delivery: delivery,
-            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
+        opener = SessionOpener(
+            registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
+            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
 
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(
@@ -111,15 +111,18 @@ final class Shard: @unchecked Sendable {
             router: router, access: access, sessions: sessions, delivery: delivery, topics: topics,
             authorizer: authorizer, review: review, ruleEvents: ruleEvents, systemEvents: systemEvents,
             scheduler: scheduler, persistence: persistence, context: context)
+        let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let admission = Admission(
-            router: router, opener: opener, sessions: sessions, wills: wills, review: review, delivery: delivery,
+            refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, review: review,
+            delivery: delivery,
             subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents, systemEvents: systemEvents,
             persistence: persistence, context: context)
         let authenticator = Authenticator(
             access: access, registry: registry, admission: admission, authorizer: authorizer, review: review,
             events: ruleEvents, scheduler: scheduler, persistence: persistence, context: context)
         let enhancedAuthenticator = EnhancedAuthenticator(
-            access: access, authenticator: authenticator, authorizer: authorizer, events: ruleEvents,
+            access: access, authenticator: authenticator, admission: admission, authorizer: authorizer,
+            events: ruleEvents,
             scheduler: scheduler, context: context)
         handlers = PacketHandlers(
             connects: ConnectHandler(

@@ -130,7 +130,7 @@ extension ProblemCode {
         ),
         (.literalSecret, "A secret in plain text in a file."),
         (.unverifiedPeer, "A peer that is not verified."),
-        (.openListener, "A listener that accepts anonymous clients without explicitly allowing them."),
+        (.openListener, "A listener beyond loopback that has neither an authenticator nor `allow_anonymous`."),
         (.badTest, "A test with nothing that the runner can check."),
         (.failedTest, "A test whose result differs from the expected one."),
     ]

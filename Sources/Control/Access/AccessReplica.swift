@@ -144,6 +144,8 @@ final class AccessReplica: @unchecked Sendable {
         case .chains:
             access.activateChains()
             node.accessChanged()
+            // At once, because checks of the configuration read the file.
+            save()
         }
     }
 

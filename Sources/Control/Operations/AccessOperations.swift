@@ -56,6 +56,8 @@ package enum AccessOperations {
         package var kind: String
         package var name: String = ""
         package var rules: [JSONValue] = []
+        /// Only in responses, and only if there are any.
+        package var warnings: [ClientIDWarning]?
 
         package init(kind: String, name: String = "", rules: [JSONValue] = []) {
             self.kind = kind
@@ -74,6 +76,14 @@ package enum AccessOperations {
             self.mode = mode
             self.lists = lists
         }
+    }
+
+    package struct RulesChanged: ControlMessage {
+        package var result = "ok"
+        /// Why the change has no effect yet.
+        package var note: String?
+        /// Of the rules that were added; nil for none.
+        package var warnings: [ClientIDWarning]?
     }
 
     /// Times are seconds since 1970.
@@ -110,7 +120,8 @@ package enum AccessOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, bans,
+        reload, users, user, addUser, updateUser, removeUser, importUsers, exportUsers, rules, changeRules, reviewRules,
+        warnings, bans,
         addBan, removeBans,
     ]
 
@@ -211,16 +222,31 @@ package enum AccessOperations {
     // MARK: Access rules
 
     package static let rules = ControlOperation<Empty, [RuleList]>.query("acl.list") { plane, _, _ in
-        plane.access.access.rules.list.map { RuleList(kind: $0.subject.kind, name: $0.subject.value, rules: $0.rules) }
+        let access = plane.access.access
+        let check = access.clientIDCheck
+        return access.rules.list.map { subject, rules in
+            var list = RuleList(kind: subject.kind, name: subject.value, rules: rules)
+            list.warnings = check.warnings(access.rules, for: subject).nilIfEmpty
+            return list
+        }
     }.unredacted
 
-    package static let changeRules = ControlOperation<RuleChange, Done>.change(
+    /// The warnings that rules would have, without storing them.
+    package static let reviewRules = ControlOperation<RuleList, [ClientIDWarning]>.query("acl.review", .administer) {
+        plane, _, list in
+        plane.access.access.clientIDCheck.warnings(drafts: list.rules, for: try subject(of: list))
+    }
+
+    /// Of all enabled sources.
+    package static let warnings = ControlOperation<Empty, [ClientIDWarning]>.query("acl.warnings") { plane, _, _ in
+        plane.access.access.clientIDWarnings()
+    }.unredacted
+
+    package static let changeRules = ControlOperation<RuleChange, RulesChanged>.change(
         "acl.change", audit: { "\($0.mode) " + $0.lists.map { "\($0.kind) \($0.name)" }.joined(separator: ", ") }
     ) { plane, _, request in
         let changes = try request.lists.flatMap { list -> [BuiltInRules.Change] in
-            guard let subject = BuiltInRules.subject(list.kind, list.name) else {
-                throw ControlError(.invalid, "rules apply to a named clientid or username, or to all")
-            }
+            let subject = try subject(of: list)
             let rules = try list.rules.enumerated().map { index, rule throws -> SubmittedRule in
                 do { return try SubmittedRule(rule) } catch {
                     throw ControlError(.rejected, "rule \(index + 1): \(error)")
@@ -234,10 +260,24 @@ package enum AccessOperations {
             }
         }
         try plane.access.change(rules: changes)
-        let hasEffect = request.mode == .remove || plane.access.access.asksRules
-        return Done(
-            note: hasEffect
-                ? nil : "it has no effect: authorization.sources has no built_in_database")
+        guard request.mode != .remove else { return RulesChanged() }
+        let access = plane.access.access
+        let check = access.clientIDCheck
+        let warnings = try request.lists.flatMap { list in
+            let subject = try subject(of: list)
+            let earlierCount = access.rules.rules(for: subject).count - list.rules.count
+            return check.warnings(access.rules, for: subject).filter { $0.rule ?? 0 > earlierCount }
+        }
+        return RulesChanged(
+            note: access.asksRules ? nil : "it has no effect: authorization.sources has no built_in_database",
+            warnings: warnings.nilIfEmpty)
+    }
+
+    private static func subject(of list: RuleList) throws(ControlError) -> BuiltInRules.Subject {
+        guard let subject = BuiltInRules.subject(list.kind, list.name) else {
+            throw ControlError(.invalid, "rules apply to a named clientid or username, or to all")
+        }
+        return subject
     }
 
     // MARK: Bans
@@ -273,4 +313,8 @@ package enum AccessOperations {
     private static func record(_ ban: Ban) -> BanRecord {
         BanRecord(kind: ban.kind, who: ban.who, by: ban.by, reason: ban.reason, at: ban.at, until: ban.until)
     }
+}
+
+extension [ClientIDWarning] {
+    fileprivate var nilIfEmpty: Self? { isEmpty ? nil : self }
 }

@@ -58,6 +58,8 @@ package enum NodeOperations {
         package var maxConnsPerAddress: JSONValue
         package var refused: Int
         package var refusedByAddress: Int
+        /// Nil from version 0.3.
+        package var login: LoginRecord?
     }
 
     package enum ListenerAction: String, ControlMessage, CaseIterable { case start, stop, restart }
@@ -132,7 +134,8 @@ package enum NodeOperations {
             Listener(
                 id: $0.id, listenOn: $0.address, running: $0.isRunning, currentConn: $0.current,
                 maxConns: limit($0.max),
-                maxConnsPerAddress: limit($0.maxPerAddress), refused: $0.refused, refusedByAddress: $0.refusedByAddress)
+                maxConnsPerAddress: limit($0.maxPerAddress), refused: $0.refused, refusedByAddress: $0.refusedByAddress,
+                login: LoginRecord($0))
         }
     }
 

@@ -109,6 +109,7 @@ package final class SettingsDeployment: Sendable {
         // Settings that this node has not applied do not block other changes.
         let applied = state.withLock { $0.shared }.changed(changes)
         let configuration = try loaded(applied)
+        try checkClosesNoListener(applied)
         guard let store = follower.store else { return try adopt(applied, configuration) }
         if store.state.settings == nil {
             guard follower.isOldest(in: store.state) else {
@@ -140,6 +141,19 @@ package final class SettingsDeployment: Sendable {
         let loaded = load(shared)
         guard let configuration = loaded.configuration else { throw .invalid(Self.errors(loaded)) }
         return configuration
+    }
+
+    /// A node starts with a listener that waits for its authenticator, but a change must not create one.
+    private func checkClosesNoListener(_ changed: SharedSettings) throws(Failure) {
+        func problems(_ shared: SharedSettings) -> [ConfigProblem] {
+            load(shared).problems.filter { $0.code == .openListener }
+        }
+        var added = problems(changed)
+        guard !added.isEmpty else { return }
+        let known = problems(state.withLock { $0.shared }).map(\.message)
+        added.removeAll { known.contains($0.message) }
+        for index in added.indices { added[index].severity = .error }
+        guard added.isEmpty else { throw .invalid(added) }
     }
 
     private static func errors(_ loaded: BrokerConfiguration.Loaded) -> [ConfigProblem] {

@@ -1,3 +1,4 @@
+import Access
 import Control
 import JSONTree
 
@@ -9,6 +10,8 @@ final class APIRequest {
     let credential: Credential
     private let pathValues: [String: String]
     private var missing: Set<String> = []
+    /// About the access rules that the request has stored.
+    var warnings: [ClientIDWarning] = []
 
     init(plane: ControlPlane, head: RequestHead, pathValues: [String: String], body: [UInt8], credential: Credential) {
         self.plane = plane

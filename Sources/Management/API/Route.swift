@@ -1,3 +1,4 @@
+import Access
 import Control
 
 /// One method on one path. The router and the OpenAPI document both read these.
@@ -50,6 +51,15 @@ struct Route: Sendable {
         return with(\.handler) { [handler] request in
             var (reply, rows) = try request.plane.countingAffectedRows { try handler(request) }
             if rows > 0 { reply.headers["sluice-affected-rows"] = "\(rows)" }
+            return reply
+        }
+    }
+
+    /// Adds the request's warnings as a header, since its response has no body.
+    var reportingWarnings: Route {
+        with(\.handler) { [handler] request in
+            var reply = try handler(request)
+            reply.headers["sluice-warning"] = request.warnings.first.map { "a rule \($0.advice)".escaped }
             return reply
         }
     }
@@ -114,7 +124,8 @@ enum RouteTable {
         ("Metrics", MetricRoutes.all),
         ("Clients", ClientRoutes.all), ("Messages", MessageRoutes.all),
         ("Authentication", ChainRoutes.authenticators + UserRoutes.all),
-        ("Authorization", ChainRoutes.sources + AccessRuleRoutes.all), ("Bans", BanRoutes.all),
+        ("Authorization", (ChainRoutes.sources + AccessRuleRoutes.all).map(\.reportingWarnings)),
+        ("Bans", BanRoutes.all),
         ("Rules", RuleRoutes.all),
         ("Connectors, actions, sources and webhooks", ObjectRoutes.all + BridgeRoutes.all),
         ("Deliveries", DeliveryRoutes.all),

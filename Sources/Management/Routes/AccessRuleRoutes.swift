@@ -1,3 +1,4 @@
+import Access
 import Control
 import JSONTree
 
@@ -8,6 +9,8 @@ enum AccessRuleRoutes {
         var clientid: String?
         var username: String?
         var rules: [JSONValue]
+        /// Only in responses, and only if there are any.
+        var warnings: [ClientIDWarning]?
     }
 
     private static let base = "/authorization/sources/built_in_database/rules"
@@ -16,7 +19,10 @@ enum AccessRuleRoutes {
         named("clients", kind: "clientid", \.clientid) + named("users", kind: "username", \.username) + common
 
     private static let common: [Route] = [
-        .get(base + "/all", "Show the rules for all clients") { Rules(rules: try lists("all", $0).first?.rules ?? []) },
+        .get(base + "/all", "Show the rules for all clients") { request -> Rules in
+            let list = try lists("all", request).first
+            return Rules(rules: list?.rules ?? [], warnings: list?.warnings)
+        },
         .change(.post, base + "/all", "Replace the rules for all clients", body: Rules.self) {
             try change(.replace, [.init(kind: "all", rules: $1.rules)], $0)
         },
@@ -30,7 +36,7 @@ enum AccessRuleRoutes {
     {
         let (collection, item) = ("\(base)/\(word)", "\(base)/\(word)/{\(kind)}")
         @Sendable func rules(_ list: AccessOperations.RuleList) -> Rules {
-            var rules = Rules(rules: list.rules)
+            var rules = Rules(rules: list.rules, warnings: list.warnings)
             rules[keyPath: name] = list.name
             return rules
         }
@@ -71,6 +77,6 @@ enum AccessRuleRoutes {
     private static func change(
         _ mode: AccessOperations.RuleMode, _ lists: [AccessOperations.RuleList], _ request: APIRequest
     ) throws {
-        try request.run(AccessOperations.changeRules, .init(mode: mode, lists: lists))
+        request.warnings = try request.run(AccessOperations.changeRules, .init(mode: mode, lists: lists)).warnings ?? []
     }
 }

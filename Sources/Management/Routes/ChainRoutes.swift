@@ -50,11 +50,11 @@ enum ChainRoutes {
             Sources(sources: try $0.run(Chains.list, .init(.authorization)))
         },
         .change(.post, "/authorization/sources", "Create a source at the front of the chain", body: JSONValue.self) {
-            try $0.run(Chains.put, .init(.init(.authorization), definition: $1))
+            try putSource(.init(.authorization), $1, $0)
         }.with(\.duplicateStatus, 400),
         .get("/authorization/sources/{type}", "Show a source") { try $0.run(Chains.list, source($0))[0] },
         .change(.put, "/authorization/sources/{type}", "Replace a source", body: JSONValue.self) {
-            try $0.run(Chains.put, .init(source($0), definition: $1))
+            try putSource(source($0), $1, $0)
         },
         .change(.delete, "/authorization/sources/{type}", "Delete a source; built-in rules are kept") {
             try $0.run(Chains.delete, source($0))
@@ -71,6 +71,12 @@ enum ChainRoutes {
         .get("/authorization/sources/{type}/status", "Show a source's counters") {
             try status($0, id: $0["type"], of: \.authorization, names: ("allow", "deny"))
         },
+        .get(
+            "/authorization/warnings", "List the rules that trust a client id that no login binds",
+            query: Route.Parameter.paging
+        ) { request -> Listing<ClientIDWarning> in
+            try request.page(of: request.run(AccessOperations.warnings, Empty()))
+        }.with(\.isStrict, true),
         .get("/authorization/settings", "Show no_match, deny_action and cache") {
             try $0.run(Chains.settings, Empty())
         },
@@ -96,6 +102,11 @@ enum ChainRoutes {
         .init(.authentication, id: request["id"])
     }
     private static func source(_ request: APIRequest) -> Chains.Selection { .init(.authorization, id: request["type"]) }
+
+    private static func putSource(_ source: Chains.Selection, _ definition: JSONValue, _ request: APIRequest) throws {
+        let type = try request.run(Chains.put, .init(source, definition: definition))["type"]?.string
+        request.warnings = try request.run(AccessOperations.warnings, Empty()).filter { $0.source == type }
+    }
 
     /// The counters of an authenticator or an authorization source.
     private static func status(

@@ -1,3 +1,4 @@
+import Access
 import Control
 import JSONTree
 
@@ -11,6 +12,17 @@ enum ListenerRoutes {
     struct NodeListener: ControlMessage {
         var node: String
         var status: ListenerState
+        /// Nil for a node of version 0.3, and in a summary by type.
+        var login: LoginRecord?
+    }
+    /// Of all nodes.
+    struct Login: ControlMessage {
+        /// `open` if it is on any node; else `unknown`, `closed` or `required`, in that order.
+        var state: String
+        /// Null while a node is unknown.
+        @Nullable var clientsWithoutLogin: Int?
+        /// The nodes that did not answer, or whose version does not tell.
+        var unknownNodes: [String]
     }
     struct Listener: ControlMessage {
         var id: String
@@ -20,6 +32,7 @@ enum ListenerRoutes {
         var bind: String
         var running: Bool
         var status: ListenerState
+        var login: Login
         var nodeStatus: [NodeListener]
     }
     struct ListenerType: ControlMessage {
@@ -72,14 +85,27 @@ enum ListenerRoutes {
                     node: $0.node,
                     status: .init(
                         running: $0.listener.running, currentConnections: $0.listener.currentConn,
-                        maxConnections: $0.listener.maxConns))
+                        maxConnections: $0.listener.maxConns), login: $0.listener.login)
             }
             let total = ListenerState(sum: nodes.map(\.status))
             return Listener(
                 id: id, type: String(id.prefix { $0 != ":" }), name: String(id.drop { $0 != ":" }.dropFirst()),
                 bind: entries[0].listener.listenOn,
-                running: total.running, status: total, nodeStatus: nodes)
+                running: total.running, status: total, login: Login(nodes, missing: request.missingNodes ?? []),
+                nodeStatus: nodes)
         }
+    }
+}
+
+extension ListenerRoutes.Login {
+    fileprivate init(_ nodes: [ListenerRoutes.NodeListener], missing: [String]) {
+        let known = nodes.compactMap(\.login)
+        let unknown = (missing + nodes.filter { $0.login == nil }.map(\.node)).sorted()
+        let worst = [ListenerLogin.State.open, .closed].first(where: known.map(\.state).contains) ?? .required
+        self.init(
+            state: worst == .open || unknown.isEmpty ? worst.rawValue : "unknown",
+            clientsWithoutLogin: unknown.isEmpty ? known.reduce(0) { $0 + $1.clientsWithoutLogin } : nil,
+            unknownNodes: unknown)
     }
 }
 

@@ -99,6 +99,7 @@ private struct Timeline {
         let parts = [
             zone.text(Int64(row["timestamp"]?.integer ?? 0)), text("node"), what, text("topic"),
             text("id").isEmpty ? text("peerhost") : text("id"),
+            text("event") == "client.connack" && !text("username").isEmpty ? "user \(text("username").bounded)" : "",
         ]
         Console.write(parts.filter { !$0.isEmpty }.joined(separator: "  ").escaped + "\n")
     }

@@ -1,3 +1,4 @@
+import Access
 import ArgumentParser
 import ConfigSchema
 import FoundationEssentials
@@ -29,9 +30,14 @@ enum Configuration {
     }
 
     /// The configuration of a node in that file, with variables and what is set for all nodes.
+    /// Also prints the warnings about its access rules.
     /// - Throws: after all problems have been printed.
     static func load(_ file: String?) throws -> BrokerConfiguration {
-        try inFolder(of: file) { BrokerConfiguration.load(file: $0, environment: .process()) }
+        try inFolder(of: file) {
+            let loaded = BrokerConfiguration.load(file: $0, environment: .process())
+            Problems.print(loaded.configuration?.clientIDWarnings(in: .process()) ?? [])
+            return loaded
+        }
     }
 
     /// The same for the node itself, which goes on in the file's folder.
@@ -73,6 +79,10 @@ enum Problems {
     static func print(_ problems: [ConfigProblem]) {
         guard !problems.isEmpty else { return }
         print(line: ProblemRenderer(colours: Terminal.hasColours(2)).render(problems))
+    }
+
+    static func print(_ warnings: [ClientIDWarning]) {
+        for warning in warnings { print(line: "warning: \(warning)".escaped) }
     }
 
     static func print(line: String) {

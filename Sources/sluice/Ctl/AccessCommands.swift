@@ -5,6 +5,7 @@ import Control
 import FoundationEssentials
 import Glibc
 import JSONTree
+import Management
 
 struct AccessCommands: ParsableCommand {
     static let configuration = group("access", "Access control files.", [Reload.self])
@@ -142,10 +143,7 @@ struct ACLCommands: ParsableCommand {
             else {
                 throw ControlError(.invalid, "the rule is not valid YAML; \(usage)")
             }
-            try node.change(
-                AccessOperations.changeRules,
-                .init(
-                    mode: .append, lists: [.init(kind: kind, name: nameAndRule.dropLast().first ?? "", rules: [rule])]))
+            try change(.append, .init(kind: kind, name: nameAndRule.dropLast().first ?? "", rules: [rule]), on: node)
         }
     }
 
@@ -160,9 +158,18 @@ struct ACLCommands: ParsableCommand {
             guard (kind == "all") == (name == nil) else {
                 throw ControlError(.invalid, "usage: sluice ctl acl del clientid|username <Name>, or: acl del all")
             }
-            try node.change(
-                AccessOperations.changeRules, .init(mode: .remove, lists: [.init(kind: kind, name: name ?? "")]))
+            try change(.remove, .init(kind: kind, name: name ?? ""), on: node)
         }
+    }
+
+    /// Warnings go to standard error, also with `--json`.
+    private static func change(
+        _ mode: AccessOperations.RuleMode, _ list: AccessOperations.RuleList, on node: NodeSession
+    ) throws {
+        var changed = try node.client.run(AccessOperations.changeRules, .init(mode: mode, lists: [list]))
+        let warnings = changed.warnings.take() ?? []
+        try node.print(changed, text: Text.done(note: changed.note))
+        Problems.print(warnings)
     }
 }
 

@@ -1,4 +1,5 @@
 import Access
+import Access
 import ArgumentParser
 import Control
 import JSONTree
@@ -89,6 +90,11 @@ struct ListenerCommands: ParsableCommand {
                                 ("current_conn", listener.currentConn), ("max_conns", limits[0]),
                                 ("max_conns_per_address", limits[1]), ("refused", listener.refused),
                                 ("refused_by_address", listener.refusedByAddress),
+                                (
+                                    "login",
+                                    listener.login.map { "\($0.state.rawValue) (\($0.reason.text))" } ?? "unknown"
+                                ),
+                                ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
                             ])
                 }.joined()
             }

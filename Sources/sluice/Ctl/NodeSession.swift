@@ -39,7 +39,7 @@ struct NodeSession {
 
     /// For a change without a result.
     func change<Request>(_ operation: ControlOperation<Request, Done>, _ request: Request) throws {
-        try show(operation, request) { $0.note.map { "ok, but \($0)\n" } ?? "ok\n" }
+        try show(operation, request) { Text.done(note: $0.note) }
     }
 
     /// Prints a whole list, which it fetches page by page.
@@ -83,6 +83,8 @@ extension String {
 }
 
 enum Text {
+    static func done(note: String?) -> String { note.map { "ok, but \($0)\n" } ?? "ok\n" }
+
     /// Indented `name: value` lines, without those that have no value. Values are escaped, so that they cannot control a terminal.
     static func fields(
         width: Int, indent: String = "  ", _ fields: [(name: String, value: (any CustomStringConvertible)?)]

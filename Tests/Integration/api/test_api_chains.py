@@ -32,10 +32,11 @@ def test_entries_apply_on_every_node_and_survive_a_restart(cluster, client):
     nodes = serve_cluster(cluster)
     early = client(nodes[2], version=5)
     assert suback(early, "closed", "open/1") == [0, 0]
-    assert nodes[1].api.post("authentication", JWT)["secret"] == "******"
     nodes[1].api.post("authorization/sources", FILE, 204)
     wait_for(lambda: [row["topic"] for row in nodes[0].api.get("subscriptions")["data"]] == ["open/1"])
     assert suback(early, "closed") == [NOT_AUTHORIZED]
+    assert nodes[1].api.post("authentication", JWT)["secret"] == "******"
+    early.wait_closed()
     nodes[2].kill()
     nodes[2].start()
     for node in nodes:

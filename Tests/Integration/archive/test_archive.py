@@ -106,6 +106,7 @@ def test_refusals_and_denials_are_recorded_without_passwords(sluice, client):
     [denial] = [row for row in rows if row["event"] == "client.check_authz_complete"]
     assert (refusal["clientid"], refusal["username"]) == ("refused", "ann")
     assert "password" in refusal["reason"]
+    assert "user ann" in run_sluice("trace", "client", "refused", "-c", str(broker.config)).stdout
     assert (denial["clientid"], denial["topic"]) == ("accepted", "closed/1")
     assert denial["reason"]
     assert [row["payload"] for row in published(rows)] == ["allowed"]

@@ -1,0 +1,25 @@
+/// The settings of `mqtt` that decide where a client's id, user name and attributes come from.
+package struct ClientNames: Sendable {
+    package var usesUsernameAsClientID = false
+    package var usesCertificateAsClientID = false
+    package var usesCertificateAsUsername = false
+    package var attributeInitializers: [AttributeInitializer] = []
+
+    /// The client id, and the attributes that are computed from it.
+    var derivedFromClientID: Set<Template.Placeholder> {
+        attributeInitializers.reduce(into: [.clientID]) { derived, initializer in
+            let inputs = initializer.expression.variables.compactMap(Template.Placeholder.init(name:))
+            if !derived.isDisjoint(with: inputs) { derived.insert(.attribute(initializer.name)) }
+        }
+    }
+}
+
+extension AttributeExpression {
+    fileprivate var variables: [String] {
+        switch self {
+        case .literal: []
+        case .variable(let name): [name]
+        case .array(let items), .call(_, let items, _): items.flatMap(\.variables)
+        }
+    }
+}

@@ -1,0 +1,61 @@
+/// Whether a listener requires a login, and why. Admission, the configuration check, alarms and the API all read this.
+package struct ListenerLogin: Sendable {
+    package enum State: String, Codable, Sendable, CaseIterable {
+        case required
+        /// It accepts every client.
+        case open
+        /// It refuses every client: it has no usable authenticator, and must not be open.
+        case closed
+    }
+
+    package enum Reason: String, Codable, Sendable, CaseIterable {
+        case nodeAuthenticators = "node_authenticators"
+        case ownAuthenticators = "own_authenticators"
+        case noAuthenticator = "no_authenticator"
+        case disabled = "authenticators_disabled"
+        case unreadable = "authenticators_unreadable"
+        case notAsked = "enable_authn_false"
+
+        package var text: String {
+            switch self {
+            case .nodeAuthenticators: "it asks the node's authenticators"
+            case .ownAuthenticators: "it asks its own authenticators"
+            case .noAuthenticator: "there is no authenticator"
+            case .disabled: "all authenticators are disabled"
+            case .unreadable: "the stored authenticators cannot be read"
+            case .notAsked: "it has enable_authn: false"
+            }
+        }
+    }
+
+    package let listener: ListenerAccess
+    package let state: State
+    package let reason: Reason
+    /// Those that can accept a client, in order.
+    package let authenticators: [AuthenticatorSettings]
+
+    /// - Parameters:
+    ///   - chain: the node's enabled authenticators; nil for one that cannot be read or started.
+    ///   - hasEntries: whether the node has any authenticator, enabled or not.
+    init(_ listener: ListenerAccess, chain: [AuthenticatorSettings?], hasEntries: Bool) {
+        self.listener = listener
+        let asked = listener.authenticators.isEmpty ? chain.compactMap { $0 } : listener.authenticators
+        authenticators = listener.asksAuthenticators ? asked : []
+        reason =
+            if !listener.asksAuthenticators {
+                .notAsked
+            } else if !asked.isEmpty {
+                listener.authenticators.isEmpty ? .nodeAuthenticators : .ownAuthenticators
+            } else if !chain.isEmpty {
+                .unreadable
+            } else {
+                hasEntries || listener.listsAuthenticators ? .disabled : .noAuthenticator
+            }
+        state = !authenticators.isEmpty ? .required : listener.mayBeOpen && reason != .unreadable ? .open : .closed
+    }
+
+    /// Whether a client's user name may be a secret.
+    package var takesTokenAsUsername: Bool {
+        authenticators.contains { ($0.options as? TokenAuthenticator.Options)?.token.place == .username }
+    }
+}

@@ -1,0 +1,106 @@
+"""Warnings about rules that trust a client id that no login binds."""
+
+import json
+
+import pytest
+
+from support.access import BUILT_IN
+from support.api import serve
+from support.broker import merge, run_sluice, to_yaml
+from support.waiting import wait_for
+
+RULES = "authorization/sources/built_in_database/rules"
+OWN = {"permission": "allow", "action": "all", "topic": "devices/${clientid}/#"}
+SAFE = {**OWN, "topic": "devices/${username}/#"}
+JWT = {"mechanism": "jwt", "secret": "${env:KEY}"}
+HTTP = {"mechanism": "password_based", "backend": "http", "url": "http://127.0.0.1:1/"}
+BY_CLIENT_ID = {**BUILT_IN, "user_id_type": "clientid"}
+USERNAME_AS_ID = {"mqtt": {"use_username_as_clientid": True}}
+ONE_OPEN = {"a": {"bind": "127.0.0.1:1"}, "b": {"bind": "127.0.0.1:2", "enable_authn": False}}
+DATABASE = {"type": "postgresql", "server": "127.0.0.1:1", "database": "d", "username": "u"}
+
+
+def sources(*entries):
+    return {"authorization": {"sources": list(entries)}}
+
+
+def inline(*rules):
+    return sources({"type": "file", "rules": list(rules)})
+
+
+def check(folder, config):
+    """The warnings of `sluice config show`."""
+    (folder / "sluice.yaml").write_text(to_yaml(config) + "\n")
+    shown = run_sluice("config", "show", "-c", str(folder / "sluice.yaml"), env={"KEY": "key"})
+    return [line for line in shown.stderr.splitlines() if "trusts the client id" in line]
+
+
+@pytest.mark.parametrize(
+    ("config", "advice"),
+    [
+        ({}, "require a login and bind the id to it with user_id_type: clientid"),
+        (USERNAME_AS_ID, "require a login"),
+        ({"authentication": [BUILT_IN]}, "with user_id_type: clientid or mqtt.use_username_as_clientid"),
+        ({"authentication": [BY_CLIENT_ID]}, None),
+        ({"authentication": [BUILT_IN], **USERNAME_AS_ID}, None),
+        ({"authentication": [BUILT_IN], "mqtt": {"peer_cert_as_clientid": "cn"}}, "on tcp:default"),
+        ({"authentication": [BY_CLIENT_ID, JWT]}, 'with verify_claims: {sub: "${clientid}"}'),
+        ({"authentication": [JWT], **USERNAME_AS_ID}, "verify_claims"),
+        ({"authentication": [{**JWT, "verify_claims": {"sub": "${clientid}"}}]}, None),
+        ({"authentication": [{**JWT, "from": "username"}], **USERNAME_AS_ID}, None),
+        ({"authentication": [{**HTTP, "body": {"c": "${clientid}"}}]}, None),
+        ({"authentication": [{**HTTP, "body": {"c": "${clientid}", "u": "${username}"}}]}, "use_username_as_clientid"),
+        ({"authentication": [BY_CLIENT_ID], "listeners": {"tcp": ONE_OPEN}}, "freely on tcp:b;"),
+    ],
+)
+def test_only_a_login_that_binds_the_client_id_ends_the_warning(tmp_path, config, advice):
+    warnings = check(tmp_path, merge(inline(OWN), config))
+    assert [advice in warning for warning in warnings] == ([True] if advice else [])
+
+
+def test_every_way_to_trust_the_client_id_is_found(tmp_path):
+    trusting = [{"clientid": "a"}, {"or": [{"username": "u"}, {"clientid_re": "^a"}]}]
+    rules = [{**SAFE, "who": who} for who in trusting] + [{**OWN, "topic": "${client_attrs.site}/#"}]
+    rules += [SAFE, {**OWN, "permission": "deny"}, {**OWN, "topic": "eq ${clientid}"}]
+    (tmp_path / "acl.conf").write_text('{allow, all, all, ["a/${clientid}"]}.\n')
+    config = sources(
+        {"type": "file", "rules": rules},
+        {"type": "file", "path": "acl.conf"},
+        {**DATABASE, "query": "SELECT * FROM acl WHERE clientid = ${clientid}"},
+        {**DATABASE, "query": "SELECT * FROM acl WHERE username = ${username}"},
+    )
+    config["mqtt"] = {"client_attrs_init": [{"expression": "nth(1, tokens(clientid, '-'))", "set_as_attr": "site"}]}
+    assert [warning.split(" trusts")[0].removeprefix("warning: ") for warning in check(tmp_path, config)] == [
+        *[f"rule {number} of the file source" for number in (1, 2, 3)],
+        "rule 1 of acl.conf",
+        "the query of the postgresql source",
+    ]
+
+
+def test_the_log_the_command_line_and_the_api_warn(sluice):
+    node = serve(sluice, config=inline(SAFE, OWN))
+    node.wait_for_output("rule 2 of the file source trusts the client id")
+    node.api.post("authentication", BUILT_IN)
+    node.api.post("authorization/sources", {"type": "built_in_database"}, 204)
+
+    added = node.ctl("acl", "add", "username", "pump", json.dumps(OWN), "--json")
+    assert json.loads(added.stdout) == {"result": "ok"}
+    assert added.stderr.startswith("warning: rule 1 of the built-in rules for username pump trusts the client id")
+    added = node.ctl("acl", "add", "username", "pump", json.dumps(SAFE))
+    assert (added.stdout, added.stderr) == ("ok\n", "")
+
+    reply = node.api.request("PUT", f"{RULES}/clients/c1", {"rules": [SAFE]})
+    assert reply.status == 204
+    assert "user_id_type: clientid" in reply.headers["sluice-warning"]
+    stored = node.api.get(f"{RULES}/users/pump")
+    assert [(each["rule"], each["listeners"]) for each in stored["warnings"]] == [(1, ["tcp:default"])]
+    node.api.put(f"{RULES}/users/pump", stored, 204)
+    listed = node.api.get("authorization/warnings")["data"]
+    assert [each["source"] for each in listed] == ["file", "built_in_database", "built_in_database"]
+    assert run_sluice("config", "show", "-c", str(node.config)).stderr.count("trusts the client id") == 3
+    node.ctl("access", "reload")
+    wait_for(lambda: "built-in rules for clientid c1 trusts" in node.output)
+
+    node.api.put("authentication/password_based:built_in_database", BY_CLIENT_ID, 204)
+    assert node.api.get("authorization/warnings")["data"] == []
+    assert "sluice-warning" not in node.api.request("PUT", f"{RULES}/clients/c1", {"rules": [OWN]}).headers
