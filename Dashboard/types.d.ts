@@ -433,6 +433,14 @@ interface AccessList {
   username?: string;
   clientid?: string;
   rules: Definition[];
+  warnings?: ClientIDWarning[];
+}
+interface ClientIDWarning {
+  source: string;
+  rule?: number;
+  listeners: string[];
+  needs_login: boolean;
+  settings: string[];
 }
 interface AccessDecision {
   allowed: boolean;
@@ -458,12 +466,19 @@ interface ListenerStatus {
   current_connections: number;
   max_connections: number | string;
 }
+interface NodeLogin {
+  state: "required" | "open" | "closed";
+  reason: string;
+  authenticators: string[];
+  clients_without_login: number;
+}
 interface Listener {
   id: string;
   type: string;
   bind: string;
   status: ListenerStatus;
-  node_status: { node: string; status: ListenerStatus }[];
+  login: { state: NodeLogin["state"] | "unknown"; unknown_nodes: string[] };
+  node_status: { node: string; status: ListenerStatus; login?: NodeLogin }[];
 }
 interface AuditEntry {
   time: string;

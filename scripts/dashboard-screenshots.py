@@ -98,7 +98,7 @@ def fleet() -> Iterator[Any]:
         api.post("rules", {"id": "humidity", "description": "Damp air", "sql": humid, "actions": actions}, 201)
         user = {"user_id": "plant-1", "password": PASSWORD}
         api.post("authentication/password_based:built_in_database/users", user, 201)
-        rules = [{"permission": "allow", "action": "all", "topic": "plant/${clientid}/#"}]
+        rules = [{"permission": "allow", "action": "all", "topic": "plant/${username}/#"}]
         api.post("authorization/sources/built_in_database/rules/users", [{"username": "plant-1", "rules": rules}], 204)
         api.post("banned", {"as": "clientid", "who": "oven-prototype", "reason": "floods"})
         api.publish("plant/status", "running", retain=True)

@@ -46,7 +46,7 @@ function view(listeners) {
       { class: "muted" },
       addresses.every(({ isLoopback }) => isLoopback)
         ? t(
-            "Only the broker's own machine reaches these addresses. For other machines, set a listener's bind and authentication in sluice.yaml.",
+            "Only the broker's own machine reaches these addresses. For other machines, require a login, then set a listener's bind in sluice.yaml and restart.",
           )
         : t("Behind a load balancer, use its address instead."),
     ),

@@ -14,6 +14,7 @@ function kinds() {
     ["disk_full", "bad", t("The disk is full")],
     ["storage_unreadable", "bad", t("The store cannot be read")],
     ["storage_shortage", "bad", t("The store lacks memory or file descriptors")],
+    ["listener_closed", "bad", t("A listener refuses every client")],
     ["authentication", "bad", t("An authenticator is unavailable")],
     ["authorization", "bad", t("An authorization source is unavailable")],
     ["dead_letters_dropped", "bad", t("Dead letters were dropped")],

@@ -7,6 +7,7 @@ const ALARMS = {
   archive_disk_low: "磁盘剩余空间低于 retention.min_free，最旧的归档文件正被提前删除。请释放磁盘空间。",
   archive_maintenance: "归档文件无法压缩或删除。请检查磁盘和目录权限。",
   archive_upload: "归档文件上传到 S3 失败，节点会继续重试。请检查对象存储及其连接器。",
+  listener_closed: "监听器没有可用的认证器，又不允许匿名访问，因此拒绝所有客户端。请创建或启用认证器。",
   authentication: "认证器依赖的服务、数据库或文件不可用，客户端可能无法登录。请恢复它。",
   authorization: "授权数据源依赖的服务、数据库或文件不可用，相关请求会被拒绝。请恢复它。",
   cluster_excluded:

@@ -14,6 +14,7 @@ export default {
   "A core's session store is lagging": "有核心节点的会话存储滞后",
   "A device appears here when it connects.": "设备连接后会显示在这里。",
   "A full buffer is pausing publishers": "缓冲区已满，发布者被暂停",
+  "A listener refuses every client": "监听器拒绝所有客户端",
   "A new connector": "新建连接器",
   "a newer session replaced this one": "会话被更新的会话取代",
   "A node cannot run some rules": "有节点无法运行部分规则",
@@ -35,6 +36,7 @@ export default {
   "A topic": "主题",
   "A viewer sees no payloads and changes nothing.": "查看者看不到消息内容，也不能做任何更改。",
   "A webhook or action": "Webhook 或动作",
+  "Accepts every client": "接受所有客户端",
   Access: "访问控制",
   "Access allowed": "访问已允许",
   "Access denied": "访问被拒绝",
@@ -59,6 +61,7 @@ export default {
   Administrator: "管理员",
   "After {seconds} s": "{seconds} 秒后",
   Alarms: "告警",
+  "All authenticators are disabled.": "所有认证器均已停用。",
   "All clients": "所有客户端",
   "All messages": "所有消息",
   "All nodes are running": "所有节点运行正常",
@@ -77,8 +80,6 @@ export default {
   "An SQL condition, as after WHERE.": "SQL 条件，写法与 WHERE 之后相同。",
   "and {n} more": "另有 {n} 项",
   "Answering: {counts}.": "有响应：{counts}。",
-  "Any client can connect without a password, so these users have no effect yet.":
-    "任何客户端都可以不用密码连接，因此这些用户尚未生效。",
   "Any event": "全部事件",
   "Any number of rules can send their rows to it.": "任意多条规则都可以把记录发给它。",
   "Any outcome": "全部结果",
@@ -94,6 +95,7 @@ export default {
   "Archive files lack copies": "归档文件的副本不足",
   "Archive more topics": "归档更多主题",
   Archives: "归档",
+  "as the user {name}": "用户名 {name}",
   "At least 8 characters.": "至少 8 个字符。",
   "at least {n} messages": "至少 {n} 条消息",
   Attempt: "尝试次数",
@@ -277,10 +279,15 @@ export default {
   "invalid client id": "客户端 ID 无效",
   "IP address": "IP 地址",
   "It also accepts that rules were deleted from a node's files.": "这同时表示确认已从某个节点的文件中删除规则。",
+  "It asks its own authenticators.": "使用自己的认证器。",
+  "It asks the node's authenticators.": "使用节点的认证器。",
   "It becomes an action with a name, which both rules use.": "它将成为一个有名称的动作，由两条规则共用。",
+  "It has enable_authn: false.": "已设置 enable_authn: false。",
   "It is defined in {origin}, so it is read-only. Change it in that file.":
     "它定义在 {origin} 中，因此是只读的。请在该文件中修改。",
   "It is removed from these rules: {rules}.": "它将从这些规则中移除：{rules}。",
+  "It is unknown whether {nodes} require a login: no answer, or an older version.":
+    "无法确定 {nodes} 是否要求登录：节点未响应，或版本较旧。",
   "It may be a topic, or text in a message.": "它可能是主题，或消息中的文本。",
   "It stops on all nodes. History can bring back its settings.": "它将在所有节点上停止。可以通过历史版本恢复其设置。",
   "It was removed. Define it again first.": "它已被删除，请先重新定义。",
@@ -321,6 +328,7 @@ export default {
   "Load older rows": "加载更早的数据",
   Loading: "加载中",
   Local: "本地",
+  Login: "登录",
   Lost: "丢失",
   "Make a rule from this message": "用此消息创建规则",
   "malformed or oversized packet": "报文格式错误或过大",
@@ -409,6 +417,8 @@ export default {
   "Nothing matches": "没有匹配的结果",
   Offline: "离线",
   "oldest {age}": "最久 {age}",
+  "On {listeners}, a client can connect with another's id.": "在 {listeners} 上，客户端可以冒用其他客户端的 ID 连接。",
+  "On {nodes}.": "节点：{nodes}。",
   "One per line": "每行一个",
   "One per line. + matches one level, # all further levels.": "每行一个。+ 匹配一个层级，# 匹配其后所有层级。",
   "Only administrators can evaluate SQL.": "只有管理员可以调试 SQL。",
@@ -416,8 +426,9 @@ export default {
   "Only messages on these topics are archived: {topics}.": "只有这些主题的消息会被归档：{topics}。",
   "Only published messages can be replayed. Change the event filter first.":
     "只能重放已发布的消息。请先更改事件筛选条件。",
-  "Only the broker's own machine reaches these addresses. For other machines, set a listener's bind and authentication in sluice.yaml.":
-    "只有 Broker 所在的机器能访问这些地址。如需从其他机器连接，请在 sluice.yaml 中设置监听器的 bind 和 authentication。",
+  "Only some listeners ask these users.": "只有部分监听器使用这些用户。",
+  "Only the broker's own machine reaches these addresses. For other machines, require a login, then set a listener's bind in sluice.yaml and restart.":
+    "这些地址只能从 Broker 所在的机器访问。如需从其他机器访问，请先要求登录，再在 sluice.yaml 中设置监听器的 bind 并重启。",
   "Only the first {n} characters are shown.": "只显示前 {n} 个字符。",
   "Only those since": "仅限此时间之后",
   "Open in the playground": "在 SQL 调试中打开",
@@ -481,6 +492,7 @@ export default {
   Received: "接收",
   "Receives the topic": "会收到的主题",
   Refused: "被拒绝",
+  "Refuses every client": "拒绝所有客户端",
   "Rejected inputs": "被拒绝的输入",
   Remove: "移除",
   "Remove action {n}": "移除第 {n} 个动作",
@@ -508,6 +520,7 @@ export default {
   "Requests are signed.": "请求已签名。",
   "Require a login": "要求登录",
   "Required.": "必填。",
+  "Requires a login": "要求登录",
   Resend: "重发",
   Response: "响应",
   Result: "输出结果",
@@ -539,6 +552,7 @@ export default {
   "Rule id": "规则 ID",
   "Rule results are not recorded. These come from evaluating the active rules again.":
     "规则结果不会被记录，以上结果由当前规则重新计算得出。",
+  "Rule {numbers} trusts the client id.|Rules {numbers} trust the client id.": "规则 {numbers} 信任客户端 ID。",
   "Rule {n}": "第 {n} 条规则",
   "Rule {n} for all clients decides.": "由所有客户端的第 {n} 条规则决定。",
   "Rule {n} of the client {name} decides.": "由客户端 {name} 的第 {n} 条规则决定。",
@@ -547,6 +561,7 @@ export default {
   "Rule {n} of those that came with the client's login decides.": "由客户端登录时获得的第 {n} 条规则决定。",
   Rules: "规则",
   "Rules for": "规则对象",
+  "Rules of these sources trust the client id: {names}.": "以下数据源的规则信任客户端 ID：{names}。",
   Running: "运行中",
   Save: "保存",
   "Save or discard your changes first.": "请先保存或放弃你的修改。",
@@ -574,6 +589,8 @@ export default {
   Sessions: "会话",
   "Sessions are on one disk only": "会话只存在于一块磁盘上",
   "Sessions behind by": "会话同步落后",
+  "Sessions without a login end, also offline ones. Their queued messages and wills are dropped.":
+    "未登录的会话（包括离线会话）将结束，其排队的消息和遗嘱消息将被丢弃。",
   Settings: "设置",
   "Settings behind by": "设置同步落后",
   "Sign in": "登录",
@@ -630,6 +647,7 @@ export default {
   "The client is banned, so it cannot connect.": "该客户端已被封禁，无法连接。",
   "The client is not connected and has no persistent session.": "客户端未连接，也没有持久会话。",
   "the client is offline": "客户端离线",
+  "The clients of {nodes} could not be counted.": "无法统计 {nodes} 上的客户端。",
   "The cluster has no quorum": "集群没有多数派",
   "the connection closed without a DISCONNECT": "连接关闭，未收到 DISCONNECT",
   "The connector changes for these too: {names}.": "连接器的修改也会影响：{names}。",
@@ -687,6 +705,7 @@ export default {
   "The store cannot be read": "存储无法读取",
   "The store is damaged": "存储已损坏",
   "The store lacks memory or file descriptors": "存储缺少内存或文件描述符",
+  "The stored authenticators cannot be read.": "无法读取已保存的认证器。",
   "the subscription has the No Local option": "订阅设置了 No Local 选项",
   "the topic was refused": "主题被拒绝",
   "The tree is full at {n} levels, so new topics are left out. Use a narrower filter.":
@@ -701,10 +720,11 @@ export default {
   "There are more. Narrow the search, or export with the command line.":
     "还有更多数据。请缩小查询范围，或使用命令行导出。",
   "There is a second cluster": "发现了另一个同名集群",
+  "There is no authenticator.": "没有认证器。",
   "These rules apply. Sources, in order: {names}.": "这些规则已生效。数据源顺序：{names}。",
   "These rules have no effect yet.": "这些规则尚未生效。",
   "These users can log in if no other authenticator knows them.": "其他认证器不认识的客户端可以用这些用户登录。",
-  "These users have no effect: no authenticator asks them.": "这些用户未生效：没有认证器使用它们。",
+  "These users have no effect: no listener asks them.": "这些用户未生效：没有监听器使用它们。",
   "They are deleted and cannot be replayed. Export them first to keep a copy.":
     "删除后无法重放。如需保留副本，请先导出。",
   "This ends its connection and its session, and drops its queued messages. It can connect again.":
@@ -744,6 +764,7 @@ export default {
   Tracked: "跟踪中",
   Trigger: "触发器",
   "Truncated: {shown} of {size}": "已截断：显示 {shown}，共 {size}",
+  "Trusts the client id": "信任客户端 ID",
   "Try again": "重试",
   "Try on the last 1,000 archived messages": "用最近 1,000 条归档消息测试",
   Type: "类型",
@@ -758,6 +779,10 @@ export default {
   "Updated {age} ago.": "数据更新于 {age}前。",
   Uptime: "运行时长",
   Use: "使用",
+  "Use the user name instead, or bind the id to the login with one of: ":
+    "请改用用户名，或用以下任一设置将客户端 ID 与登录绑定：",
+  "Use the user name instead, or require a login and bind the id with one of: ":
+    "请改用用户名，或要求登录并用以下任一设置绑定客户端 ID：",
   User: "用户",
   "User name": "用户名",
   "User name pattern": "用户名正则表达式",
@@ -771,6 +796,8 @@ export default {
   "Waiting for messages": "等待消息",
   "What happened": "处理过程",
   "Widen the time range, or remove a filter.": "请扩大时间范围，或移除筛选条件。",
+  "With enable_authn: false, {listeners} will still accept every client.":
+    "{listeners} 设置了 enable_authn: false，仍将接受所有客户端。",
   "With the connection": "随连接结束",
   "With this answer, a row becomes a dead letter at once.": "收到此响应时，数据会立即成为死信。",
   "With this answer, a row is retried.": "收到此响应时，数据会被重试。",
@@ -826,4 +853,8 @@ export default {
   "{n} skipped": "已跳过 {n} 条",
   "{seconds} s": "{seconds} 秒",
   "{template} is the original topic.": "{template} 表示原主题。",
+  "{n} client is connected without a login.|{n} clients are connected without a login.":
+    "有 {n} 个未登录的客户端在线。",
+  "{n} client without a login will be disconnected.|{n} clients without a login will be disconnected.":
+    "将断开 {n} 个未登录的客户端。",
 };

@@ -7,6 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from scene import MARKUP
+from support.api import brokers, serve
 from support.mqtt import Client
 
 USER = f"meter {MARKUP}"
@@ -86,3 +87,32 @@ def test_a_device_gets_a_user_and_rules_and_is_banned(lone_node, open_tab):
         tab.confirm("Delete")
         device.wait_closed()
     expect(tab.rows).to_have_count(1)
+
+
+@pytest.mark.parametrize("language", ["en", "zh-CN"])
+def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, language):
+    with brokers() as start:
+        node = serve(start, config={"listeners": {"tcp": {"inner": {"bind": "127.0.0.1:0", "enable_authn": False}}}})
+        tab = open_tab(node, language)
+        with Client(node.port, "anonymous") as anonymous:
+            tab.go("access")
+            tab.open_dialog("Require a login")
+            count = "{n} client without a login will be disconnected.|{n} clients without a login will be disconnected."
+            expect(tab.dialog).to_contain_text(tab.t(count, n=1))
+            tab.confirm("Require a login")
+            anonymous.wait_closed()
+        expect(tab.main.locator(".notice.warning")).to_contain_text([tab.t("It has enable_authn: false.")])
+        expect(tab.main.locator(".notice.good")).to_have_count(0)
+        tab.go("system", tab="listeners")
+        expect(tab.row("tcp:default")).to_contain_text(tab.t("Requires a login"))
+        expect(tab.row("tcp:inner")).to_contain_text(tab.t("Accepts every client"))
+
+        tab.go("access", tab="rules")
+        tab.open_dialog("Add access rules")
+        expect(tab.field("Topic filter")).to_have_attribute("placeholder", "devices/${username}/#")
+        tab.fill({"User name": USER, "Topic filter": "devices/${clientid}/#"})
+        expect(tab.dialog).to_contain_text("user_id_type: clientid")
+        tab.confirm("Save")
+        expect(tab.row(USER)).to_contain_text(tab.t("Trusts the client id"))
+        tab.click("Apply these rules")
+        tab.shows("Rules of these sources trust the client id: {names}.", names="built_in_database")

@@ -3,10 +3,12 @@
 import { get, operate } from "../../core/api.js";
 import { h, replace } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
+import { debounced } from "../../core/tasks.js";
 import { confirm } from "../../components/dialog.js";
 import { button, field, input, select } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
-import { announce } from "../../components/states.js";
+import { announce, messageOf, notice } from "../../components/states.js";
+import { clientIDNotice } from "./warnings.js";
 
 const BASE = "authorization/sources/built_in_database/rules";
 const EDITED = ["permission", "action", "topic"];
@@ -73,7 +75,7 @@ function ruleRow(rule, index, move) {
     bind(select({ [rule.action]: rule.action, ...actions() }, rule.action), "action", t("Operation")),
     hasTopic &&
       bind(
-        input({ class: "mono", value: rule.topic, required: true, placeholder: "devices/${clientid}/#" }),
+        input({ class: "mono", value: rule.topic, required: true, placeholder: "devices/${username}/#" }),
         "topic",
         t("Topic filter"),
       ),
@@ -97,6 +99,30 @@ async function rulesOf(kind, name) {
 }
 
 /**
+ * Shows the node's warnings about the rules as they are in the dialog.
+ * @param {HTMLElement} element
+ * @param {string} kind
+ * @param {Definition[]} rules
+ * @param {AbortSignal} closed
+ */
+function reviewer(element, kind, rules, closed) {
+  /** @param {AbortSignal} signal */
+  const review = async (signal) => {
+    // The name does not matter, and a rule for a client id trusts it whatever its topic will be.
+    const drafts = rules.map((rule) => (rule.topic === "" ? { ...rule, topic: "#" } : rule));
+    /** @type {ClientIDWarning[]} */
+    const warnings = await operate("acl.review", { kind, name: "draft", rules: drafts }, signal);
+    const numbers = warnings.map(({ rule }) => rule).join(", ");
+    const values = { n: warnings.length, numbers };
+    replace(
+      element,
+      clientIDNotice(warnings, t("Rule {numbers} trusts the client id.|Rules {numbers} trust the client id.", values)),
+    );
+  };
+  return debounced(closed, review, (error) => replace(element, notice("warning", messageOf(error))));
+}
+
+/**
  * @param {string} kind
  * @param {string | null} name null asks for one that has no rules yet
  * @param {() => void} refresh
@@ -107,7 +133,8 @@ export async function editRules(kind, name, refresh) {
   /** @type {Definition[]} */
   const rules = stored.length ? structuredClone(stored) : [blank()];
   const [list, subject] = [h("div", { class: "access-rules" }), input({ class: "mono", required: true })];
-  const draw = () =>
+  const warnings = h("div", { "aria-live": "polite" });
+  const draw = () => {
     replace(
       list,
       rules.map((rule, index) =>
@@ -118,24 +145,26 @@ export async function editRules(kind, name, refresh) {
         }),
       ),
     );
+    review();
+  };
   const add = () => {
     rules.push(blank());
     draw();
     list.lastElementChild?.querySelector("input")?.focus();
   };
-  draw();
-  confirm({
+  const dialog = confirm({
     title: name === null ? t("Add access rules") : t("Access rules of {name}", { name: name || t("All clients") }),
     verb: t("Save"),
     content: [
       name === null && field(subjectKinds()[kind], subject),
       h("p", { class: "muted" }, [
         t("The first rule that applies decides. A filter may contain: "),
-        h("code", {}, "${clientid}"),
-        " ",
         h("code", {}, "${username}"),
+        " ",
+        h("code", {}, "${clientid}"),
       ]),
       list,
+      warnings,
       h("div", { class: "row" }, button([icon("add"), t("Add a rule")], add)),
     ],
     async action() {
@@ -152,4 +181,8 @@ export async function editRules(kind, name, refresh) {
       announce(t("Saved."));
     },
   });
+  const review = reviewer(warnings, kind, rules, dialog.signal);
+  list.oninput = review;
+  draw();
+  if (name !== null) list.querySelector("select")?.focus();
 }

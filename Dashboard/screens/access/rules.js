@@ -7,9 +7,10 @@ import { confirm } from "../../components/dialog.js";
 import { button, filterBar, searchInput, select } from "../../components/form.js";
 import { card } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
-import { emptyState, liveRegion, notice } from "../../components/states.js";
+import { badge, emptyState, liveRegion, notice } from "../../components/states.js";
 import { pagedTable } from "../../components/table.js";
 import { editRules, loadLists, ruleText, subjectKinds } from "./rule-editor.js";
+import { clientIDNotice } from "./warnings.js";
 
 const BUILT_IN = "built_in_database";
 const MAX_SHOWN = 10;
@@ -65,14 +66,35 @@ function defaultState(allows, refresh) {
 }
 
 /** @param {AccessList} list */
-function summary({ rules }) {
+function summary({ rules, warnings = [] }) {
   const more = rules.length - MAX_SHOWN;
+  const mark = (/** @type {(number: number) => boolean} */ isMeant) =>
+    warnings.some(({ rule }) => isMeant(rule ?? 0)) && [" ", badge("warning", t("Trusts the client id"))];
+  const item = (/** @type {Definition} */ rule, /** @type {number} */ index) =>
+    h(
+      "li",
+      {},
+      ruleText(rule),
+      mark((number) => number === index + 1),
+    );
   return h(
     "ol",
     { class: "wrap" },
-    rules.slice(0, MAX_SHOWN).map((rule) => h("li", {}, ruleText(rule))),
-    more > 0 && h("li", {}, t("and {n} more", { n: more })),
+    rules.slice(0, MAX_SHOWN).map(item),
+    more > 0 &&
+      h(
+        "li",
+        {},
+        t("and {n} more", { n: more }),
+        mark((number) => number > MAX_SHOWN),
+      ),
   );
+}
+
+/** @param {ClientIDWarning[]} warnings */
+function warningState(warnings) {
+  const names = [...new Set(warnings.map(({ source }) => source))].join(", ");
+  return clientIDNotice(warnings, t("Rules of these sources trust the client id: {names}.", { names }));
 }
 
 /** @param {Page} page */
@@ -85,8 +107,12 @@ export function ruleLists(page) {
   };
   const state = liveRegion(
     page.signal,
-    (signal) => Promise.all([get("authorization/sources", {}, signal), get("authorization/settings", {}, signal)]),
-    ([{ sources }, settings]) => [sourceState(sources, refresh), defaultState(settings.no_match === "allow", refresh)],
+    (signal) => Promise.all(["sources", "settings", "warnings"].map((part) => get(`authorization/${part}`, {}, signal))),
+    ([{ sources }, settings, warnings]) => [
+      sourceState(sources, refresh),
+      defaultState(settings.no_match === "allow", refresh),
+      warningState(warnings.data),
+    ],
     10000,
   );
   const edit = (/** @type {AccessList} */ each) =>

@@ -1,6 +1,6 @@
 // The addresses that devices connect to, and the built-in users that they log in as.
 
-import { get, operate, post, request, session } from "../../core/api.js";
+import { get, operate, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { deviceAddresses } from "../../components/addresses.js";
@@ -17,56 +17,13 @@ import {
 } from "../../components/form.js";
 import { card, padded } from "../../components/layout.js";
 import { shortened } from "../../components/links.js";
-import { announce, badge, emptyState, liveRegion, notice } from "../../components/states.js";
+import { announce, badge, emptyState } from "../../components/states.js";
 import { pagedTable } from "../../components/table.js";
+import { AUTHENTICATOR_PATH, loginStatus } from "./login.js";
 import { editRules } from "./rule-editor.js";
 
-const BUILT_IN = { mechanism: "password_based", backend: "built_in_database" };
-const PATH = `authentication/${BUILT_IN.mechanism}:${BUILT_IN.backend}`;
 /** In base64, it must fit into a request of 32 MiB. */
 const MAX_FILE_MIB = 20;
-
-/**
- * @param {Definition[]} authenticators
- * @param {() => void} refresh
- */
-function authenticationState(authenticators, refresh) {
-  const enabled = authenticators.filter(({ enable }) => enable !== false);
-  if (enabled.some(({ backend }) => backend === BUILT_IN.backend)) {
-    return notice(
-      "good",
-      t("Clients must log in. Authenticators: {names}.", {
-        names: [...new Set(enabled.map(({ id }) => id))].join(", "),
-      }),
-    );
-  }
-  const disabled = authenticators.find(
-    ({ mechanism, backend }) => mechanism === BUILT_IN.mechanism && backend === BUILT_IN.backend,
-  );
-  const enable = () =>
-    confirm({
-      title: t("Require a login"),
-      verb: t("Require a login"),
-      content: h(
-        "p",
-        {},
-        enabled.length
-          ? t("These users can log in if no other authenticator knows them.")
-          : t("Clients that do not log in as one of these users are refused."),
-      ),
-      action: () =>
-        (disabled ? request("PUT", PATH, { ...disabled, enable: true }) : post("authentication", BUILT_IN)).then(
-          refresh,
-        ),
-    });
-  const text = enabled.length
-    ? t("These users have no effect: no authenticator asks them.")
-    : t("Any client can connect without a password, so these users have no effect yet.");
-  return notice(
-    "warning",
-    h("div", { class: "row between" }, text, session.isAdministrator && button(t("Require a login"), enable)),
-  );
-}
 
 /**
  * @param {MQTTUser | null} user null adds one
@@ -169,12 +126,7 @@ export function userList(page) {
     list.refresh();
     state.refresh();
   };
-  const state = liveRegion(
-    page.signal,
-    (signal) => get("authentication", {}, signal),
-    (found) => authenticationState(found, refresh),
-    10000,
-  );
+  const state = loginStatus(page.signal);
   /** @type {import("../../components/table.js").Column<MQTTUser>[]} */
   const columns = [
     [
@@ -189,7 +141,8 @@ export function userList(page) {
   const list = pagedTable(page, {
     label: t("MQTT users"),
     columns,
-    load: (query, signal) => get(`${PATH}/users`, { ...query, like_user_id: page.query.get("search") }, signal),
+    load: (query, signal) =>
+      get(`${AUTHENTICATOR_PATH}/users`, { ...query, like_user_id: page.query.get("search") }, signal),
     empty: () => emptyState("access", t("No users"), t("Add a user for each device, or import them from a file.")),
   });
   const actions = session.isAdministrator && [

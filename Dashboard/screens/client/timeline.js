@@ -47,6 +47,8 @@ function runs(rows) {
  */
 function explanation(row, rows) {
   if (row.event === "client.connected") return row.peerhost && t("from {address}", { address: row.peerhost });
+  if (row.event === "client.connack" && row.username)
+    return joined([reason(row.reason), t("as the user {name}", { name: row.username })], " · ");
   const distance = (/** @type {ArchiveRow} */ other) => Math.abs(other.timestamp - row.timestamp);
   const [successor] = ["takenover", "discarded"].includes(row.reason)
     ? rows

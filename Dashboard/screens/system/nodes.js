@@ -8,6 +8,7 @@ import { href, queryString } from "../../core/router.js";
 import { addressOf } from "../../components/addresses.js";
 import { codeBlock } from "../../components/code.js";
 import { card, padded, properties } from "../../components/layout.js";
+import { loginCell } from "../../components/logins.js";
 import { badge, liveRegion } from "../../components/states.js";
 import { table } from "../../components/table.js";
 import { members } from "../overview/health.js";
@@ -30,6 +31,7 @@ export function listenerList({ signal }) {
     table(t("Listeners"), listeners, [
       [t("Address"), (listener) => h("strong", { class: "mono" }, addressOf(listener).url)],
       [t("State"), state],
+      [t("Login"), loginCell, "grow"],
       [t("Listener"), ({ id }) => id, "wide"],
       ["bind", ({ bind }) => h("span", { class: "mono" }, bind), "wide"],
       [t("Connections"), (listener) => number(listener.status.current_connections), "number wide"],
