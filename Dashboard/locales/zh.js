@@ -286,7 +286,7 @@ export default {
   "It is defined in {origin}, so it is read-only. Change it in that file.":
     "它定义在 {origin} 中，因此是只读的。请在该文件中修改。",
   "It is removed from these rules: {rules}.": "它将从这些规则中移除：{rules}。",
-  "It is unknown whether {nodes} require a login: no answer, or an older version.":
+  "It is unknown whether a login is required on {nodes}: no answer, or an older version.":
     "无法确定 {nodes} 是否要求登录：节点未响应，或版本较旧。",
   "It may be a topic, or text in a message.": "它可能是主题，或消息中的文本。",
   "It stops on all nodes. History can bring back its settings.": "它将在所有节点上停止。可以通过历史版本恢复其设置。",
