@@ -589,8 +589,8 @@ export default {
   Sessions: "会话",
   "Sessions are on one disk only": "会话只存在于一块磁盘上",
   "Sessions behind by": "会话同步落后",
-  "Sessions without a login end, also offline ones. Their queued messages and wills are dropped.":
-    "未登录的会话（包括离线会话）将结束，其排队的消息和遗嘱消息将被丢弃。",
+  "Their wills are not published. A persistent session keeps its messages until its client logs in.":
+    "它们的遗嘱消息不会发布。持久会话会保留其消息，直到客户端登录。",
   Settings: "设置",
   "Settings behind by": "设置同步落后",
   "Sign in": "登录",

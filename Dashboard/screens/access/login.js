@@ -37,7 +37,7 @@ function consequences(listeners) {
       ),
     unknown.length > 0 &&
       notice("warning", t("The clients of {nodes} could not be counted.", { nodes: unknown.join(", ") })),
-    h("p", {}, t("Sessions without a login end, also offline ones. Their queued messages and wills are dropped.")),
+    h("p", {}, t("Their wills are not published. A persistent session keeps its messages until its client logs in.")),
     exempt.length > 0 &&
       notice(
         "warning",

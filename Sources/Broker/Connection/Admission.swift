@@ -99,7 +99,7 @@ final class Admission {
         guard connection.state == .awaitingSession, let packet = connection.terms.connect else { return }
         // Its listener may have begun to require a login while it waited for the session.
         guard !review.lacksLogin(connection.authorization.client) else {
-            sessions.kick(session, reason: .kicked, publishesWill: false)
+            if session.connectedAt == 0 { sessions.terminate(session, reason: .sessionEnded) }
             return refuseLogin(connection, .noCredentials, packet)
         }
         connection.attach(session)

@@ -14,7 +14,8 @@ final class AccessReview {
         self.sessions = sessions
     }
 
-    /// Ends the sessions of banned clients and of those that lack a required login, and the subscriptions that would no longer be granted.
+    /// Ends the sessions of banned clients, the connections that lack a required login, and the subscriptions that would no
+    /// longer be granted.
     func reviewAll() {
         guard let access else { return }
         for session in sessions.settled where !session.isTerminated {
@@ -23,8 +24,9 @@ final class AccessReview {
                 now: context.wall / 1000)
             if isBanned {
                 sessions.kick(session, reason: .banned, publishesWill: false)
-            } else if !endIfLoginIsMissing(session) {
-                reviewSubscriptions(of: session)
+            } else {
+                disconnectIfLoginIsMissing(session)
+                if !session.isTerminated { reviewSubscriptions(of: session) }
             }
         }
     }
@@ -35,19 +37,16 @@ final class AccessReview {
         return login.state != .open
     }
 
-    /// Ends such a client's session, connected or offline, without its will. Otherwise the session would go on queueing
-    /// messages for whoever connects with its client id.
-    /// - Returns: whether the session was ended.
-    @discardableResult
-    func endIfLoginIsMissing(_ session: Session) -> Bool {
-        guard !session.isTerminated, lacksLogin(session.access) else { return false }
+    /// Closes the connection without its will. A persistent session keeps its queue for the client to log in and resume.
+    private func disconnectIfLoginIsMissing(_ session: Session) {
+        guard let connection = session.connection, lacksLogin(session.access) else { return }
         context.lines.warning(
-            "A session without a login was ended: its listener requires one.",
+            "A client without a login was disconnected: its listener requires one.",
             metadata: [
                 "client.id": "\(session.clientID.bounded)", "listener.id": "\(session.access?.listenerID ?? "")",
             ])
-        sessions.kick(session, reason: .kicked, publishesWill: false, code: .notAuthorized)
-        return true
+        session.will = nil
+        connection.close(reason: ReasonCode.notAuthorized.eventName, code: .notAuthorized)
     }
 
     /// - Parameter endsUndecided: whether to end the subscriptions that only a remote source could allow.

@@ -23,7 +23,6 @@ final class SessionOpener: @unchecked Sendable {
     private let registry: ClientRegistry
     private let router: Router
     private let sessions: SessionTable
-    private let review: AccessReview
     private let moves: MovingSessions
     private let delivery: Delivery
     private let outboxes: Outboxes
@@ -35,15 +34,13 @@ final class SessionOpener: @unchecked Sendable {
     private var openFences: [ObjectIdentifier: Int] = [:]
 
     init(
-        registry: ClientRegistry, router: Router, sessions: SessionTable, review: AccessReview, moves: MovingSessions,
-        delivery: Delivery,
+        registry: ClientRegistry, router: Router, sessions: SessionTable, moves: MovingSessions, delivery: Delivery,
         outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.registry = registry
         self.router = router
         self.sessions = sessions
-        self.review = review
         self.moves = moves
         self.delivery = delivery
         self.outboxes = outboxes
@@ -112,8 +109,6 @@ final class SessionOpener: @unchecked Sendable {
     ) -> Takeover {
         // The log has made it for this client.
         if session.connectedAt == 0, !session.isTerminated { return .resume }
-        // It may have been moving when its listener began to require a login.
-        review.endIfLoginIsMissing(session)
         sessions.expireBeforeResuming(session)
         guard session.isTerminated || session.belongs(to: owner) else { return .otherUser }
         if session.isKept(from: packet, abandoned: numberIfAbandoned) { return .staleConnect }

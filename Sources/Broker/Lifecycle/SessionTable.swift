@@ -213,10 +213,10 @@ final class SessionTable {
     }
 
     /// Ends a client's connection and session.
-    func kick(_ session: Session, reason: DropReason, publishesWill: Bool, code: ReasonCode = .administrativeAction) {
+    func kick(_ session: Session, reason: DropReason, publishesWill: Bool) {
         if !publishesWill { session.will = nil }
         session.endReason = reason
-        session.connection?.close(reason: code == .administrativeAction ? "kicked" : code.eventName, code: code)
+        session.connection?.close(reason: "kicked", code: .administrativeAction)
         terminate(session, reason: reason)
     }
 

@@ -94,10 +94,10 @@ final class Shard: @unchecked Sendable {
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             persistence: persistence, context: context)
-        review = AccessReview(access: access, sessions: sessions, context: context)
         opener = SessionOpener(
-            registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
+            registry: registry, router: router, sessions: sessions, moves: moves, delivery: delivery,
             outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
+        review = AccessReview(access: access, sessions: sessions, context: context)
 
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(
@@ -114,16 +114,14 @@ final class Shard: @unchecked Sendable {
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let admission = Admission(
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, review: review,
-            delivery: delivery,
-            subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents, systemEvents: systemEvents,
-            persistence: persistence, context: context)
+            delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
+            systemEvents: systemEvents, persistence: persistence, context: context)
         let authenticator = Authenticator(
             access: access, registry: registry, admission: admission, authorizer: authorizer, review: review,
             events: ruleEvents, scheduler: scheduler, persistence: persistence, context: context)
         let enhancedAuthenticator = EnhancedAuthenticator(
             access: access, authenticator: authenticator, admission: admission, authorizer: authorizer,
-            events: ruleEvents,
-            scheduler: scheduler, context: context)
+            events: ruleEvents, scheduler: scheduler, context: context)
         handlers = PacketHandlers(
             connects: ConnectHandler(
                 conditions: node.conditions, scheduler: scheduler, redirector: node.redirector,

@@ -49,7 +49,7 @@ def refusals(node):
     return [line for line in lines if line["msg"] == "A client was refused."]
 
 
-def test_requiring_a_login_ends_the_sessions_that_have_none(sluice, client):
+def test_requiring_a_login_disconnects_the_clients_that_have_none(sluice, client):
     inner = free_port()
     own = {"bind": "127.0.0.1:0", "authentication": [BUILT_IN]}
     node = serve(sluice, config=listeners(inner={"bind": f"127.0.0.1:{inner}", "enable_authn": False}, own=own))
@@ -57,15 +57,18 @@ def test_requiring_a_login_ends_the_sessions_that_have_none(sluice, client):
     with Client(inner, "watcher") as watcher:
         watcher.subscribe("will/#")
         online = client(node, "online", version=5, username="unverified", will=Will("will/online"))
-        with Client(node.port, "offline", will=Will("will/offline", properties={0x18: 3000}), **PERSISTENT) as offline:
-            offline.subscribe("#", qos=1)
-        wait_for(lambda: logins(node)["tcp:default"] == ("open", "no_authenticator", 1))
+        device = client(node, "device", will=Will("will/device"), **PERSISTENT)
+        device.subscribe("orders", qos=1)
+        wait_for(lambda: logins(node)["tcp:default"] == ("open", "no_authenticator", 2))
 
         node.api.post("authentication", BUILT_IN)
-        assert online.wait_closed()[0] == NOT_AUTHORIZED
-        wait_for(lambda: client_ids(node) == ["watcher"])
+        assert [each.wait_closed()[0] for each in (online, device)] == [NOT_AUTHORIZED] * 2
+        wait_for(lambda: client_ids(node) == ["device", "watcher"])
         watcher.nothing_came("will/marker")
-        assert not client(node, "offline", **PERSISTENT, **PUMP).session_present
+        watcher.publish("orders", "queued", qos=1)
+        assert connack(node.port, "device") == NOT_AUTHORIZED
+        returned = client(node, "device", **PERSISTENT, **PUMP)
+        assert returned.message().payload == b"queued"
         assert logins(node) == {
             "tcp:default": ("required", "node_authenticators", 0),
             "tcp:inner": ("open", "enable_authn_false", 1),
@@ -78,17 +81,17 @@ def test_requiring_a_login_ends_the_sessions_that_have_none(sluice, client):
     assert logins(node)["tcp:default"] == ("open", "authenticators_disabled", 1)
     node.api.put(AUTHENTICATOR, BUILT_IN, 204)
     assert later.wait_closed()[0] == NOT_AUTHORIZED
-    assert "offline" in client_ids(node), "it has logged in"
+    returned.nothing_came("marker")
 
 
-def test_a_restart_with_authentication_ends_the_stored_sessions_without_a_login(sluice):
+def test_a_session_without_a_login_keeps_its_queue_through_a_restart_with_authentication(sluice, client):
     node = sluice()
+    node.ctl("users", "add", "pump", "s3cret")
     with Client(node.port, "offline", **PERSISTENT) as offline:
-        offline.subscribe("#", qos=1)
-    restart(node, {})
-    assert client_ids(node) == ["offline"]
+        offline.subscribe("orders", qos=1)
+    client(node).publish("orders", "queued", qos=1)
     restart(node, {"authentication": [BUILT_IN]})
-    assert client_ids(node) == []
+    assert client(node, "offline", **PERSISTENT, **PUMP).message().payload == b"queued"
 
 
 def test_every_node_disconnects_and_a_silent_one_is_unknown(cluster, client):

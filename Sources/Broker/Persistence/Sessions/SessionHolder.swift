@@ -188,10 +188,8 @@ final class SessionHolder {
             if let connection = record.connection {
                 shard.handlers.admission.reportDisconnected(connection, session, reason: Self.lostReason)
             }
-            if !shard.review.endIfLoginIsMissing(session) {
-                if session.leftAt == 0 || image.status.shard != context.index { save(session) }
-                shard.sessions.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
-            }
+            if session.leftAt == 0 || image.status.shard != context.index { save(session) }
+            shard.sessions.resumeExpiry(of: session, isAwaited: requests.isWaiting(session.clientID))
         } else if image.status.isPersistent || !requests.isWaiting(session.clientID) {
             shard.sessions.terminate(session, reason: .sessionEnded)
         } else {
