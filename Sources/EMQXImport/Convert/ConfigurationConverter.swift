@@ -1,3 +1,4 @@
+import Access
 import ConfigSchema
 import EMQXSyntax
 
@@ -5,6 +6,9 @@ import EMQXSyntax
 struct ConfigurationConverter {
     private let context: ImportContext
     private let allowsAnonymous: Bool
+
+    /// `sluice config show` lists all.
+    private static let maxWarnings = 10
 
     init(_ context: ImportContext, allowsAnonymous: Bool) {
         self.allowsAnonymous = allowsAnonymous
@@ -49,11 +53,14 @@ struct ConfigurationConverter {
         UnusedRoots.report(context)
         reportUnpublishedPorts(of: result)
         let text = YAMLWriter.document(result, comment: "Imported from EMQX. `sluice config reference` lists all keys.")
-        if let problem = context.load(configuration: text).problems.first(where: { $0.severity == .error }) {
+        let loaded = context.load(configuration: text)
+        if let problem = loaded.problems.first(where: { $0.severity == .error }) {
             throw ImportFailure(
                 .unwritableOutput, "the converted configuration does not load: \(problem.message)",
                 hint: "remove that setting from the input", file: "sluice.yaml")
         }
+        let warnings = loaded.configuration?.clientIDWarnings(in: context.environment(adding: [])) ?? []
+        context.report.report.warnings += warnings.prefix(Self.maxWarnings).map { "warning: \($0)" }
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
     }
 

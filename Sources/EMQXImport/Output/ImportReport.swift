@@ -24,7 +24,7 @@ package struct ImportReport {
     package fileprivate(set) var items: [Item] = []
     /// What has to be read first.
     package internal(set) var notices: [String] = []
-    /// What `sluice rules check` warns about in the output.
+    /// What `sluice rules check` and `sluice config show` warn about in the output.
     package internal(set) var warnings: [String] = []
 
     package func count(_ status: Status) -> Int { items.count { $0.status == status } }

@@ -158,3 +158,9 @@ def test_verify_peer_trusts_emqxs_default_ca_file(imported, certificates):
     beside = {f"certs/{name}": (certificates / file).read_text() for name, file in names.items()}
     text = BUILT_IN + "listeners.ssl.default.ssl_options.verify = verify_peer"
     assert "cacertfile" in imported({"emqx.conf": text}, "--strict", beside=beside).read()
+
+
+@pytest.mark.parametrize(("text", "count"), [("", 1), ("mqtt.use_username_as_clientid = true", 0)])
+def test_the_report_warns_of_a_rule_that_trusts_the_client_id(imported, text, count):
+    result = imported({"emqx.conf": BUILT_IN + text, "acl.conf": '{allow, all, all, ["own/${clientid}"]}.'}, "--strict")
+    assert len([line for line in result.report["warnings"] if "user_id_type: clientid" in line]) == count
