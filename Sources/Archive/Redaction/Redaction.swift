@@ -27,11 +27,18 @@ package struct Redaction: Sendable {
         return try MemberFilter.filtered(payload, paths, scratch: scratch, arena: arena)
     }
 
-    /// A rule may select the payload, or a part of it, under another name.
+    /// A rule may select the payload, the user properties, or a part of them, under another name.
     /// - Returns: nil if the column has none of the members; undefined if it is one.
     func redacted(column: Member, scratch: OutputBuffer, arena: Arena) throws(EvaluationError) -> Value? {
-        if paths.occur(in: column.key, as: .memberName, below: EmptyCollection(), scratch: scratch) {
+        if isRemoved(column.key)
+            || paths.occur(in: column.key, as: .memberName, below: EmptyCollection(), scratch: scratch)
+        {
             return .undefined
+        }
+        if column.value.kind == .object, column.value.members.contains(where: { isRemoved($0.key) }) {
+            var rest = column
+            rest.value = .object(try Self.copy(column.value.members, arena) { !isRemoved($0.key) })
+            return try redacted(column: rest, scratch: scratch, arena: arena) ?? rest.value
         }
         guard column.value.kind == .object || column.value.kind == .array else {
             return try redacted(payload: column.value.bytes, scratch: scratch, arena: arena)

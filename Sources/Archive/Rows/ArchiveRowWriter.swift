@@ -62,10 +62,11 @@ package struct ArchiveRowWriter {
     {
         let value = column.value
         guard let redaction, !Self.isEmpty(value) else { return value }
-        if value.kind == .object, value.member(Value.string("User-Property").bytes).kind == .object {
-            return try redacted(properties: value, redaction, arena)
+        var column = column
+        column.value = try redacted(properties: value, redaction, arena)
+        guard let rest = try redaction.redacted(column: column, scratch: scratch, arena: arena) else {
+            return column.value
         }
-        guard let rest = try redaction.redacted(column: column, scratch: scratch, arena: arena) else { return value }
         isRedacted = true
         return rest
     }
@@ -82,6 +83,13 @@ package struct ArchiveRowWriter {
         throws(EvaluationError)
     {
         properties = try redacted(properties: properties, redaction, arena)
+        // In a message's row, only a rule sets the reason. An event's may be `bad_username_or_password`.
+        if event.bytes.isEmpty || event.bytes.equals("message.publish"),
+            let rest = try redaction?.redacted(payload: reason.bytes, scratch: scratch, arena: arena)
+        {
+            reason = rest
+            isRedacted = true
+        }
         guard let rest = try redaction?.redacted(payload: payload.bytes, scratch: scratch, arena: arena) else { return }
         payload = rest
         isRedacted = true

@@ -197,3 +197,18 @@ def test_a_replay_reports_what_an_offline_session_drops(sluice, client):
             1,
             True,
         )
+
+
+def test_redaction_covers_a_selected_reason_and_selected_user_properties(sluice, client):
+    sql = """SELECT *, payload AS result, json_decode(payload) AS doc, pub_props.'User-Property' AS props FROM "t" """
+    file = {
+        "version": 1,
+        "actions": {"archive": {"flow": {"redact": {"payload": ["pin"], "user_properties": ["token"]}}}},
+        "rule_engine": {"rules": {"copy": {"sql": sql, "actions": ["archive:flow"]}}},
+    }
+    broker = sluice(rules={"archive.yaml": json.dumps(file)})
+    properties = {0x26: [("token", "s3cret"), ("site", "north")]}
+    client(broker, version=5).publish("t", '{"User-Property":{},"pin":"s3cret","t":1}', qos=1, properties=properties)
+    (row,) = wait_for(lambda: query(broker, *PUBLISHED))
+    assert "s3cret" not in json.dumps(row)
+    assert (row["reason"], json.loads(row["detail"])["props"]) == ('{"User-Property":{},"t":1}', {"site": "north"})
