@@ -21,7 +21,9 @@ struct AuthenticationConverter {
         let list = context.source.take("authentication")
         let isEmpty = list?.elements.contains(where: \.isEnabled) != true
         if isEmpty, allowsAnonymous { return convert(list, of: nil) }
-        if let part = input.unread.first, isEmpty || input.overridingSettings["authentication"] == nil {
+        // Variables such as `…AUTHENTICATION__1__SECRET` change single keys of entries that may have more.
+        let isComplete = input.overridingSettings["authentication"].map { $0.kind == .list || $0["mechanism"] != nil }
+        if let part = input.unread.first, isEmpty || isComplete != true {
             input.unread.failClosed("Its authenticators are unknown, so every client is rejected.")
             return convert(list, of: nil, after: part)
         }

@@ -31,8 +31,12 @@ struct FirstAdministrator {
             let isCurrent = Self.accepts(table, dashboard["default_username"]?.text ?? "admin", password)
             return isCurrent ? nil : "The export shows that the password or its user was changed"
         }
-        guard context.input.unread.mayHaveStoredSettings else { return nil }
-        context.input.unread.failClosed("The administrator's password is unknown, so none is set.")
+        let unread = context.input.unread
+        guard unread.mayHaveStoredSettings || context.input.hasUnreadDatabase && !unread.areEmpty else { return nil }
+        context.report.add(
+            "dashboard.default_password", .unknown,
+            "An `emqx ctl data export` shows whether it is still the administrator's; --complete says that it is.",
+            at: dashboard["default_password"]?.place)
         return "The password may have been changed in EMQX's dashboard"
     }
 

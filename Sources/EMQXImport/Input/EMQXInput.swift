@@ -16,6 +16,8 @@ struct EMQXInput {
     private(set) var hasConfigurationFile = false
     /// Nil without a Compose file.
     private(set) var ports: PublishedPorts?
+    /// Whether a volume may have the dashboard's users.
+    private(set) var hasUnreadDatabase = false
     /// The settings that override `cluster.hocon`, and so apply whatever EMQX's dashboard has stored.
     private(set) var overridingSettings = Setting.map()
 
@@ -61,10 +63,12 @@ struct EMQXInput {
             configuration.merge(setting)
             overridingSettings.merge(setting)
         }
-        let missing = MissingLayers(named: named, version: version, unread: unread)
+        let dataFolder = configuration.at("node.data_dir")?.text ?? "data"
+        let missing = MissingLayers(named: named, dataFolder: dataFolder, version: version, unread: unread)
         missing.findUnnamed(besides: mounted, on: host)
         guard let service else { return }
-        missing.findInMounts(of: service, files, dataFolder: configuration.at("node.data_dir")?.text ?? "data")
+        missing.findInMounts(of: service, files)
+        hasUnreadDatabase = missing.hasDatabase(service, files)
         // EMQX 5.0 stores the dashboard's settings in `cluster-override.conf`, which nothing overrides.
         if unread.mayHaveStoredSettings, version.isAtLeast(5, 0, 23) == false { overridingSettings = .map() }
     }

@@ -51,9 +51,6 @@ final class UnreadParts {
             if !mayHaveSettings(part) {
                 builder.add(
                     part.object, .changed, "It is not read; --complete says that it has no settings.", at: part.place)
-            } else if part.reach == .storedSettings, consequences.isEmpty {
-                let note = "The input overrides its authenticators and sources, but not its rules or users."
-                builder.add(part.object, .changed, [part.reason, note], at: part.place)
             } else {
                 let advice = "Once the inputs have all its settings, import with --complete."
                 builder.add(

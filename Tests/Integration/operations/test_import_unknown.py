@@ -48,6 +48,26 @@ UNREAD = {
         {"init.sh": "curl -d @login.json $EMQX/api/v5/authentication"},
         "services.setup",
     ),
+    "script in a folder": (
+        {"compose.yml": "services: {broker: {image: emqx}, setup: {command: sh /s/init.sh, volumes: ['./s:/s']}}"},
+        {"s/init.sh": "curl $EMQX/api/v5/authentication"},
+        "services.setup",
+    ),
+    "missing script of an included service": (
+        {"compose.yml": "{include: [more.yml], services: {broker: {image: emqx}}}"},
+        {"more.yml": "services: {setup: {command: [sh, /s/init.sh], volumes: ['./s:/s'], depends_on: [broker]}}"},
+        "services.setup",
+    ),
+    "mounted entrypoint": (compose(f"{OPEN}, volumes: ['./a.sh:/usr/bin/docker-entrypoint.sh']"), {}, "start script"),
+    "copied entrypoint": (
+        compose(f"{OPEN}, build: ."),
+        {"Dockerfile": "FROM emqx:5.8.6\nCOPY root/ /", "root/usr/bin/docker-entrypoint.sh": ""},
+        "start script",
+    ),
+    "Windows path": (compose(f"{OPEN}, volumes: ['D:/emqx/data:/opt/emqx/data']"), {}, "volumes"),
+    "own tag": (compose(OPEN, "emqx:with-login"), {}, "image"),
+    "other override": (compose(OPEN), {"docker-compose.override.yaml": "services: {}"}, "override.yaml"),
+    "data_dir": ({"emqx.conf": "node.data_dir = state"}, {"state/configs/cluster.hocon": ""}, "cluster.hocon"),
     "include": ({"compose.yml": "{include: [missing.yml], services: {broker: {image: emqx}}}"}, {}, "include"),
     "COMPOSE_FILE": (compose(OPEN), {".env": "COMPOSE_FILE=compose.yml:prod.yml"}, "prod.yml"),
     ".dockerignore": (
@@ -108,7 +128,19 @@ def test_the_flag_does_not_hide_a_file_that_is_there(imported):
 )
 def test_a_data_volume_cannot_change_what_overrides_it(imported, name, text, is_known):
     result = imported({**compose(VOLUME), name: BUILT_IN + text})
-    assert (not result.unknown) == ("no_match: allow" in result.read()) == is_known
+    assert result.unknown == ["services.broker.volumes"], "it may restrict a listener"
+    assert ("no_match: allow" in result.read()) == is_known
+
+
+def test_variables_for_single_keys_do_not_decide_a_stored_authenticator(imported):
+    result = imported(compose(f"{VOLUME}, environment: {JWT}"))
+    assert result.status("authentication.1") == "left_out"
+
+
+def test_a_readable_data_folder_may_have_a_newer_password(imported):
+    files = compose("volumes: ['./data:/opt/emqx/data'], environment: {EMQX_DASHBOARD__DEFAULT_PASSWORD: first-day-1}")
+    result = imported(files, beside={"data/configs/cluster.hocon": BUILT_IN, "data/mnesia/schema.DAT": ""})
+    assert result.unknown == ["dashboard.default_password"] and "${file:" not in result.read()
 
 
 KNOWN = {

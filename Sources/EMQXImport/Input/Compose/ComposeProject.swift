@@ -49,26 +49,47 @@ struct ComposeProject {
 
     /// The files that Compose merges without being told, and that are not among the inputs.
     var unnamedOverrides: [String] {
-        let overrides = ["yml", "yaml"].map { files[0].path.replacing(/\.ya?ml$/, with: ".override.\($0)") }
+        let stems = [files[0].path.replacing(/\.ya?ml$/, with: ""), folder + "compose", folder + "docker-compose"]
+        let overrides = Set(stems.flatMap { [$0 + ".override.yml", $0 + ".override.yaml"] }).sorted()
         let listed = interpolation.variables["COMPOSE_FILE"]?.split(whereSeparator: ":;".contains)
         let paths =
             listed?.map { hostPath(String($0), in: folder) } ?? overrides.filter { environment.readFile($0) != nil }
-        return paths.filter { path in !files.contains { path.hasSuffix($0.name) } }
+        return paths.filter { path in !files.contains { ("/" + path).hasSuffix("/" + $0.name) } }
     }
 
-    /// The other services and the included files that may change access control through EMQX's API.
-    func apiCallers(besides name: String) -> [(object: String, place: Place)] {
-        let route = "/api/v5/auth"
-        func calls(_ path: String) -> Bool? { environment.readFile(hostPath(path, in: folder))?.contains(route.utf8) }
-        let callers = services.filter { entry in
-            let mounted = (entry.value["volumes"]?.items ?? []).compactMap { roughText($0["source"] ?? $0) }
-            let hasScript = mounted.contains { calls(String($0.prefix { $0 != ":" })) == true }
-            return entry.name != name && (hasScript || entry.value.json.contains(route))
+    /// The services of the files that the top-level `include` names, each with its folder.
+    /// - Returns: also the entries that cannot be read, or that include further files.
+    func includedServices() throws -> (services: [(YAMLEntry, String)], unreadable: [YAMLNode]) {
+        var services: [(YAMLEntry, String)] = []
+        var unreadable: [YAMLNode] = []
+        for node in roots.flatMap({ $0["include"]?.items ?? [] }) {
+            let path = roughText(node["path"] ?? node).map { hostPath($0, in: folder) }
+            guard let path, let bytes = environment.readFile(path) else {
+                unreadable.append(node)
+                continue
+            }
+            let file = InputFile(path: path, bytes: bytes)
+            let root = YAMLParser.parse(try file.text()).documents.first
+            if root == nil || root?["include"] != nil { unreadable.append(node) }
+            services += (root?["services"]?.entries ?? []).map { ($0, file.folder) }
         }
-        let includes = roots.flatMap { $0["include"]?.items ?? [] }.filter {
-            roughText($0["path"] ?? $0).flatMap(calls) != false
-        }
-        return callers.map { ("services.\($0.name)", Place($0.key)) } + includes.map { ("include", Place($0)) }
+        return (services, unreadable)
+    }
+
+    /// An entry of a service's `volumes`; nil for a temporary file system.
+    /// - Parameter text: ``text(_:)`` or ``roughText(_:)``.
+    func mount(_ node: YAMLNode, in folder: String, _ text: (YAMLNode?) throws -> String?) rethrows
+        -> (source: ContainerFiles.Source, target: String)?
+    {
+        let parts =
+            try text(node)?.split(separator: ":").map(String.init)
+            ?? [text(node["source"]), text(node["target"])].compactMap { $0 }
+        guard let first = parts.first, node["type"]?.text != "tmpfs" else { return nil }
+        guard parts.count > 1 else { return (.unreadable, first) }
+        // A path of Windows, such as `D:/emqx`.
+        if first.count == 1, first != ".", parts.count > 2, parts[2].hasPrefix("/") { return (.unreadable, parts[2]) }
+        let isPath = [".", "/", "~"].contains(where: first.hasPrefix) || node["type"]?.text == "bind"
+        return (isPath ? .host(hostPath(first, in: folder)) : .unreadable, parts[1])
     }
 
     /// An entry of the top-level `configs` or `secrets`.

@@ -30,6 +30,7 @@ struct ComposeService {
         }
         try readImage(of: definitions)
         findScripts(of: definitions)
+        try APICallers(project: project, broker: name, environment: environment).report(to: unread)
         for variable in project.unpassedVariables where !variables.contains(where: { $0.name == variable.name }) {
             report.add(
                 variable.name, .changed, "It is applied, although the Compose file does not pass it to EMQX.",
@@ -68,12 +69,10 @@ struct ComposeService {
                 "It may provide configuration files or variables. Copy them from the container and add them as inputs.",
                 at: Place(node))
         }
-        for caller in project.apiCallers(besides: name) {
-            unread.add(
-                caller.object,
-                "It may create authenticators or sources through EMQX's API. Add an `emqx ctl data export` as an input.",
-                reach: .storedSettings, at: caller.place)
-        }
+        guard let script = ContainerImage.startScripts.first(where: files.isReplaced) else { return }
+        unread.add(
+            "services.\(name), start script",
+            "\(script) is replaced, and may set variables. Add them as a .env file.", at: nil)
     }
 
     private mutating func readPorts(of service: YAMLNode) {
@@ -132,16 +131,8 @@ struct ComposeService {
         let service = definition.service
         if service["volumes"]?.tag != nil { files = ContainerFiles() }
         for node in service["volumes"]?.items ?? [] {
-            let parts =
-                try project.text(node)?.split(separator: ":").map(String.init)
-                ?? [project.text(node["source"]), project.text(node["target"])].compactMap { $0 }
-            guard let first = parts.first, node["type"]?.text != "tmpfs" else { continue }
-            guard parts.count > 1 else {
-                files.mount(.unreadable, at: first)
-                continue
-            }
-            let isPath = [".", "/", "~"].contains(where: first.hasPrefix) || node["type"]?.text == "bind"
-            files.mount(isPath ? .host(project.hostPath(first, in: definition.folder)) : .unreadable, at: parts[1])
+            guard let (source, target) = try project.mount(node, in: definition.folder, project.text) else { continue }
+            files.mount(source, at: target)
         }
         for (kind, defaultFolder) in [("configs", "/"), ("secrets", "/run/secrets/")] {
             for node in service[kind]?.items ?? [] {

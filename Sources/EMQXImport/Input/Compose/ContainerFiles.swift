@@ -37,6 +37,9 @@ struct ContainerFiles: Sendable {
 
     func isMounted(_ path: String) -> Bool { mount(of: path) != nil }
 
+    /// Whether a mount or the Dockerfile decides what is at a path.
+    func isReplaced(_ path: String) -> Bool { isMounted(path) || copiedFile(at: path) != nil }
+
     /// Where the host has a file of the container, or would have it.
     func hostPath(of path: String) -> String? {
         guard let (source, rest) = mount(of: path) else { return copiedFile(at: path) }
@@ -74,7 +77,7 @@ struct ContainerFiles: Sendable {
                 file: file)
         }
         let paths = Self.configurationFiles.map { "\(Self.home)/\($0)" }
-        return paths.filter { isMounted($0) || copiedFile(at: $0) != nil }.compactMap { path in
+        return paths.filter(isReplaced).compactMap { path in
             environment.readFile(path).map { InputFile(path: path, bytes: $0) }
         }
     }

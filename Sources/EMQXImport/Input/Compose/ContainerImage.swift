@@ -8,14 +8,20 @@ struct ContainerImage {
     /// Why it may have more settings than these.
     var unreadParts: [(reason: String, place: Place)] = []
 
+    /// Where the official image's start scripts are, and what comes before them in its `PATH`.
+    static let startScripts = [
+        "/usr/bin/docker-entrypoint.sh", "/usr/local/bin/docker-entrypoint.sh", ContainerFiles.home + "/bin/emqx",
+    ]
+
     private static let advice = "Copy /opt/emqx/etc from the container, and add its files as inputs."
 
     init(unreadBecause reason: String, at place: Place) { addUnread(reason, at: place) }
 
     /// - Parameter reference: `[registry/]repository[:tag][@digest]`.
     init(_ reference: String, at place: Place) throws {
-        // A registry or mirror may come before the official names.
-        let official = /(?:|(?:.*\/)?(?:emqx|library)\/)emqx(?:-enterprise|-ee)?(?::([^@]*))?(?:@.*)?/
+        // A registry or mirror may come before the official names. A tag with `$` is a variable that is not set.
+        let official =
+            /(?:|(?:.*\/)?(?:emqx|library)\/)emqx(?:-enterprise|-ee)?(?::(latest[^@]*|[ve]?[0-9][^@]*|\$[^@]*))?(?:@.*)?/
         guard let match = reference.wholeMatch(of: official) else {
             addUnread("The image is not one of EMQX's own, so it may have other settings.", at: place)
             return

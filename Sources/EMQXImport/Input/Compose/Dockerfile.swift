@@ -117,10 +117,7 @@ struct Dockerfile {
             guard let kind = FileKind(of: source), written.firstMatch(of: /\.(tar|tgz)/) == nil else { return false }
             if kind == .folder, ignoresSettings { return false }
             let name = kind == .file && isFolder ? InputFile(path: source, bytes: []).name : ""
-            let path = "\(target)/\(name)"
-            // A replaced start script may do anything.
-            guard !path.contains("docker-entrypoint.sh"), !path.contains("/emqx/bin") else { return false }
-            image.files.append(ContainerFiles.Copy(from: source, to: path))
+            image.files.append(ContainerFiles.Copy(from: source, to: "\(target)/\(name)"))
         }
         return true
     }
