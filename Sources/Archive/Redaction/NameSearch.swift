@@ -24,6 +24,8 @@ struct NameSearch {
     /// The most bytes between two names that are adjacent, as in `card[0][number]`.
     private static let maxGap = 8
 
+    private static let maxDottedPrefix = 64
+
     private let text: Bytes
     private let isBinary: Bool
 
@@ -83,9 +85,15 @@ struct NameSearch {
     /// longer forms of both, the length's last byte comes last. These bytes, and the value's first, may read as letters.
     private func isBinaryString(_ match: Range<Int>) -> Bool {
         guard isBinary, match.lowerBound > 0 else { return false }
-        let header = Int(text[match.lowerBound - 1])
-        let length = match.count
-        return header == length & 0xFF || length < 32 && header == 0xA0 + length
+        // A key such as `user.pin` begins further back.
+        let earliest = isPreceded(match, by: ".") ? max(1, match.lowerBound - Self.maxDottedPrefix) : match.lowerBound
+        return (earliest...match.lowerBound).contains {
+            Self.isHeader(Int(text[$0 - 1]), ofLength: match.upperBound - $0)
+        }
+    }
+
+    private static func isHeader(_ header: Int, ofLength length: Int) -> Bool {
+        header == length & 0xFF || length < 32 && header == 0xA0 + length
             || length < 24 && (header == 0x60 + length || header == 0x40 + length)
     }
 
@@ -98,12 +106,22 @@ struct NameSearch {
         if let next = rest.first, isBinary && next >= 0x80 || next < 0x09 || (0x0E..<0x20).contains(next) {
             return true
         }
-        return isFollowed(word, byOneOf: ":=>[]{")
+        return isFollowed(word, byOneOf: ":=>[]{") || isFollowedByFullWidthSign(word)
     }
 
-    /// Quotes and white space between them do not count.
     private func isFollowed(_ word: Range<Int>, byOneOf signs: String) -> Bool {
-        text[word.upperBound...].first { $0 > 0x20 && !"\"'\\".utf8.contains($0) }.map(signs.utf8.contains) == true
+        following(word).first.map(signs.utf8.contains) == true
+    }
+
+    /// Chinese and Japanese text has its own `:` and `=`.
+    private func isFollowedByFullWidthSign(_ word: Range<Int>) -> Bool {
+        let rest = following(word)
+        return rest.starts(with: "：".utf8) || rest.starts(with: "＝".utf8)
+    }
+
+    /// Without the quotes and white space after the word; a form writes a space as `+`.
+    private func following(_ word: Range<Int>) -> Slice<Bytes> {
+        text[word.upperBound...].drop { $0 <= 0x20 || "\"'\\+".utf8.contains($0) }
     }
 
     private func isPreceded(_ word: Range<Int>, by prefix: StaticString) -> Bool {

@@ -59,18 +59,24 @@ package struct Redaction: Sendable {
 
     /// - Parameter value: a packet's properties, as rules see them.
     /// - Returns: nil if it has none of the user properties.
-    func redacted(properties value: Value, arena: Arena) throws(EvaluationError) -> Value? {
+    func redacted(properties value: Value, scratch: OutputBuffer, arena: Arena) throws(EvaluationError) -> Value? {
+        // A value may be a URL or JSON with one of the members.
+        func isRemoved(_ key: Bytes, _ value: Value) -> Bool {
+            self.isRemoved(key) || paths.occur(in: value.bytes, as: .key, below: EmptyCollection(), scratch: scratch)
+        }
         let users = value.kind == .object ? value.member(Value.string("User-Property").bytes) : .undefined
-        guard users.kind == .object, users.members.contains(where: { isRemoved($0.key) }) else { return nil }
+        guard users.kind == .object, users.members.contains(where: { isRemoved($0.key, $0.value) }) else { return nil }
         let members = try arena.allocate(Member.self, count: value.members.count)
         for (index, member) in value.members.enumerated() {
             var member = member
             if member.key.equals("User-Property") {
-                member.value = .object(try Self.copy(users.members, arena) { !isRemoved($0.key) })
+                member.value = .object(try Self.copy(users.members, arena) { !isRemoved($0.key, $0.value) })
             } else if member.key.equals("User-Property-Pairs"), member.value.kind == .array {
                 member.value = .array(
                     try Self.copy(member.value.elements, arena) {
-                        $0.kind != .object || !isRemoved($0.member(Value.string("key").bytes).bytes)
+                        $0.kind != .object
+                            || !isRemoved(
+                                $0.member(Value.string("key").bytes).bytes, $0.member(Value.string("value").bytes))
                     })
             }
             members[index] = member

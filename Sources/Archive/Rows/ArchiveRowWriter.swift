@@ -63,7 +63,7 @@ package struct ArchiveRowWriter {
         let value = column.value
         guard let redaction, !Self.isEmpty(value) else { return value }
         var column = column
-        column.value = try redacted(properties: value, redaction, arena)
+        column.value = try redacted(properties: value, redaction, scratch: scratch, arena)
         guard let rest = try redaction.redacted(column: column, scratch: scratch, arena: arena) else {
             return column.value
         }
@@ -71,10 +71,14 @@ package struct ArchiveRowWriter {
         return rest
     }
 
-    private mutating func redacted(properties value: Value, _ redaction: Redaction?, _ arena: Arena)
+    private mutating func redacted(
+        properties value: Value, _ redaction: Redaction?, scratch: OutputBuffer, _ arena: Arena
+    )
         throws(EvaluationError) -> Value
     {
-        guard let rest = try redaction?.redacted(properties: value, arena: arena) else { return value }
+        guard let rest = try redaction?.redacted(properties: value, scratch: scratch, arena: arena) else {
+            return value
+        }
         isRedacted = true
         return rest
     }
@@ -82,7 +86,7 @@ package struct ArchiveRowWriter {
     private mutating func redactContent(_ redaction: Redaction?, scratch: OutputBuffer, _ arena: Arena)
         throws(EvaluationError)
     {
-        properties = try redacted(properties: properties, redaction, arena)
+        properties = try redacted(properties: properties, redaction, scratch: scratch, arena)
         // In a message's row, only a rule sets the reason. An event's may be `bad_username_or_password`.
         if event.bytes.isEmpty || event.bytes.equals("message.publish"),
             let rest = try redaction?.redacted(payload: reason.bytes, scratch: scratch, arena: arena)

@@ -207,8 +207,9 @@ def test_redaction_covers_a_selected_reason_and_selected_user_properties(sluice,
         "rule_engine": {"rules": {"copy": {"sql": sql, "actions": ["archive:flow"]}}},
     }
     broker = sluice(rules={"archive.yaml": json.dumps(file)})
-    properties = {0x26: [("token", "s3cret"), ("site", "north")]}
+    properties = {0x26: [("token", "s3cret"), ("site", "north"), ("url", "/?pin=s3cret")]}
     client(broker, version=5).publish("t", '{"User-Property":{},"pin":"s3cret","t":1}', qos=1, properties=properties)
     (row,) = wait_for(lambda: query(broker, *PUBLISHED))
     assert "s3cret" not in json.dumps(row)
-    assert (row["reason"], json.loads(row["detail"])["props"]) == ('{"User-Property":{},"t":1}', {"site": "north"})
+    assert row["reason"] == '{"User-Property":{},"t":1}'
+    assert json.loads(row["detail"])["props"] == {"site": "north", "url": ""}
