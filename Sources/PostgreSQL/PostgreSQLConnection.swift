@@ -42,6 +42,24 @@ package final class PostgreSQLConnection {
 
     deinit { PQfinish(handle) }
 
+    /// Waits until a server answers. A pooler in session mode accepts more connections than it has servers for, and lets
+    /// them wait.
+    /// - Parameter keepsWaiting: asked after each `interval` milliseconds.
+    /// - Returns: false if it has said no; the connection must be dropped then.
+    package func awaitServer(deadline: Int64, interval: Int64, keepsWaiting: () -> Bool) throws(PostgreSQLError) -> Bool
+    {
+        try send(deadline) { 1 }
+        var descriptor = pollfd(fd: PQsocket(handle), events: Int16(POLLIN), revents: 0)
+        while PQisBusy(handle) == 1, case let left = deadline - MonotonicClock.milliseconds, left > 0,
+            poll(&descriptor, 1, Int32(clamping: min(left, interval))) == 0
+        {
+            guard keepsWaiting() else { return false }
+        }
+        try readPreamble(deadline)
+        try end(deadline)
+        return true
+    }
+
     /// Checks that the server accepts the query and that its result has the required columns, without running it.
     package func validate(_ query: PostgreSQLQuery, deadline: Int64) throws(PostgreSQLError) {
         try begin(deadline) { PQsendPrepare(handle, "", query.sql, 0, nil) & PQsendDescribePrepared(handle, "") }
@@ -72,16 +90,20 @@ package final class PostgreSQLConnection {
         return result.rows
     }
 
+    private func begin(_ deadline: Int64, statements: () -> Int32) throws(PostgreSQLError) {
+        try send(deadline, statements: statements)
+        try readPreamble(deadline)
+    }
+
     /// Sends a whole transaction. Its first statement passes the deadline to the server, where a query that waits for a
     /// lock would otherwise outlive the connection.
-    /// - Parameter send: queues the other statements, and returns libpq's status.
-    private func begin(_ deadline: Int64, send: () -> Int32) throws(PostgreSQLError) {
+    /// - Parameter statements: queues the others, and returns libpq's status.
+    private func send(_ deadline: Int64, statements: () -> Int32) throws(PostgreSQLError) {
         let limit = PostgreSQLQuery.timeout(milliseconds: deadline - MonotonicClock.milliseconds)
         try check(PQsendQueryParams(handle, limit, 0, nil, nil, nil, nil, 0))
-        try check(send())
+        try check(statements())
         try check(PQpipelineSync(handle))
         try flush(deadline)
-        try readPreamble(deadline)
     }
 
     /// Reads the result of a statement that has no parameters, so that none of its errors concerns a value.

@@ -22,6 +22,9 @@ final class ConnectionPool: @unchecked Sendable {
     /// Milliseconds after which all unused connections but one are closed, since other nodes may need the server's slots.
     static let idleTimeout: Int64 = 2000
 
+    /// Milliseconds.
+    private static let minServerWait: Int64 = 250
+
     private let server: PostgreSQLServer
     private let lines: LogThrottle
     private let monitor = Monitor()
@@ -99,10 +102,23 @@ final class ConnectionPool: @unchecked Sendable {
         throw PostgreSQLError(.timeout, "the query timed out in the queue" + (refusal.map { ": \($0.error)" } ?? ""))
     }
 
+    /// A connection that no server answers is dropped as soon as another one works.
+    private func open(_ deadline: Int64) throws(PostgreSQLError) -> PostgreSQLConnection {
+        let start = MonotonicClock.milliseconds
+        let connection = try PostgreSQLConnection(server, deadline: deadline)
+        // Connecting takes several round trips, so a slow link is not taken for a full pool.
+        let interval = max(Self.minServerWait, MonotonicClock.milliseconds - start)
+        let isServed = try connection.awaitServer(deadline: deadline, interval: interval) {
+            monitor.withLock { !hasConnections }
+        }
+        guard isServed else { throw PostgreSQLError(.connection, "the pooler has no free connection to the server") }
+        return connection
+    }
+
     /// - Returns: nil if the caller is to wait: the server is at its limit, or other connections are open.
     private func connect(_ deadline: Int64) throws(PostgreSQLError) -> PostgreSQLConnection? {
         do throws(PostgreSQLError) {
-            let connection = try PostgreSQLConnection(server, deadline: deadline)
+            let connection = try open(deadline)
             monitor.withLock {
                 leased += 1
                 refusal = nil

@@ -214,9 +214,10 @@ def log_in_together(node):
         return set(pool.map(lambda _: login(node, "ada"), range(24)))
 
 
-@pytest.mark.parametrize("limit", ["role", "pgbouncer"])
+@pytest.mark.parametrize("limit", ["role", "pgbouncer", "session mode"])
 def test_a_limit_of_one_connection_serves_all_logins_and_rules(sluice, client, database, limit):
-    with pgbouncer(database, max_client_conn=1) as port:
+    settings = {"pool_mode": "session"} if limit == "session mode" else {"max_client_conn": 1}
+    with pgbouncer(database, **settings) as port:
         keys = {"username": limited_role(database, 1)} if limit == "role" else {"server": f"127.0.0.1:{port}"}
         node = sluice(config=slow_entries(database, query_timeout="30s", **keys), env=database.environment)
         assert log_in_together(node) == {0}
