@@ -37,6 +37,15 @@ final class AccessReview {
         return login.state != .open
     }
 
+    /// Whether a session without an owner was authorized by a user name that is not this user's.
+    /// - Parameter user: nil for a client without a login.
+    func hasOtherUsersRights(_ session: Session, than user: String?) -> Bool {
+        guard let user, session.owner == nil, access?.authorizes == true, let earlier = session.access,
+            earlier.isAnonymous, let claimed = earlier.username
+        else { return false }
+        return !claimed.utf8.elementsEqual(user.utf8)
+    }
+
     /// Closes the connection without its will. A persistent session keeps its queue for the client to log in and resume.
     private func disconnectIfLoginIsMissing(_ session: Session) {
         guard let connection = session.connection, lacksLogin(session.access) else { return }

@@ -23,6 +23,7 @@ final class SessionOpener: @unchecked Sendable {
     private let registry: ClientRegistry
     private let router: Router
     private let sessions: SessionTable
+    private let review: AccessReview
     private let moves: MovingSessions
     private let delivery: Delivery
     private let outboxes: Outboxes
@@ -34,13 +35,15 @@ final class SessionOpener: @unchecked Sendable {
     private var openFences: [ObjectIdentifier: Int] = [:]
 
     init(
-        registry: ClientRegistry, router: Router, sessions: SessionTable, moves: MovingSessions, delivery: Delivery,
-        outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
+        registry: ClientRegistry, router: Router, sessions: SessionTable, review: AccessReview, moves: MovingSessions,
+        delivery: Delivery, outboxes: Outboxes, scheduler: TaskScheduler,
+        persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.registry = registry
         self.router = router
         self.sessions = sessions
+        self.review = review
         self.moves = moves
         self.delivery = delivery
         self.outboxes = outboxes
@@ -112,8 +115,10 @@ final class SessionOpener: @unchecked Sendable {
         sessions.expireBeforeResuming(session)
         guard session.isTerminated || session.belongs(to: owner) else { return .otherUser }
         if session.isKept(from: packet, abandoned: numberIfAbandoned) { return .staleConnect }
-        // Subscriptions and queued messages under another mountpoint are not this client's.
-        let isDiscarded = packet.cleanStart || session.access?.mountpoint ?? "" != mountpoint
+        // Subscriptions and queued messages under another mountpoint or user name are not this client's.
+        let isDiscarded =
+            packet.cleanStart || session.access?.mountpoint ?? "" != mountpoint
+            || review.hasOtherUsersRights(session, than: owner)
         sessions.closeForTakeover(session, isDiscarded: isDiscarded)
         guard session.isTerminated || isDiscarded else { return .resume }
         sessions.terminate(session, reason: .cleanStart)

@@ -94,10 +94,10 @@ final class Shard: @unchecked Sendable {
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             persistence: persistence, context: context)
-        opener = SessionOpener(
-            registry: registry, router: router, sessions: sessions, moves: moves, delivery: delivery,
-            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
         review = AccessReview(access: access, sessions: sessions, context: context)
+        opener = SessionOpener(
+            registry: registry, router: router, sessions: sessions, review: review, moves: moves, delivery: delivery,
+            outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
 
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(

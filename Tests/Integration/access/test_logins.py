@@ -94,6 +94,17 @@ def test_a_session_without_a_login_keeps_its_queue_through_a_restart_with_authen
     assert client(node, "offline", **PERSISTENT, **PUMP).message().payload == b"queued"
 
 
+@pytest.mark.parametrize(("user", "is_resumed"), [("al", True), ("bob", False)])
+def test_a_session_that_claimed_a_user_name_is_resumed_only_by_that_user(sluice, client, user, is_resumed):
+    rules = [{"permission": "allow", "topics": ["own/${username}"]}]
+    node = sluice({"authorization": {"sources": [{"type": "file", "rules": rules}]}})
+    node.ctl("users", "add", user, "s3cret")
+    with Client(node.port, "device", username="al", **PERSISTENT) as device:
+        device.subscribe("own/al", qos=1)
+    restart(node, {"authentication": [BUILT_IN]})
+    assert client(node, "device", username=user, password="s3cret", **PERSISTENT).session_present == is_resumed
+
+
 def test_every_node_disconnects_and_a_silent_one_is_unknown(cluster, client):
     nodes = serve_cluster(cluster)
 
