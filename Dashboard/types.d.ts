@@ -433,13 +433,15 @@ interface AccessList {
   username?: string;
   clientid?: string;
   rules: Definition[];
-  warnings?: ClientIDWarning[];
+  warnings?: IdentityWarning[];
 }
-interface ClientIDWarning {
+interface IdentityWarning {
   source: string;
   rule?: number;
   listeners: string[];
+  name: "clientid" | "username";
   needs_login: boolean;
+  has_alternative: boolean;
   settings: string[];
 }
 interface AccessDecision {

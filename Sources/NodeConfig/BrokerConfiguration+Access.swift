@@ -2,10 +2,10 @@ package import Access
 package import ConfigSchema
 
 extension BrokerConfiguration {
-    /// The rules and authorization sources that grant access by a client id that no login binds. Blocks on file reads.
+    /// The rules and authorization sources that grant access by a name that no login binds. Blocks on file reads.
     /// - Parameter environment: reads the access lists, and what the API has stored in the data directory.
-    package func clientIDWarnings(in environment: Environment) -> [ClientIDWarning] {
-        storedAccess(environment).clientIDWarnings
+    package func identityWarnings(in environment: Environment) -> [IdentityWarning] {
+        storedAccess(environment).identityWarnings
     }
 
     /// A listener that other machines reach accepts anonymous clients only if configured to. [ADR-0007]

@@ -172,7 +172,7 @@ struct RunningNode {
         cluster?.awaitMembers(for: node, logger: logger)
         // The node has started with the state on its disk. Clients must not meet rules or bans that the cluster has replaced.
         if cluster?.node.isCurrent == true { applyClusterState() }
-        node.logClientIDWarnings()
+        node.logIdentityWarnings()
         // A node that is joining or was removed may never get a leader.
         node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
         cluster?.awaitCatchUp(of: node)

@@ -113,6 +113,6 @@ def test_open_listeners_and_rules_that_trust_the_client_id_are_shown(open_tab, l
         tab.fill({"User name": USER, "Topic filter": "devices/${clientid}/#"})
         expect(tab.dialog).to_contain_text("user_id_type: clientid")
         tab.confirm("Save")
-        expect(tab.row(USER)).to_contain_text(tab.t("Trusts the client id"))
+        expect(tab.row(USER)).to_contain_text(tab.t("Trusts an unverified name"))
         tab.click("Apply these rules")
-        tab.shows("Rules of these sources trust the client id: {names}.", names="built_in_database")
+        tab.shows("Rules of these sources trust an unverified name: {names}.", names="built_in_database")

@@ -8,7 +8,7 @@ import { confirm } from "../../components/dialog.js";
 import { button, field, input, select } from "../../components/form.js";
 import { icon } from "../../components/icon.js";
 import { announce, messageOf, notice } from "../../components/states.js";
-import { clientIDNotice } from "./warnings.js";
+import { identityNotice } from "./warnings.js";
 
 const BASE = "authorization/sources/built_in_database/rules";
 const EDITED = ["permission", "action", "topic"];
@@ -110,13 +110,13 @@ function reviewer(element, kind, rules, closed) {
   const review = async (signal) => {
     // The name does not matter, and a rule for a client id trusts it whatever its topic will be.
     const drafts = rules.map((rule) => (rule.topic === "" ? { ...rule, topic: "#" } : rule));
-    /** @type {ClientIDWarning[]} */
+    /** @type {IdentityWarning[]} */
     const warnings = await operate("acl.review", { kind, name: "draft", rules: drafts }, signal);
     const numbers = warnings.map(({ rule }) => rule).join(", ");
     const values = { n: warnings.length, numbers };
     replace(
       element,
-      clientIDNotice(warnings, t("Rule {numbers} trusts the client id.|Rules {numbers} trust the client id.", values)),
+      identityNotice(warnings, t("Rule {numbers} trusts an unverified name.|Rules {numbers} trust an unverified name.", values)),
     );
   };
   return debounced(closed, review, (error) => replace(element, notice("warning", messageOf(error))));

@@ -10,7 +10,7 @@ import { shortened } from "../../components/links.js";
 import { badge, emptyState, liveRegion, notice } from "../../components/states.js";
 import { pagedTable } from "../../components/table.js";
 import { editRules, loadLists, ruleText, subjectKinds } from "./rule-editor.js";
-import { clientIDNotice } from "./warnings.js";
+import { identityNotice } from "./warnings.js";
 
 const BUILT_IN = "built_in_database";
 const MAX_SHOWN = 10;
@@ -69,7 +69,7 @@ function defaultState(allows, refresh) {
 function summary({ rules, warnings = [] }) {
   const more = rules.length - MAX_SHOWN;
   const mark = (/** @type {(number: number) => boolean} */ isMeant) =>
-    warnings.some(({ rule }) => isMeant(rule ?? 0)) && [" ", badge("warning", t("Trusts the client id"))];
+    warnings.some(({ rule }) => isMeant(rule ?? 0)) && [" ", badge("warning", t("Trusts an unverified name"))];
   const item = (/** @type {Definition} */ rule, /** @type {number} */ index) =>
     h(
       "li",
@@ -91,10 +91,10 @@ function summary({ rules, warnings = [] }) {
   );
 }
 
-/** @param {ClientIDWarning[]} warnings */
+/** @param {IdentityWarning[]} warnings */
 function warningState(warnings) {
   const names = [...new Set(warnings.map(({ source }) => source))].join(", ");
-  return clientIDNotice(warnings, t("Rules of these sources trust the client id: {names}.", { names }));
+  return identityNotice(warnings, t("Rules of these sources trust an unverified name: {names}.", { names }));
 }
 
 /** @param {Page} page */

@@ -157,11 +157,11 @@ package final class AccessControl: Sendable {
 
     package var logins: [ListenerLogin] { active.logins }
 
-    package var clientIDCheck: ClientIDCheck { ClientIDCheck(settings.names, logins: logins) }
+    package var identityCheck: IdentityCheck { IdentityCheck(settings.names, logins: logins) }
 
     /// Of the enabled sources; those of the built-in rules, which may be many, come last.
-    package func clientIDWarnings() -> [ClientIDWarning] {
-        let check = clientIDCheck
+    package func identityWarnings() -> [IdentityWarning] {
+        let check = identityCheck
         return active.sources.flatMap { check.warnings($0.settings, rules: $0.rules) }
             + (asksRules ? check.warnings(rules) : [])
     }

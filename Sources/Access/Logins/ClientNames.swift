@@ -5,9 +5,9 @@ package struct ClientNames: Sendable {
     package var usesCertificateAsUsername = false
     package var attributeInitializers: [AttributeInitializer] = []
 
-    /// The client id, and the attributes that are computed from it.
-    var derivedFromClientID: Set<Template.Placeholder> {
-        attributeInitializers.reduce(into: [.clientID]) { derived, initializer in
+    /// A name, and the attributes that are computed from it.
+    func derived(from name: Template.Placeholder) -> Set<Template.Placeholder> {
+        attributeInitializers.reduce(into: [name]) { derived, initializer in
             let inputs = initializer.expression.variables.compactMap(Template.Placeholder.init(name:))
             if !derived.isDisjoint(with: inputs) { derived.insert(.attribute(initializer.name)) }
         }

@@ -38,11 +38,11 @@ package struct StoredAccessControl {
     }
 
     /// A source that cannot be read grants nothing, so it has no warning; starting the node reports it.
-    package var clientIDWarnings: [ClientIDWarning] {
+    package var identityWarnings: [IdentityWarning] {
         let sources = (definitions ?? ChainDefinitions()).merged(.authorization, with: settings.authorization.sources) {
             try? SourceSettings.read($0.definition).settings
         }
-        let check = ClientIDCheck(settings.names, logins: logins)
+        let check = IdentityCheck(settings.names, logins: logins)
         return sources.flatMap { source in
             guard source.options is BuiltInSourceOptions else {
                 return check.warnings(source, rules: try? (source.options as? FileSourceOptions)?.read { readFile($0) })

@@ -2,14 +2,16 @@
 struct VerifiedNames {
     var clientID = false
     var username = false
-    /// The setting that makes it verify the client id, if it has one.
-    var clientIDSetting: String?
+    /// The setting that makes it verify the other name, which replaces `NAME` in it; nil if it has none.
+    var setting: String?
+
+    func contains(_ name: IdentityWarning.Name) -> Bool { name == .clientID ? clientID : username }
 }
 
 extension PasswordAuthenticator.UserID {
     var verifiedNames: VerifiedNames {
         VerifiedNames(
-            clientID: self == .clientid, username: self == .username, clientIDSetting: "user_id_type: clientid")
+            clientID: self == .clientid, username: self == .username, setting: "user_id_type: NAME")
     }
 }
 
@@ -34,8 +36,8 @@ extension TokenAuthenticator.Options {
         let claimed = Template.placeholders(in: token.claims.map(\.value))
         return VerifiedNames(
             clientID: claimed.contains(.clientID),
-            username: token.place == .username ? !token.keepsUsername : claimed.contains(.username),
-            clientIDSetting: #"verify_claims: {sub: "${clientid}"}"#)
+            username: token.place == .username || claimed.contains(.username),
+            setting: #"verify_claims: {sub: "${NAME}"}"#)
     }
 }
 
@@ -44,7 +46,7 @@ extension PostgreSQLAuthenticator.Options {
         let compared = Template.placeholders(in: [query.query])
         return VerifiedNames(
             clientID: compared.contains(.clientID), username: compared.contains(.username),
-            clientIDSetting: "${clientid} in the authenticator's query")
+            setting: "${NAME} in the authenticator's query")
     }
 }
 
@@ -54,7 +56,7 @@ extension HTTPAuthenticator.Options {
         let sent = http.placeholders
         return VerifiedNames(
             clientID: sent.contains(.clientID) && !sent.contains(.username), username: sent.contains(.username),
-            clientIDSetting: sent.contains(.username) ? nil : "${clientid} in the authenticator's request")
+            setting: sent.contains(.username) ? nil : "${NAME} in the authenticator's request")
     }
 }
 

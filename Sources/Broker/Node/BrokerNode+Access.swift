@@ -16,13 +16,13 @@ extension BrokerNode {
         let (problems, removed) = access?.reload() ?? ([], [])
         accessChanged()
         disconnect(users: removed)
-        logClientIDWarnings()
+        logIdentityWarnings()
         return problems
     }
 
-    /// Logs the first rules that trust a client id that no login binds, and counts the rest. Not for a shard's thread.
-    package func logClientIDWarnings() {
-        let warnings = access?.clientIDWarnings() ?? []
+    /// Logs the first rules that trust a name that no login binds, and counts the rest. Not for a shard's thread.
+    package func logIdentityWarnings() {
+        let warnings = access?.identityWarnings() ?? []
         let shown = warnings.prefix(10)
         for warning in shown {
             logger.warning("An access rule lets clients pose as each other.", metadata: ["problem": "\(warning)"])

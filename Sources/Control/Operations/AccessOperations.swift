@@ -57,7 +57,7 @@ package enum AccessOperations {
         package var name: String = ""
         package var rules: [JSONValue] = []
         /// Only in responses, and only if there are any.
-        package var warnings: [ClientIDWarning]?
+        package var warnings: [IdentityWarning]?
 
         package init(kind: String, name: String = "", rules: [JSONValue] = []) {
             self.kind = kind
@@ -83,7 +83,7 @@ package enum AccessOperations {
         /// Why the change has no effect yet.
         package var note: String?
         /// Of the rules that were added; nil for none.
-        package var warnings: [ClientIDWarning]?
+        package var warnings: [IdentityWarning]?
     }
 
     /// Times are seconds since 1970.
@@ -223,7 +223,7 @@ package enum AccessOperations {
 
     package static let rules = ControlOperation<Empty, [RuleList]>.query("acl.list") { plane, _, _ in
         let access = plane.access.access
-        let check = access.clientIDCheck
+        let check = access.identityCheck
         return access.rules.list.map { subject, rules in
             var list = RuleList(kind: subject.kind, name: subject.value, rules: rules)
             list.warnings = check.warnings(access.rules, for: subject).nilIfEmpty
@@ -232,14 +232,14 @@ package enum AccessOperations {
     }.unredacted
 
     /// The warnings that rules would have, without storing them.
-    package static let reviewRules = ControlOperation<RuleList, [ClientIDWarning]>.query("acl.review", .administer) {
+    package static let reviewRules = ControlOperation<RuleList, [IdentityWarning]>.query("acl.review", .administer) {
         plane, _, list in
-        plane.access.access.clientIDCheck.warnings(drafts: list.rules, for: try subject(of: list))
+        plane.access.access.identityCheck.warnings(drafts: list.rules, for: try subject(of: list))
     }
 
     /// Of all enabled sources.
-    package static let warnings = ControlOperation<Empty, [ClientIDWarning]>.query("acl.warnings") { plane, _, _ in
-        plane.access.access.clientIDWarnings()
+    package static let warnings = ControlOperation<Empty, [IdentityWarning]>.query("acl.warnings") { plane, _, _ in
+        plane.access.access.identityWarnings()
     }.unredacted
 
     package static let changeRules = ControlOperation<RuleChange, RulesChanged>.change(
@@ -262,7 +262,7 @@ package enum AccessOperations {
         try plane.access.change(rules: changes)
         guard request.mode != .remove else { return RulesChanged() }
         let access = plane.access.access
-        let check = access.clientIDCheck
+        let check = access.identityCheck
         let warnings = try request.lists.flatMap { list in
             let subject = try subject(of: list)
             let earlierCount = access.rules.rules(for: subject).count - list.rules.count
@@ -315,6 +315,6 @@ package enum AccessOperations {
     }
 }
 
-extension [ClientIDWarning] {
+extension [IdentityWarning] {
     fileprivate var nilIfEmpty: Self? { isEmpty ? nil : self }
 }

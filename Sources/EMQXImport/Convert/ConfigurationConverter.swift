@@ -59,7 +59,7 @@ struct ConfigurationConverter {
                 .unwritableOutput, "the converted configuration does not load: \(problem.message)",
                 hint: "remove that setting from the input", file: "sluice.yaml")
         }
-        let warnings = loaded.configuration?.clientIDWarnings(in: context.environment(adding: [])) ?? []
+        let warnings = loaded.configuration?.identityWarnings(in: context.environment(adding: [])) ?? []
         context.report.report.warnings += warnings.prefix(Self.maxWarnings).map { "warning: \($0)" }
         return OutputFile(path: "sluice.yaml", bytes: Array(text.utf8), isSecret: false)
     }

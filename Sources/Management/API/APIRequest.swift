@@ -11,7 +11,7 @@ final class APIRequest {
     private let pathValues: [String: String]
     private var missing: Set<String> = []
     /// About the access rules that the request has stored.
-    var warnings: [ClientIDWarning] = []
+    var warnings: [IdentityWarning] = []
 
     init(plane: ControlPlane, head: RequestHead, pathValues: [String: String], body: [UInt8], credential: Credential) {
         self.plane = plane

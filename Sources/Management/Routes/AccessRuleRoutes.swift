@@ -10,7 +10,7 @@ enum AccessRuleRoutes {
         var username: String?
         var rules: [JSONValue]
         /// Only in responses, and only if there are any.
-        var warnings: [ClientIDWarning]?
+        var warnings: [IdentityWarning]?
     }
 
     private static let base = "/authorization/sources/built_in_database/rules"

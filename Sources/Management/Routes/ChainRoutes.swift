@@ -72,9 +72,9 @@ enum ChainRoutes {
             try status($0, id: $0["type"], of: \.authorization, names: ("allow", "deny"))
         },
         .get(
-            "/authorization/warnings", "List the rules that trust a client id that no login binds",
+            "/authorization/warnings", "List the rules that trust a name that no login binds",
             query: Route.Parameter.paging
-        ) { request -> Listing<ClientIDWarning> in
+        ) { request -> Listing<IdentityWarning> in
             try request.page(of: request.run(AccessOperations.warnings, Empty()))
         }.with(\.isStrict, true),
         .get("/authorization/settings", "Show no_match, deny_action and cache") {

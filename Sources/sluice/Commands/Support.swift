@@ -35,7 +35,7 @@ enum Configuration {
     static func load(_ file: String?) throws -> BrokerConfiguration {
         try inFolder(of: file) {
             let loaded = BrokerConfiguration.load(file: $0, environment: .process())
-            Problems.print(loaded.configuration?.clientIDWarnings(in: .process()) ?? [])
+            Problems.print(loaded.configuration?.identityWarnings(in: .process()) ?? [])
             return loaded
         }
     }
@@ -81,7 +81,7 @@ enum Problems {
         print(line: ProblemRenderer(colours: Terminal.hasColours(2)).render(problems))
     }
 
-    static func print(_ warnings: [ClientIDWarning]) {
+    static func print(_ warnings: [IdentityWarning]) {
         for warning in warnings { print(line: "warning: \(warning)".escaped) }
     }
 

@@ -28,17 +28,17 @@ def inline(*rules):
     return sources({"type": "file", "rules": list(rules)})
 
 
-def check(folder, config):
+def check(folder, config, name="client id"):
     """The warnings of `sluice config show`."""
     (folder / "sluice.yaml").write_text(to_yaml(config) + "\n")
     shown = run_sluice("config", "show", "-c", str(folder / "sluice.yaml"), env={"KEY": "key"})
-    return [line for line in shown.stderr.splitlines() if "trusts the client id" in line]
+    return [line for line in shown.stderr.splitlines() if f"trusts the {name}" in line]
 
 
 @pytest.mark.parametrize(
     ("config", "advice"),
     [
-        ({}, "require a login and bind the id to it with user_id_type: clientid"),
+        ({}, "require a login, and use ${username} instead, or bind the client id to the login with user_id_type"),
         (USERNAME_AS_ID, "require a login"),
         ({"authentication": [BUILT_IN]}, "with user_id_type: clientid or mqtt.use_username_as_clientid"),
         ({"authentication": [BY_CLIENT_ID]}, None),
@@ -56,6 +56,27 @@ def check(folder, config):
 def test_only_a_login_that_binds_the_client_id_ends_the_warning(tmp_path, config, advice):
     warnings = check(tmp_path, merge(inline(OWN), config))
     assert [advice in warning for warning in warnings] == ([True] if advice else [])
+
+
+@pytest.mark.parametrize(
+    ("config", "advice"),
+    [
+        ({}, None),
+        ({"authentication": [BUILT_IN]}, None),
+        ({"authentication": [JWT]}, '; bind the user name to the login with verify_claims: {sub: "${username}"}'),
+        ({"authentication": [{**JWT, "verify_claims": {"sub": "${username}"}}]}, None),
+        ({"authentication": [BY_CLIENT_ID]}, "use ${clientid} instead"),
+        ({"authentication": [BY_CLIENT_ID], **USERNAME_AS_ID}, None),
+    ],
+)
+def test_a_user_name_that_the_login_does_not_verify_gets_a_warning(tmp_path, config, advice):
+    warnings = check(tmp_path, merge(inline(SAFE), config), "user name")
+    assert [advice in warning for warning in warnings] == ([True] if advice else [])
+
+
+def test_an_unverified_user_name_is_not_suggested(tmp_path):
+    (warning,) = check(tmp_path, {**inline(OWN), "authentication": [JWT]})
+    assert "instead" not in warning
 
 
 def test_every_way_to_trust_the_client_id_is_found(tmp_path):
@@ -102,5 +123,5 @@ def test_the_log_the_command_line_and_the_api_warn(sluice):
     wait_for(lambda: "built-in rules for clientid c1 trusts" in node.output)
 
     node.api.put("authentication/password_based:built_in_database", BY_CLIENT_ID, 204)
-    assert node.api.get("authorization/warnings")["data"] == []
+    assert {each["name"] for each in node.api.get("authorization/warnings")["data"]} == {"username"}
     assert "sluice-warning" not in node.api.request("PUT", f"{RULES}/clients/c1", {"rules": [OWN]}).headers

@@ -1,0 +1,51 @@
+/// A rule or an authorization source that grants access by a client id or a user name that no login binds.
+package struct IdentityWarning: Codable, Sendable, CustomStringConvertible {
+    package enum Name: String, Codable, Sendable, CaseIterable {
+        case clientID = "clientid"
+        case username
+
+        var other: Name { self == .clientID ? .username : .clientID }
+        var placeholder: Template.Placeholder { self == .clientID ? .clientID : .username }
+    }
+
+    /// The type of the authorization source.
+    package let source: String
+    /// The rule or source in words: `rule 2 of acl.yaml`.
+    package let place: String
+    /// The rule's number in its list, from 1; nil for a query or a request.
+    package let rule: Int?
+    /// What it trusts.
+    package let name: Name
+    /// Where clients choose that name freely.
+    package let listeners: [String]
+    /// Whether one of those requires no login at all.
+    package let needsLogin: Bool
+    /// Whether the rule could use the client's other name instead.
+    package let hasAlternative: Bool
+    /// Each binds the name.
+    package let settings: [String]
+    package private(set) var message = ""
+
+    package var description: String { message }
+
+    /// The message without the place, which may hold a user's text.
+    package var advice: String {
+        let noun = name == .clientID ? "client id" : "user name"
+        return "trusts the \(noun), which clients choose freely on \(listeners.joined(separator: ", ")); "
+            + (needsLogin ? "require a login, and " : "")
+            + (hasAlternative ? "use ${\(name.other.rawValue)} instead, or " : "")
+            + "bind the \(noun) to the login with \(settings.joined(separator: " or "))"
+    }
+
+    init(_ unbound: UnboundName, source: String, place: String, rule: Int? = nil) {
+        self.source = source
+        self.place = place
+        self.rule = rule
+        name = unbound.name
+        listeners = unbound.listeners
+        needsLogin = unbound.needsLogin
+        hasAlternative = unbound.isOtherBound
+        settings = unbound.settings
+        message = "\(place) \(advice)"
+    }
+}
