@@ -1,25 +1,25 @@
 import CSSL
 
-/// Checks certificates against the revocation lists that one authority has signed. OpenSSL selects the newest list whose
-/// scope includes the certificate, and looks the certificate up in it. [RFC 5280 §6.3]
+/// Checks certificates against the revocation lists that one authority has signed. OpenSSL checks that a current list's
+/// scope includes the certificate. It reads only one such list, so revocations are looked up in all. [RFC 5280 §6.3]
 ///
 /// `@unchecked Sendable`: it owns an `X509_STORE` and a `STACK_OF(X509_CRL)`, which are not modified after `init`.
 package final class RevocationCheck: @unchecked Sendable {
     private let authority: Certificate
-    /// They own the elements of `stack`.
+    /// Without the replaced ones. They own the elements of `stack`.
     private let lists: [RevocationList]
     private let store = X509_STORE_new()
     private let stack = OPENSSL_sk_new_null()
 
-    /// - Parameter lists: validated, and signed by `authority`. Of two with the same date, the later one applies.
+    /// - Parameter lists: validated, and signed by `authority`.
     package init(authority: Certificate, lists: [RevocationList]) throws(TLSError) {
         self.authority = authority
-        self.lists = lists
+        self.lists = lists.filter { list in !lists.contains(where: list.isReplaced) }
         // With OpenSSL's own check of dates, an older list would replace a newer one that is not current.
         let flags = X509_V_FLAG_CRL_CHECK | X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME
         guard store != nil, stack != nil, X509_STORE_add_cert(store, authority.pointer) == 1,
             X509_STORE_set_flags(store, UInt(flags)) == 1,
-            lists.reversed().allSatisfy({ OPENSSL_sk_push(stack, UnsafeRawPointer($0.pointer)) > 0 })
+            self.lists.reversed().allSatisfy({ OPENSSL_sk_push(stack, UnsafeRawPointer($0.pointer)) > 0 })
         else { throw .fromLibrary("the revocation lists cannot be used") }
         // The signatures are verified elsewhere: the certificate's in `applies(to:)`, and a list's, which covers up to 64 MB,
         // when it is loaded. OpenSSL still fails unless lists in scope cover all reasons for revocation.
@@ -38,7 +38,7 @@ package final class RevocationCheck: @unchecked Sendable {
 
     package func applies(to certificate: Certificate) -> Bool { certificate.isIssued(by: authority) }
 
-    /// Throws unless a current list covers the certificate and does not revoke it.
+    /// Throws unless a current list covers the certificate, and no list revokes it.
     /// - Parameter certificate: a client's, to which this check ``applies(to:)``.
     package func check(_ certificate: Certificate) throws(TLSError) {
         let verification = X509_STORE_CTX_new()
@@ -48,6 +48,9 @@ package final class RevocationCheck: @unchecked Sendable {
         }
         guard verification != nil, X509_STORE_CTX_init(verification, store, certificate.pointer, nil) == 1 else {
             throw .fromLibrary("the client's certificate cannot be checked for revocation")
+        }
+        guard !lists.contains(where: { $0.revokes(certificate) }) else {
+            throw TLSError(Self.problem(X509_V_ERR_CERT_REVOKED))
         }
         X509_STORE_CTX_set0_crls(verification, stack)
         guard X509_verify_cert(verification) == 1 else {

@@ -34,11 +34,28 @@ package final class RevocationList: @unchecked Sendable {
         return X509_CRL_get0_nextUpdate(list).map { X509_cmp_current_time($0) > 0 } ?? true
     }
 
+    /// Whether another list of the same authority has the same scope and a later date.
+    func isReplaced(by other: RevocationList) -> Bool {
+        guard ASN1_TIME_compare(X509_CRL_get0_lastUpdate(pointer), X509_CRL_get0_lastUpdate(other.pointer)) == -1 else {
+            return false
+        }
+        guard let scope, let otherScope = other.scope else { return scope == nil && other.scope == nil }
+        return ASN1_OCTET_STRING_cmp(scope, otherScope) == 0
+    }
+
+    func revokes(_ certificate: Certificate) -> Bool { X509_CRL_get0_by_cert(pointer, nil, certificate.pointer) == 1 }
+
+    /// The encoded Issuing Distribution Point.
+    private var scope: UnsafeMutablePointer<ASN1_OCTET_STRING>? {
+        let index = X509_CRL_get_ext_by_NID(pointer, NID_issuing_distribution_point, -1)
+        return index < 0 ? nil : X509_EXTENSION_get_data(X509_CRL_get_ext(pointer, index))
+    }
+
     /// OpenSSL would ignore such a list or fail on it in each handshake. Refusing it here tells the operator why.
     private var unsupportedFeature: String? {
         guard X509_CRL_get_ext_by_NID(pointer, NID_delta_crl, -1) < 0 else { return "it is a delta list" }
         guard !hasUnknownCriticalExtension, !hasCriticalEntry else { return "it has an unknown critical extension" }
-        guard X509_CRL_get_ext_by_NID(pointer, NID_issuing_distribution_point, -1) >= 0 else { return nil }
+        guard self.scope != nil else { return nil }
         let decoded = X509_CRL_get_ext_d2i(pointer, NID_issuing_distribution_point, nil, nil)
         guard let scope = decoded?.assumingMemoryBound(to: ISSUING_DIST_POINT.self) else {
             return "its Issuing Distribution Point is malformed"

@@ -252,6 +252,22 @@ def test_a_list_with_a_distribution_point_covers_the_certificates_that_name_it(s
     assert accepted() == ["good", "other"]
 
 
+def test_a_certificate_that_one_of_its_lists_revokes_is_refused(sluice, tmp_path):
+    authority = Authority(tmp_path)
+    authority.issue("server")
+    points = "crlDistributionPoints = URI:https://ca.test/a, URI:https://ca.test/b"
+    for name in ("good", "bad"):
+        authority.issue(name, extensions=points)
+    # A list has the revocations of the earlier ones, so the database is emptied between them.
+    revoking = authority.revocation_list("bad", to="a.pem", extensions=scope("fullname = URI:https://ca.test/a"))
+    (tmp_path / "ca.index").write_text("")
+    silent = authority.revocation_list(to="b.pem", extensions=scope("fullname = URI:https://ca.test/b"))
+    (tmp_path / "all.pem").write_text(revoking.read_text() + silent.read_text())
+    _, port = start(sluice, tmp_path, cacertfile=str(tmp_path / "ca.pem"), verify="verify_peer",
+                    crlfile=str(tmp_path / "all.pem"))
+    assert [is_refused(port, trusting(tmp_path, name)) for name in ("good", "bad")] == [False, True]
+
+
 def test_a_list_covers_no_certificate_of_another_authority_with_the_same_name(sluice, tmp_path):
     (tmp_path / "twin").mkdir()
     authority, twin = Authority(tmp_path), Authority(tmp_path / "twin")
