@@ -177,6 +177,7 @@ package final class BrokerNode: @unchecked Sendable {
         acceptor?.stop()
         certificates?.stop()
         core.sources.stop()
+        core.links?.recordLastRetainedSync()
         forEachShard { shard in
             shard.context.beginDraining()
             for connection in shard.connections {

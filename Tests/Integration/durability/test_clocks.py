@@ -100,3 +100,20 @@ def test_a_deleted_retained_message_stays_deleted_after_days_of_downtime(cluster
     wait_for_nodes(nodes, voters)
     wait_for(lambda: all(retained(node, topic) == {"kept": b"1"} for node in nodes),
              what=lambda: f"one message: {[retained(node, topic) for node in nodes]}")
+
+
+def test_a_replicant_that_stops_right_after_joining_drops_its_outdated_messages(cluster, topic, tmp_path, library):
+    clock = tmp_path / "seconds"
+    clock.write_bytes(struct.pack("l", -3 * 86400))
+    env = {"LD_PRELOAD": library, "WALL_CLOCK": str(clock)}
+    nodes = [cluster("n1", env=env), cluster("n2", role="replicant", env=env)]
+    retain(nodes[0], (f"{topic}/kept", b"1"), (f"{topic}/deleted", b"2"))
+    join(nodes[1], nodes[0])
+    wait_for(lambda: len(retained(nodes[1], topic)) == 2, what="both messages")
+    nodes[1].terminate()
+    retain(nodes[0], (f"{topic}/deleted", b""))
+    # With the core down, nothing can tell the replicant of the deletion: it must know that its copy is too old.
+    nodes[0].terminate()
+    clock.write_bytes(struct.pack("l", 0))
+    nodes[1].start()
+    assert nodes[1].ctl("retainer", "topics").stdout.count(topic) == 0

@@ -303,6 +303,14 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
         node.recordRetainedSync(at: others > 0 ? wall : nil)
     }
 
+    /// Call it before the node stops, which may be before the first timer tick since it joined. Any thread.
+    func recordLastRetainedSync() {
+        guard let client = node.service?.client, client.state.contains(.served), client.memberCount > 1,
+            retainedSync.isComplete
+        else { return }
+        node.recordRetainedSync(at: wall)
+    }
+
     /// A clock that is set by so much was wrong, or is now.
     private static let clockStep: Int64 = 3_600_000
 
