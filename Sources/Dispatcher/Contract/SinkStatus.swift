@@ -28,7 +28,12 @@ package struct SinkStatus: Sendable {
     /// Its action was removed, or the node is stopping.
     package internal(set) var isDraining = false
     package internal(set) var isDisabled = false
+    /// By an operator.
     package internal(set) var isPaused = false
+    /// The cause, while a failure that affects all rows pauses the deliveries.
+    package internal(set) var faultPause: String?
+    /// The rows that have failed permanently since the last one was delivered.
+    package internal(set) var refusedRows = 0
     /// How many requests may be in flight at this moment.
     package internal(set) var concurrencyLimit = 1
     /// Nil for a sink that sends no requests.

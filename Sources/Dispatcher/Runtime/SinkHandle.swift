@@ -146,6 +146,8 @@ package final class SinkHandle: Sendable {
         status.state = report.health.connection == .connecting ? report.probed ?? .connecting : report.health.connection
         status.limiter = report.health.limiter
         status.problems = report.health.problems
+        status.faultPause = report.health.faultPause
+        status.refusedRows = report.health.refusedRows
         status.oldestAge = [report.oldest, queued].compactMap { $0 }.min().map { .nanoseconds(max(0, now - $0)) }
         status.nextAttempt = report.nextAttempt.map { .nanoseconds(max(0, $0 - now)) }
         status.lastError = [report.lastError, inbox.renderError].compactMap { $0 }.max { $0.at < $1.at }?.text
@@ -180,6 +182,8 @@ package final class SinkHandle: Sendable {
         guard let remote = view.remote else { return }
         if status.state.reason == nil, remote.connection != .connecting { status.state = remote.connection }
         status.limiter = status.limiter ?? remote.limiter
+        status.faultPause = status.faultPause ?? remote.faultPause
+        status.refusedRows = max(status.refusedRows, remote.refusedRows)
         status.problems += remote.problems.filter { problem in !status.problems.contains { $0.kind == problem.kind } }
     }
 }

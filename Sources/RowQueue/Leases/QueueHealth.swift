@@ -55,6 +55,10 @@ package struct QueueHealth: Sendable, Equatable {
     package var isUnreachable = false
     /// It has had rows in the last minute.
     package var isBusy = false
+    /// The rows that have failed permanently since the last one was delivered.
+    package var refusedRows = 0
+    /// The cause, while a failure that affects all rows pauses the deliveries.
+    package var faultPause: String?
 
     package init() {}
 
@@ -63,6 +67,8 @@ package struct QueueHealth: Sendable, Equatable {
         buffer.append(list: problems) { for text in [$0.kind, $0.flag, $0.message] { buffer.append(counted: text) } }
         for number in [bytes, oldestAge ?? -1] { buffer.append(littleEndian: Int64(number)) }
         for flag in [isFull, isUnreachable, isBusy] { buffer.append(flag: flag) }
+        buffer.append(littleEndian: Int64(refusedRows))
+        buffer.append(counted: faultPause ?? "")
     }
 
     init(_ input: inout StoredReader) {
@@ -75,5 +81,10 @@ package struct QueueHealth: Sendable, Equatable {
         let age = input.integer(Int.self)
         oldestAge = age < 0 ? nil : age
         for flag in [\Self.isFull, \.isUnreachable, \.isBusy] { self[keyPath: flag] = input.flag() }
+        // A report of version 0.3 ends here.
+        guard !input.isAtEnd else { return }
+        refusedRows = input.integer()
+        let cause = input.text()
+        faultPause = cause.isEmpty ? nil : cause
     }
 }
