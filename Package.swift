@@ -183,7 +183,7 @@ let package = Package(
             name: "RuleFiles",
             dependencies: [
                 "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue", "Archive", "Topics", "Buffers",
-                "JSONTree", "CZlib",
+                "JSONTree", "CZlib", "TLS",
             ],
             swiftSettings: settings),
         .target(
@@ -206,7 +206,7 @@ let package = Package(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
-                "RuleFiles", "RuleState", "NodeConfig", "Access",
+                "RuleFiles", "RuleState", "NodeConfig", "Access", "TLS",
                 "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),
@@ -318,7 +318,7 @@ let package = Package(
                 "Broker", "Control", "Cluster", "Consensus", "NodeConfig", "ConfigSchema", "MQTTCodec", "RuleEngine",
                 "Sinks",
                 "Dispatcher", "RowQueue",
-                "Storage", "Listeners",
+                "Storage", "Listeners", "TLS",
                 "Buffers", log,
             ],
             swiftSettings: unoptimised),

@@ -7,6 +7,8 @@ export default {
   "7 days": "7 天",
   ": ": "：",
   "A ban ends the matching sessions and refuses their connections.": "封禁会结束匹配的会话，并拒绝其连接。",
+  "A certificate expires soon": "有证书即将过期",
+  "A certificate is not valid": "有证书无效",
   "A client whose session has ended is not listed, but it has a timeline.":
     "会话已结束的客户端不在列表中，但仍可查看其时间线。",
   "A client's own rules are asked first, then its user's, then those for all clients.":
@@ -23,6 +25,7 @@ export default {
   "A removed action had queued rows": "已删除的动作仍有排队的记录",
   "A removed rule has undelivered rows": "已删除的规则仍有未投递的记录",
   "A replay takes a time range. Switch Live off first.": "重放需要时间范围。请先关闭实时模式。",
+  "A revocation list is not current": "吊销列表不在有效期内",
   "A row is queued on disk and retried for up to {age}. Then it becomes a dead letter.":
     "记录在磁盘上排队并重试，最长 {age}，之后成为死信。",
   "A row keeps failing": "有记录反复投递失败",
@@ -30,6 +33,7 @@ export default {
   "A rule cannot store its inputs": "有规则无法存储输入",
   "A rule is failing": "有规则执行出错",
   "A rule selects messages with SQL and passes them to actions.": "规则用 SQL 筛选消息，并交给动作处理。",
+  "A session is dropping messages": "有会话正在丢弃消息",
   "A signature proves to the receiver that a request comes from this broker.": "签名可向接收方证明请求来自此 Broker。",
   "A single node does not survive the loss of its machine.": "单节点无法承受所在机器的故障。",
   "A source is disconnected": "有数据源已断开",
@@ -333,6 +337,7 @@ export default {
   "Make a rule from this message": "用此消息创建规则",
   "malformed or oversized packet": "报文格式错误或过大",
   Matched: "命中",
+  "Many sessions are dropping messages": "大量会话正在丢弃消息",
   "Matched/s": "命中/秒",
   "Maximum age": "最长等待时间",
   "Maximum attempts": "最大尝试次数",

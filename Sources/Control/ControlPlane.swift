@@ -130,6 +130,8 @@ package final class ControlPlane: Sendable {
     /// - Parameter reload: returns one sentence per problem.
     package func onReload(_ reload: @escaping @Sendable () -> [String]) { reloaders.withLock { $0.append(reload) } }
 
+    package var certificateAlarms: CertificateAlarms { node.certificateAlarms }
+
     /// Reads the files of access control and of the API again. Whatever cannot be read stays as it was.
     /// - Returns: one sentence per problem.
     package func reloadCredentials() -> [String] {

@@ -1,5 +1,6 @@
 package import Logging
 package import NodeConfig
+package import TLS
 
 /// A configured listener: its shared state, and the layers between its sockets and MQTT.
 package final class Listener: Sendable {
@@ -19,4 +20,7 @@ package final class Listener: Sendable {
         let isWebSocket = options.kind == .ws || options.kind == .wss
         webSocket = isWebSocket ? WebSocketRules(options, maxPacketSize: maxPacketSize) : nil
     }
+
+    /// Of its active certificates and revocation lists; empty without TLS.
+    package var validities: [Validity] { certificates?.current.validities ?? [] }
 }

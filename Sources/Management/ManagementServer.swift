@@ -1,3 +1,4 @@
+import Broker
 import ConfigSchema
 package import Control
 import Glibc
@@ -62,8 +63,13 @@ package final class ManagementServer: Sendable {
         }
         guard let https = configuration.api.https else { return }
         let listener = apiListener(isLocal: false)
-        let loadCertificate: @Sendable () -> [String] = {
-            do { try listener.useCertificate(https.certificateFile, keyFile: https.keyFile) } catch {
+        let loadCertificate: @Sendable () -> [String] = { [alarms = plane.certificateAlarms] in
+            do {
+                let identity = try listener.useCertificate(https.certificateFile, keyFile: https.keyFile)
+                let user = CertificateUser(
+                    "dashboard", .loaded(identity.validities), reloadCommand: "sluice ctl access reload")
+                alarms.setUsers([user], of: .dashboard)
+            } catch {
                 return [
                     "dashboard.listeners.https: cannot use certfile and keyfile: \(error)"
                 ]

@@ -54,7 +54,9 @@ public struct RuleStatement: Sendable {
             var texts: [String] = []
             for index in 0..<count {
                 let output = OutputBuffer(capacity: 256)
-                do throws(EvaluationError) { try JSON.append(rows[index], to: output) } catch {
+                do throws(EvaluationError) {
+                    try JSON.append(rows[index], to: output, limit: EvaluationLimits.maxRowBytes)
+                } catch {
                     throw Problem(description: "\(error)")
                 }
                 texts.append(String(decoding: output.bytes, as: UTF8.self))

@@ -36,6 +36,15 @@ package final class RevocationCheck: @unchecked Sendable {
         OPENSSL_sk_free(stack)
     }
 
+    /// Of the lists that it uses.
+    package func validities(in file: String) -> [Validity] {
+        lists.map {
+            Validity(
+                .revocationList, file: file, subject: authority.subject, from: X509_CRL_get0_lastUpdate($0.pointer),
+                until: X509_CRL_get0_nextUpdate($0.pointer))
+        }
+    }
+
     package func applies(to certificate: Certificate) -> Bool { certificate.isIssued(by: authority) }
 
     /// Throws unless a current list covers the certificate, and no list revokes it.

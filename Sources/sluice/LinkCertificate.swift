@@ -1,3 +1,4 @@
+import Broker
 import Cluster
 import Dispatch
 import Logging
@@ -11,15 +12,25 @@ final class LinkCertificate: Sendable {
     private let files: ClusterSettings.TLS
     private let shown: Mutex<[UInt8]>
     private let mesh: Mesh
+    private let alarms: CertificateAlarms
     private let logger: Logger
 
     /// - Parameter certificate: what the links began with.
-    init(_ files: ClusterSettings.TLS, shown certificate: MeshCertificate, _ mesh: Mesh, _ logger: Logger) throws {
+    init(
+        _ files: ClusterSettings.TLS, shown certificate: MeshCertificate, _ mesh: Mesh, _ alarms: CertificateAlarms,
+        _ logger: Logger
+    ) throws {
         self.files = files
         shown = Mutex(try certificate.digest())
         self.mesh = mesh
         self.logger = logger
+        self.alarms = alarms
+        monitor(certificate)
         watch()
+    }
+
+    private func monitor(_ certificate: MeshCertificate) {
+        alarms.setUsers([CertificateUser("cluster", .loaded(certificate.identity.validities))], of: .cluster)
     }
 
     /// Blocks on the files.
@@ -44,6 +55,7 @@ final class LinkCertificate: Sendable {
             guard shown.withLock({ $0 }) != digest else { return }
             try mesh.renew(certificate)
             shown.withLock { $0 = digest }
+            monitor(certificate)
             logger.notice("Links between nodes now use the renewed certificate.")
         } catch {
             logger.warning(

@@ -89,7 +89,7 @@ final class RunningCluster: Sendable {
             mesh.resolve { [weak discovery] in discovery?.places(of: $0) ?? [] }
         }
         if let files = settings.tls {
-            certificate = try LinkCertificate(files, shown: shown, mesh, logger)
+            certificate = try LinkCertificate(files, shown: shown, mesh, broker.certificateAlarms, logger)
         } else {
             certificate = nil
         }

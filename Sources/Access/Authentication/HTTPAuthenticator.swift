@@ -39,6 +39,7 @@ final class HTTPAuthenticator: Authenticator {
     }
 
     var problem: String? { service.problem }
+    var clientCertificateFile: String? { service.clientCertificateFile }
     func stop() { service.stop() }
 
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {

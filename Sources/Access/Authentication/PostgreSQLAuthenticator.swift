@@ -46,6 +46,7 @@ final class PostgreSQLAuthenticator: Authenticator {
     }
 
     var problem: String? { pool.health.current }
+    var clientCertificateFile: String? { pool.clientCertificateFile }
     func stop() { pool.stop() }
 
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {

@@ -51,6 +51,7 @@ final class TokenAuthenticator: Authenticator {
         return []
     }
     var problem: String? { source.health.current }
+    var clientCertificateFile: String? { settings.keySet.flatMap(settings.tls.certificateFile(forURL:)) }
     func stop() { source.stop() }
 
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {

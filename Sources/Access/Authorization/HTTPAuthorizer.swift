@@ -33,6 +33,7 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     }
 
     var problem: String? { service.problem }
+    var clientCertificateFile: String? { service.clientCertificateFile }
     func stop() { service.stop() }
 
     func authorize(

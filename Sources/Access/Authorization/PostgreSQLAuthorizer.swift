@@ -46,6 +46,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
     }
 
     var problem: String? { pool.health.current }
+    var clientCertificateFile: String? { pool.clientCertificateFile }
     func stop() { pool.stop() }
 
     func authorize(

@@ -38,4 +38,7 @@ extension String {
 
 extension ClientTLSSettings {
     var files: [String] { [caCertificateFile, certificateFile, keyFile].compactMap { $0 }.filter { !$0.isPEM } }
+
+    /// Nil if the URL does not use TLS.
+    func certificateFile(forURL url: String) -> String? { url.lowercased().hasPrefix("https:") ? certificateFile : nil }
 }

@@ -27,7 +27,7 @@ struct ActiveChains: Sendable {
             links.enumerated().map { index, link in
                 ChainEntryStatus(
                     kind: kind, listener: listener, id: link.id, number: index + 1, counts: link.counts,
-                    problem: link.member?.problem)
+                    problem: link.member?.problem, clientCertificateFile: link.member?.clientCertificateFile)
             }
         }
         return statuses(authentication.links, .authentication)

@@ -2,12 +2,15 @@
 protocol ChainMember: Sendable {
     /// Why its service or file could not be used the last time; nil if it could.
     var problem: String? { get }
+    /// The PEM file that it presents to its server.
+    var clientCertificateFile: String? { get }
     /// Ends its threads. It may be called twice, and on one of those threads.
     func stop()
 }
 
 extension ChainMember {
     var problem: String? { nil }
+    var clientCertificateFile: String? { nil }
     func stop() {}
 }
 
@@ -72,6 +75,7 @@ package struct ChainEntryStatus: Sendable {
     let number: Int
     package let counts: DecisionCounts
     package let problem: String?
+    package let clientCertificateFile: String?
 
     /// The name of its alarm: `authentication:1:jwt`.
     package var name: String { "\(listener.map { "listener:\($0):" } ?? "")\(kind.rawValue):\(number):\(id)" }

@@ -65,6 +65,8 @@ final class QueryPool: Sendable {
         try monitor.withLock { () throws(AccessFailure) in try addThread() }
     }
 
+    var clientCertificateFile: String? { settings.server.tls.isEnabled ? settings.server.tls.certificateFile : nil }
+
     /// - Parameter done: called once, on any thread.
     func query(for address: String, _ value: (Template.Placeholder) -> [UInt8]?, _ done: @escaping Completion) {
         let request = Request(parameters: template.parameters(value), deadline: deadline, done: done)

@@ -13,6 +13,7 @@ final class HTTPAccessService: Sendable {
     private let template: HTTPRequestTemplate
     private let client: HTTPRequestQueue
     private let health: SourceHealth
+    let clientCertificateFile: String?
 
     /// - Parameters:
     ///   - name: `authentication`, in messages about the configuration.
@@ -24,9 +25,11 @@ final class HTTPAccessService: Sendable {
         do throws(AccessRuleError) { template = try HTTPRequestTemplate(settings, allowed: allowed) } catch {
             throw AccessFailure("\(name) over HTTP: \(error)")
         }
+        let tls = try resources.withFiles(settings.tls)
+        clientCertificateFile = tls.certificateFile(forURL: settings.url)
         client = try HTTPRequestQueue(
             url: settings.url, posts: settings.method == .post, limit: settings.poolSize,
-            timeout: settings.timeout.inMilliseconds, tls: try resources.withFiles(settings.tls))
+            timeout: settings.timeout.inMilliseconds, tls: tls)
         health = SourceHealth(failure, lines: resources.lines)
     }
 

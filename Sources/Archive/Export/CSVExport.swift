@@ -34,6 +34,7 @@ package struct CSVExport {
 
     private func decode(_ row: String) throws(EvaluationError) -> Value {
         arena.reset()
+        arena.admit(inputBytes: row.utf8.count)
         return try JSON.decode(arena.string(row).bytes, in: arena)
     }
 
@@ -58,7 +59,7 @@ package struct CSVExport {
         case .float, .boolean: try JSON.append(value, to: output)
         case .integer, .bigInteger, .array, .object, .bitString:
             scratch.removeAll()
-            try JSON.append(value, to: scratch)
+            try JSON.append(value, to: scratch, limit: arena.limit)
             if value.kind == .integer || value.kind == .bigInteger {
                 CSVField.append(integer: scratch.bytes, to: output)
             } else {

@@ -15,6 +15,11 @@ package struct UploadTarget: Sendable {
     /// False while its connector is disabled: nothing is uploaded or read.
     package var isEnabled = true
 
+    /// The PEM file that it presents to the service.
+    package var clientCertificateFile: String? {
+        isEnabled && url.hasPrefix("https:") ? endpoint.tls.certificateFile : nil
+    }
+
     /// - Parameter url: of the bucket.
     package init(endpoint: HTTPEndpoint, url: String, bucket: String, prefix: String, signing: HTTPTransfer.AWSSigning)
     {

@@ -90,6 +90,7 @@ final class RowStatement {
     /// - Returns: whether the row passes. With a selection, its result is appended as JSON.
     func evaluate(_ row: ArchiveRow, into output: OutputBuffer) throws(EvaluationError) -> Bool {
         context.arena.reset()
+        context.arena.admit(inputBytes: row.payload.count + row.detail.count)
         rows.removeAll()
         context.nowNanoseconds = row.timestamp.multipliedReportingOverflow(by: 1_000_000).partialValue
         columns.row = row

@@ -48,7 +48,7 @@ package struct Redaction: Sendable {
         scratch.append(UInt8(ascii: "{"))
         JSON.appendString(column.key, to: scratch)
         scratch.append(UInt8(ascii: ":"))
-        try JSON.append(column.value, to: scratch, undefinedAs: .null)
+        try JSON.append(column.value, to: scratch, undefinedAs: .null, limit: arena.limit)
         scratch.append(UInt8(ascii: "}"))
         let json = try arena.string(copying: Bytes(rebasing: scratch.bytes[mark...]))
         guard let rest = try redacted(payload: json.bytes, scratch: scratch, arena: arena) else { return nil }

@@ -125,7 +125,7 @@ package struct ArchiveRowWriter {
         output.append(UInt8(ascii: output.count == mark ? "{" : ","))
         JSON.appendString(key, to: output)
         output.append(UInt8(ascii: ":"))
-        try JSON.append(value, to: output, undefinedAs: .null)
+        try JSON.append(value, to: output, undefinedAs: .null, limit: EvaluationLimits.maxRowBytes)
     }
 
     /// Such as `{"User-Property": {}}`.

@@ -7,6 +7,9 @@ import MQTTCodec
 
 /// Joins authenticated connections to their sessions, sends CONNACK, and separates them again. Confined to its shard.
 final class Admission {
+    /// The largest Remaining Length. Paho for Python raises at a CONNACK that announces more.
+    private static let maxAnnouncedPacketSize = 268_435_455
+
     let refusals: LoginRefusals
     private let context: ShardContext
     private let router: Router
@@ -196,7 +199,7 @@ final class Admission {
         guard packet.version == .v5 else { return connack }
         let settings = context.settings
         connack.properties.receiveMaximum = settings.receiveMaximum < 65_535 ? UInt16(settings.receiveMaximum) : nil
-        connack.properties.maximumPacketSize = UInt32(settings.maxPacketSize)
+        connack.properties.maximumPacketSize = UInt32(min(settings.maxPacketSize, Self.maxAnnouncedPacketSize))
         connack.properties.topicAliasMaximum = UInt16(settings.maxTopicAlias)
         // [MQTT-3.2.2-9]
         if settings.maxQoS < 2 { connack.properties.maximumQoS = settings.maxQoS }

@@ -178,7 +178,7 @@ final class Delivery {
         while freed < bytes, var oldest = session.queue.popLeast() {
             // A message that other sessions have queued stays in memory.
             freed += QueuePlaces.size + (isKnownUniquelyReferenced(&oldest.message) ? oldest.message.byteCount : 0)
-            drops.dropped(oldest, session: session, reason: .queueFull)
+            drops.dropped(oldest, session: session, reason: .queueFull, cause: .memoryFull)
         }
         context.counters.allQueuesFull.add(1)
     }

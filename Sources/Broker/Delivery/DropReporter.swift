@@ -1,33 +1,73 @@
-/// Counts dropped messages and raises their rule events. Confined to its shard.
+/// Counts dropped messages, raises their rule events, and reports the sessions that lose messages. Confined to its shard.
 final class DropReporter {
+    private let context: ShardContext
     private let counters: ShardCounters
     private let rules: RuleStage
+    private let alarms: SessionLossAlarms
+    /// Since the last report.
+    private var losses = SessionLosses()
 
-    init(counters: ShardCounters, rules: RuleStage) {
-        self.counters = counters
+    init(rules: RuleStage, alarms: SessionLossAlarms, context: ShardContext) {
+        self.context = context
+        counters = context.counters
         self.rules = rules
+        self.alarms = alarms
     }
 
     /// A message did not reach one session.
+    /// - Parameter cause: for a full queue, where the session does not show it.
     @inline(never)
-    func dropped(_ message: MessageView, as delivery: DeliveryTraits, session: Session, reason: DropReason) {
-        session.statistics.countDropped(reason)
-        counters.countDropped(reason)
+    func dropped(
+        _ message: MessageView, as delivery: DeliveryTraits, session: Session, reason: DropReason,
+        cause: LossCause? = nil
+    ) {
+        count(1, of: session, reason: reason, cause: cause)
         if rules.wantsDeliveryDropped { rules.deliveryDropped(message, as: delivery, session: session, reason: reason) }
     }
 
-    func dropped(_ queued: QueuedMessage, session: Session, reason: DropReason) {
+    func dropped(_ queued: QueuedMessage, session: Session, reason: DropReason, cause: LossCause? = nil) {
         let delivery = DeliveryTraits(
             qos: queued.qos, isRetained: queued.isRetained, identifier: queued.identifiers.first)
         withExtendedLifetime(queued.message) {
-            dropped(queued.message.view, as: delivery, session: session, reason: reason)
+            dropped(queued.message.view, as: delivery, session: session, reason: reason, cause: cause)
         }
     }
 
     /// The same for a session that belongs to another thread.
     func dropped(_ queued: QueuedMessage, clientID: String, reason: DropReason) {
-        guard rules.wantsDeliveryDropped else { return counters.countDropped(reason) }
-        dropped(queued, session: Session(placeholderFor: clientID), reason: reason)
+        guard !rules.wantsDeliveryDropped else {
+            return dropped(queued, session: Session(placeholderFor: clientID), reason: reason, cause: .queueFull)
+        }
+        counters.countDropped(reason)
+        if reason == .queueFull { losses.add(1, .queueFull, clientID: clientID) }
+    }
+
+    /// The session log dropped messages from a full queue, and did not send them along.
+    /// - Parameter session: nil if this shard no longer holds it.
+    func droppedInLog(_ dropped: Int, of session: Session?) {
+        count(
+            dropped, of: session ?? Session(placeholderFor: ""), reason: .queueFull,
+            cause: session == nil ? .queueFull : nil)
+    }
+
+    private func count(_ count: Int, of session: Session, reason: DropReason, cause: LossCause?) {
+        session.statistics.countDropped(reason, count)
+        counters.countDropped(reason, count)
+        // The other reasons are what the configuration or the client asked for.
+        guard reason == .queueFull || reason == .tooLarge else { return }
+        let cause = reason == .tooLarge ? .tooLarge : cause ?? Self.causeOfFullQueue(session)
+        session.statistics.lastLoss = (context.wall, cause)
+        losses.add(count, cause, clientID: session.clientID, sessionID: session.id)
+    }
+
+    private static func causeOfFullQueue(_ session: Session) -> LossCause {
+        guard let writer = session.writer else { return .offline }
+        return session.hasWindow(on: writer) || !writer.hasRoom ? .slowReader : .inflightFull
+    }
+
+    /// In the timer's tick.
+    func reportLosses() {
+        if !losses.isEmpty { alarms.add(exchange(&losses, with: SessionLosses()), now: context.now) }
     }
 
     /// A message was dropped before a session was chosen for it.

@@ -29,6 +29,8 @@ package final class BrokerNode: @unchecked Sendable {
     private var loops: [ShardLoop] = []
     private(set) var acceptor: Acceptor?
     private var certificates: CertificateWatcher?
+    private var certificateMonitor: CertificateMonitor?
+    private var boundListeners: [Listener] = []
     private var threads: [NamedThread] = []
     private(set) var listenerContexts: [(context: ListenerContext, address: String)] = []
     private var housekeeper: Housekeeper?
@@ -45,6 +47,7 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     package var alarms: AlarmTable { core.alarms }
+    package var certificateAlarms: CertificateAlarms { core.certificateAlarms }
     /// What the broker itself knows of the node's state.
     package var conditions: NodeConditions { services.conditions }
     var services: NodeServices { core.services }
@@ -114,6 +117,8 @@ package final class BrokerNode: @unchecked Sendable {
         try core.connect(options)
         housekeeper = Housekeeper(node: self, options: options)
         try housekeeper?.start()
+        certificateMonitor = CertificateMonitor(certificateAlarms, listeners: boundListeners, access: access)
+        try certificateMonitor?.start()
     }
 
     /// Waits until the session log serves this node and has granted it its sessions, and for as long as sessions of an earlier
@@ -146,7 +151,6 @@ package final class BrokerNode: @unchecked Sendable {
         let acceptor = try Acceptor(lines: lines)
         self.acceptor = acceptor
         let targets: [Acceptor.Adopt] = loops.map { loop in { loop.adopt($0) } }
-        var bound: [Listener] = []
         for options in listeners {
             let listener: Listener
             do {
@@ -159,9 +163,9 @@ package final class BrokerNode: @unchecked Sendable {
             } catch {
                 throw ListenerError(id: options.id, address: options.address(port: options.port), error)
             }
-            bound.append(listener)
+            boundListeners.append(listener)
         }
-        certificates = CertificateWatcher(bound, logger: logger)
+        certificates = CertificateWatcher(boundListeners, logger: logger)
     }
 
     /// Reads the certificates of the TLS listeners again; connections that there are keep theirs. Blocks on the files.
@@ -215,6 +219,7 @@ package final class BrokerNode: @unchecked Sendable {
     private func endThreads(drainSinks: () -> Void = {}) {
         acceptor?.stop()
         certificates?.stop()
+        certificateMonitor?.stop()
         housekeeper?.stop()
         sessionLog?.stop()
         for loop in loops { loop.stop() }
@@ -246,10 +251,10 @@ package final class BrokerNode: @unchecked Sendable {
     // MARK: Figures
 
     package var listeners: [ListenerStatus] {
-        listenerContexts.map {
+        zip(listenerContexts, boundListeners).map {
             ListenerStatus(
                 $0.context, address: $0.address, isRunning: acceptor?.isListening($0.context) ?? false,
-                login: access?.login(on: $0.context.id))
+                login: access?.login(on: $0.context.id), validities: $1.validities)
         }
     }
 

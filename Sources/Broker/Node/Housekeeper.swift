@@ -57,6 +57,7 @@ final class Housekeeper: @unchecked Sendable {
         updateAccessAlarms()
         updateListenerAlarms()
         ruleAlarms.update(node.core.rules.active.rules, in: node.alarms, now: time.now)
+        node.services.losses.update(node.alarms, now: time.now)
         node.core.timerTick(now: time.now)
         guard let shard = node.shards.first, !isTaskPending.exchange(true, ordering: .acquiringAndReleasing) else {
             return

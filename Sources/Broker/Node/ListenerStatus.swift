@@ -1,6 +1,8 @@
 package import Access
+import Buffers
 import Listeners
 import Synchronization
+package import TLS
 
 /// A listener as administration shows it.
 package struct ListenerStatus: Sendable {
@@ -19,8 +21,14 @@ package struct ListenerStatus: Sendable {
     /// Nil on a node without access control.
     package let login: ListenerLogin?
     package let clientsWithoutLogin: Int
+    /// The earliest end of its certificates and their chains, in seconds since 1970; nil without TLS.
+    package let certificateExpiresAt: Int64?
+    /// The worst among its certificates and revocation lists.
+    package let certificateProblem: CertificateProblem?
 
-    init(_ context: ListenerContext, address: String, isRunning: Bool, login: ListenerLogin?) {
+    init(_ context: ListenerContext, address: String, isRunning: Bool, login: ListenerLogin?, validities: [Validity]) {
+        certificateExpiresAt = validities.filter { $0.kind == .certificate }.map(\.end).min()
+        certificateProblem = CertificateProblem.all(in: validities, now: WallClock.microseconds / 1_000_000).first
         self.login = login
         clientsWithoutLogin = context.clientsWithoutLogin.load(ordering: .relaxed)
         id = context.id

@@ -12,6 +12,8 @@ import Storage
 final class NodeCore: @unchecked Sendable {
     let services: NodeServices
     let alarms: AlarmTable
+    let certificateAlarms: CertificateAlarms
+    let maxPacketSize: Int
     let persistence: PersistentNode
     let queues: RowQueues
     let rules: RuleDistributor
@@ -30,6 +32,8 @@ final class NodeCore: @unchecked Sendable {
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         services = NodeServices(options, access: access, runtime: runtime, logger: logger)
         alarms = AlarmTable(options.alarm, logger: logger)
+        certificateAlarms = CertificateAlarms(alarms)
+        maxPacketSize = options.mqtt.maxPacketSize
         queues = RowQueues(node: options.name, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
         rules = RuleDistributor(router: services.router)

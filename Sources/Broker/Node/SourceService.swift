@@ -82,6 +82,17 @@ final class SourceService: Sendable {
         while !subscribers.allSatisfy(\.isIdle), runtime.now < deadline { runtime.sleep(milliseconds: 5) }
     }
 
+    /// The sources that some node connects, and that have a client certificate.
+    var certificateUsers: [CertificateUser] {
+        let read = rules.active.bySource
+        return state.withLock { $0.definitions }.filter { $0.source.isEnabled && read[$0.id] != nil }.compactMap {
+            definition in
+            definition.source.connector.clientCertificateFile.map {
+                CertificateUser("source:\(definition.id)", .file($0))
+            }
+        }
+    }
+
     /// By id.
     var statuses: [SourceStatus] {
         let read = rules.active.bySource

@@ -74,6 +74,8 @@ package final class ActiveRules: Sendable {
     private let activator: RuleActivator
     private let ruleState: StateService
     private let sources: SourceService
+    private let certificateAlarms: CertificateAlarms
+    private let rowSizes: RowSizeCheck
     package let environment: SinkEnvironment
     private let adapt: @Sendable (SinkDefinition) -> SinkDefinition
     private let logger: Logger
@@ -96,6 +98,9 @@ package final class ActiveRules: Sendable {
         activator = RuleActivator(node)
         ruleState = node.state
         sources = node.sources
+        certificateAlarms = node.certificateAlarms
+        rowSizes = RowSizeCheck(maxPacketSize: node.maxPacketSize, logger: logger)
+        rowSizes.check(options.deadLetters)
         DeadLetterOutlets.apply(options.deadLetters, to: node)
         node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
@@ -103,6 +108,7 @@ package final class ActiveRules: Sendable {
             logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
         environment.nodeName = node.services.name
+        environment.largestRowBytes = rowSizes.largestRowBytes
         environment.setAlarm = { [alarms = node.alarms] name, message in
             if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }
         }
@@ -142,11 +148,12 @@ package final class ActiveRules: Sendable {
                     handle.map { (entry.key, $0) }
                 }
                 state.installs += 1
+                rowSizes.check(plan, after: state.plan)
                 state.plan = plan
                 state.backlogChanges = changes.backlog
                 state.descriptions = SinkDescription.all(in: loaded.definition)
                 state.rules = RuleBuilder(
-                    loaded.definition, sinks: Dictionary(handles) { $1 }, generation: state.installs
+                    loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs
                 ) { [log = ruleState.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
                 activator.activate(
@@ -154,6 +161,7 @@ package final class ActiveRules: Sendable {
                     of: loaded, version, installed: { installation.confirmEdits() }, drained: { installation.confirm() }
                 )
                 sources.install(loaded.definition.sources, dataDirectory: environment.dataDirectory)
+                certificateAlarms.setUsers(plan.certificateUsers + sources.certificateUsers, of: .rules)
                 for change in changes.backlog {
                     logger.notice(
                         "A rule change affects queued rows.", metadata: ["sink.change": "\(change.description)"]

@@ -8,17 +8,20 @@ import Sinks
 struct RuleBuilder {
     private let definitions: [RuleDefinition]
     private let sinks: [String: SinkHandle]
+    /// By the same keys.
+    private let sinkDefinitions: [String: SinkDefinition]
     private let disabled: Set<String>
     private let generation: Int
     private let channel: (StatefulRule) -> StateChannel
 
     init(
-        _ set: RuleSetDefinition, sinks: [String: SinkHandle], generation: Int,
+        _ set: RuleSetDefinition, plan: SinkPlan, sinks: [String: SinkHandle], generation: Int,
         channel: @escaping (StatefulRule) -> StateChannel
     ) {
         self.channel = channel
         definitions = set.rules
         self.sinks = sinks
+        sinkDefinitions = plan.definitions
         disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
         self.generation = generation
     }
@@ -81,8 +84,10 @@ struct RuleBuilder {
             actions.append(item.when.map { .guarded($0, action) } ?? action)
             letters.append(deadLetter(item.onError, definition, place: -2 - place))
         }
+        var installed = definition
+        installed.compiled = definition.compiled.selecting(RowPaths(readBy: definition, sinks: sinkDefinitions))
         return InstalledRule(
-            definition, actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
+            installed, actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
             deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
             contentHash: content)
     }

@@ -60,6 +60,21 @@ struct SinkPlan {
             })
     }
 
+    /// By key, those of the enabled actions. An action without a definition does not start, which its installation reports.
+    var definitions: [String: SinkDefinition] {
+        var definitions: [String: SinkDefinition] = [:]
+        for entry in entries where entry.identity.isEnabled {
+            if case .success(let definition) = entry.definition { definitions[entry.key] = definition }
+        }
+        return definitions
+    }
+
+    var certificateUsers: [CertificateUser] {
+        definitions.compactMap { id, definition in
+            definition.clientCertificateFile.map { CertificateUser("sink:\(id)", .file($0)) }
+        }
+    }
+
     private static func entry(_ action: ActionDefinition, _ environment: SinkEnvironment) -> Entry {
         let definition = Result { () throws(SinkFailure) in try action.sinkDefinition(in: environment) }
         var identity = ActionIdentity(id: action.id)

@@ -237,6 +237,14 @@ package struct SessionStatistics: Sendable {
     package internal(set) var droppedTooLarge = 0
     /// The client's QoS 2 messages whose PUBREL did not come in time.
     package internal(set) var releaseTimeouts = 0
+    /// The time is in milliseconds since 1970.
+    var lastLoss: (at: Int64, cause: LossCause)?
+
+    /// Why the session has lost a message within ``LossCause/quietPeriod``; nil if it has not.
+    /// - Parameter now: milliseconds since 1970.
+    package func recentLoss(now: Int64) -> LossCause? {
+        lastLoss.flatMap { now - $0.at < LossCause.quietPeriod ? $0.cause : nil }
+    }
 
     mutating func countDropped(_ reason: DropReason, _ count: Int = 1) {
         dropped += count

@@ -22,6 +22,7 @@ final class NodeServices: @unchecked Sendable {
     /// For log lines that clients can cause.
     let lines: LogThrottle
     let refusals: RefusalLog
+    let losses: SessionLossAlarms
 
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
@@ -34,6 +35,7 @@ final class NodeServices: @unchecked Sendable {
         self.logger = logger
         lines = LogThrottle(logger)
         refusals = RefusalLog(logger)
+        losses = SessionLossAlarms(logger: logger)
     }
 
     func makeContext(index: Int, of count: Int, settings: MQTTZone) -> ShardContext {

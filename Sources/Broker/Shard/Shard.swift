@@ -65,7 +65,7 @@ final class Shard: @unchecked Sendable {
             ignoresSystemTopics: options.ignoresSystemTopics, rowStore: persistence, shard: context)
         rules.authorizes = access?.authorizes ?? false
 
-        drops = DropReporter(counters: context.counters, rules: rules)
+        drops = DropReporter(rules: rules, alarms: node.losses, context: context)
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
             rules: rules, drops: drops, moves: moves,
@@ -250,6 +250,7 @@ final class Shard: @unchecked Sendable {
         }
         acknowledgementTimers.timerTick()
         output.checkStalled()
+        drops.reportLosses()
         handlers.connections.sweepAbandoned()
         rules.reportFailures(now: context.now)
     }

@@ -83,6 +83,8 @@ package struct ProblemCode: Sendable, Hashable, CustomStringConvertible {
     package static let unverifiedPeer = ProblemCode("SEC002")
     /// A listener for everybody, without a word that it is meant.
     package static let openListener = ProblemCode("SEC003")
+    /// A client certificate that is not valid, or expires soon.
+    package static let certificateDate = ProblemCode("SEC004")
 
     /// A test that says nothing the runner can check.
     package static let badTest = ProblemCode("TEST001")
@@ -131,6 +133,7 @@ extension ProblemCode {
         (.literalSecret, "A secret in plain text in a file."),
         (.unverifiedPeer, "A peer that is not verified."),
         (.openListener, "A listener beyond loopback that has neither an authenticator nor `allow_anonymous`."),
+        (.certificateDate, "A client certificate has expired, expires within two weeks, or is not valid yet."),
         (.badTest, "A test with nothing that the runner can check."),
         (.failedTest, "A test whose result differs from the expected one."),
     ]

@@ -55,6 +55,8 @@ package struct SinkDefinition: Sendable {
     package var responseClasses: [String] = []
     /// The server that gets the rows. A row that cannot be rendered again is sent to no other.
     package var origin: String?
+    /// The PEM file that it presents to its server.
+    package var clientCertificateFile: String?
     /// Empty to store dead letters in the node's queue.
     package var deadLetterTargets: [DeadLetterTarget] = []
     /// Of an archive, its ``RowTrace/key(ofArchive:)``; else 0. The bodies of its frames end with lines of ``TraceRecord``.

@@ -167,6 +167,7 @@ final class RowEncoder {
                 try origin.append(row, as: isInexact ? .copy : storage, use, to: output)
                 header.flags.insert(.hasOrigin)
             }
+            guard output.count - mark <= EvaluationLimits.maxRowBytes else { throw .memoryLimit }
             output.endFrame(at: mark, header, trace: origin.trace)
         } catch {
             output.truncate(to: mark)

@@ -15,7 +15,8 @@ package enum RowStorage: UInt8, Sendable {
     package init(of frame: RowFrame) { self = RowOrigin(frame).storage }
 
     func decode(_ row: Bytes, in arena: Arena) throws(EvaluationError) -> Value? {
-        switch self {
+        arena.admit(inputBytes: row.count)
+        return switch self {
         case .none: nil
         case .body: try JSON.decode(row, in: arena)
         case .copy: try ErlangTerm.decode(row, in: arena)

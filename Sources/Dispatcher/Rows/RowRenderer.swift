@@ -64,6 +64,8 @@ package struct RenderedParts {
 package protocol RowRenderer: AnyObject, Sendable {
     /// Those of all templates, for the check against what a rule selects.
     var placeholders: [Template.Placeholder] { get }
+    /// Whether it writes the whole row without a template.
+    var writesWholeRow: Bool { get }
     /// Whether the templates use the delivery id.
     var showsDeliveryID: Bool { get }
     /// What `${meta.attempt}` is rendered as.
@@ -87,6 +89,7 @@ package protocol RowRenderer: AnyObject, Sendable {
 
 extension RowRenderer {
     package var placeholders: [Template.Placeholder] { [] }
+    package var writesWholeRow: Bool { true }
     package var showsDeliveryID: Bool { false }
     package var attempt: Int { 1 }
     package var rowStorage: RowStorage { .none }

@@ -5,7 +5,8 @@ import TLS
 /// A listener's certificates, authorities and revocation lists, as they were read at one time.
 final class CertificateSet: Sendable {
     let context: TLSContext
-    private let identities: [TLSIdentity]
+    /// Of the certificates that it presents, and of the revocation lists.
+    let validities: [Validity]
     /// Empty without `crlfile`.
     private let revocationChecks: [RevocationCheck]
 
@@ -13,14 +14,16 @@ final class CertificateSet: Sendable {
     init(_ options: TLSOptions) throws(TLSError) {
         var authorities: [Certificate] = []
         if let path = options.authorityFile { authorities = try TLSFile(path).certificates() }
-        var identities: [TLSIdentity] = []
+        var presented: [Validity] = []
         func settings(_ certificateFile: String, _ keyFile: String, _ password: SecretString?) throws(TLSError)
             -> TLSSettings
         {
             var identity = try TLSIdentity(
                 certificateFile: certificateFile, keyFile: keyFile, password: password?.revealed)
+            presented += identity.validities
+            let ownCount = identity.chain.count
             identity.completeChain(from: authorities)
-            identities.append(identity)
+            presented += identity.chain.dropFirst(ownCount).map { $0.validity(in: options.authorityFile ?? "") }
             return Self.settings(options, identity: identity, authorities: authorities)
         }
         var main = try settings(options.certificateFile, options.keyFile, options.keyPassword)
@@ -29,12 +32,10 @@ final class CertificateSet: Sendable {
                 try settings(name.certificateFile, name.keyFile, name.keyPassword))
         }
         context = try TLSContext(main)
-        self.identities = identities
         revocationChecks = try Self.readRevocationLists(options.revocationListFile, authorities: authorities)
+        validities =
+            presented + revocationChecks.flatMap { $0.validities(in: options.revocationListFile ?? "") }
     }
-
-    /// The files whose certificate has expired.
-    var expiredFiles: [String] { identities.filter(\.certificate.hasExpired).map(\.origin) }
 
     /// Checks a client's own certificate after the handshake. OpenSSL's verification, and so its CRL check, is skipped when a
     /// session is resumed. Fails closed: a current list of the issuer must cover the certificate.

@@ -1,7 +1,7 @@
 import Buffers
-import Glibc
 package import Logging
 import Synchronization
+import TLS
 
 /// Reloads the files of the TLS listeners when they change, on its own thread.
 ///
@@ -12,28 +12,10 @@ package final class CertificateWatcher: @unchecked Sendable {
     private struct Watched {
         let listener: Listener
         let tls: TLSCertificates
-        var state: [FileState]
-    }
-
-    /// What tells one version of a file from the next.
-    private struct FileState: Equatable {
-        var inode: UInt64 = 0
-        var size = 0
-        var seconds = 0
-        var nanoseconds = 0
-
-        init(_ path: String) {
-            var status = stat()
-            guard stat(path, &status) == 0 else { return }
-            inode = UInt64(status.st_ino)
-            size = Int(status.st_size)
-            seconds = status.st_mtim.tv_sec
-            nanoseconds = status.st_mtim.tv_nsec
-        }
+        var state: [FileVersion]
     }
 
     private static let interval: Int64 = 1000
-    private static let checksPerDay = 86_400
     private let watched: Mutex<[Watched]>
     private let logger: Logger
     /// Guards `isStopping`.
@@ -44,23 +26,18 @@ package final class CertificateWatcher: @unchecked Sendable {
     package init(_ listeners: [Listener], logger: Logger) {
         watched = Mutex(
             listeners.compactMap { listener in
-                listener.certificates.map { Watched(listener: listener, tls: $0, state: $0.files.map(FileState.init)) }
+                listener.certificates.map {
+                    Watched(listener: listener, tls: $0, state: $0.files.map(FileVersion.init))
+                }
             })
         self.logger = logger
     }
 
     /// Does nothing without a TLS listener.
     package func start() throws(TransportError) {
-        let listeners = watched.withLock { $0 }
-        guard !listeners.isEmpty else { return }
-        listeners.forEach(warnOfExpired)
+        guard !watched.withLock({ $0.isEmpty }) else { return }
         thread = try NamedThread("certificates", orThrow: TransportError.noThread) { [self] in
-            var checks = 0
-            while waitForNextCheck() {
-                check(force: false)
-                checks += 1
-                if checks % Self.checksPerDay == 0 { watched.withLock { $0 }.forEach(warnOfExpired) }
-            }
+            while waitForNextCheck() { check(force: false) }
         }
     }
 
@@ -87,7 +64,7 @@ package final class CertificateWatcher: @unchecked Sendable {
     package func check(force: Bool) -> [String] {
         watched.withLock { watched in
             watched.indices.compactMap { position in
-                let state = watched[position].tls.files.map(FileState.init)
+                let state = watched[position].tls.files.map(FileVersion.init)
                 guard force || state != watched[position].state else { return nil }
                 watched[position].state = state
                 return reload(watched[position])
@@ -102,21 +79,12 @@ package final class CertificateWatcher: @unchecked Sendable {
             logger.notice(
                 "Certificates were reloaded; they apply to new connections.",
                 metadata: ["listener.id": "\(id)"])
-            warnOfExpired(watched)
             return nil
         } catch {
             logger.error(
                 "Cannot reload certificates; the previous ones stay active.",
                 metadata: ["listener.id": "\(id)", "error": "\(error)"])
             return "listener \(id): \(error)"
-        }
-    }
-
-    private func warnOfExpired(_ watched: Watched) {
-        for file in watched.tls.current.expiredFiles {
-            logger.warning(
-                "A certificate has expired; clients that verify it cannot connect.",
-                metadata: ["listener.id": "\(watched.listener.context.id)", "file": "\(file)"])
         }
     }
 }

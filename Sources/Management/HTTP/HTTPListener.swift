@@ -28,10 +28,11 @@ final class HTTPListener: Sendable {
     }
 
     /// New connections use these PEM files.
-    func useCertificate(_ certificateFile: String, keyFile: String) throws {
+    func useCertificate(_ certificateFile: String, keyFile: String) throws -> TLSIdentity {
         let identity = try TLSIdentity(certificateFile: certificateFile, keyFile: keyFile)
         let context = try TLSContext(TLSSettings(.server, identity: identity, trust: .unverified))
         setup.tls.withLock { $0 = context }
+        return identity
     }
 
     /// Blocks until the address is bound.

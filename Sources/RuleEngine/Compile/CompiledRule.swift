@@ -20,6 +20,7 @@ package final class CompiledRule: @unchecked Sendable {
     private let identity: UnsafeBufferPointer<Int32>
     private let slotCount: Int
     private let usesEvent: Bool
+    private let repeatsEvent: Bool
     /// The compiled form for people.
     package let plan: RulePlan
     package let options: CompileOptions
@@ -48,6 +49,7 @@ package final class CompiledRule: @unchecked Sendable {
         identity = try compiler.pool.buffer(payloadPaths.slots)
         slotCount = compiler.slotCount
         usesEvent = compiler.usesEvent
+        repeatsEvent = compiler.repeatsEvent
         plan = compiler.plan(topics, payloadPaths.names)
     }
 
@@ -75,6 +77,7 @@ package final class CompiledRule: @unchecked Sendable {
             var compiler = try Compiler(sql: text, ruleID: id)
             compiler.tables = options.tables
             compiler.coverage = coverage
+            compiler.rowPaths = options.rowPaths
             let rule: CompiledRule
             if let split {
                 var second = try Compiler(sql: text, ruleID: id)
@@ -103,6 +106,14 @@ package final class CompiledRule: @unchecked Sendable {
     /// The same statement, with its branches counted.
     package func watched(by coverage: RuleCoverage) -> CompiledRule {
         Self.compile(sql: sql, id: id, options: options, coverage: coverage).rule ?? self
+    }
+
+    /// The same statement, for actions that read only those parts of its rows.
+    package func selecting(_ paths: @autoclosure () -> RowPaths) -> CompiledRule {
+        guard repeatsEvent else { return self }
+        var options = options
+        options.rowPaths = paths()
+        return Self.compile(sql: sql, id: id, options: options).rule ?? self
     }
 
     /// What is said of a name or an index alone, whatever the rest of the statement is.

@@ -35,6 +35,10 @@ struct Compiler {
     /// Whether WHERE or INCASE is being compiled.
     var isInClause = false
     var tables = LookupTables()
+    /// See ``CompileOptions/rowPaths``.
+    var rowPaths = RowPaths.wholeRow
+    /// Whether the statement is a FOREACH without DO.
+    private(set) var repeatsEvent = false
 
     init(sql: String, ruleID: String) throws(EvaluationError) {
         self.sql = sql
@@ -51,6 +55,7 @@ struct Compiler {
         case .select(let fields):
             return watched(try compileSelect(fields, where: statement.condition).program)
         case .foreach(let fields, let each, let inCase):
+            repeatsEvent = each == nil
             let program = try compileForeach(fields, each, inCase, where: statement.condition)
             return watched(marksRows ? program.markingProgram : program.program)
         }
@@ -128,7 +133,8 @@ struct Compiler {
             condition: test,
             element: element,
             inCase: keep, each: row.steps.map { Step(run: $0.run) },
-            changed: Array(Set(row.steps.filter(\.updates).compactMap(\.target))), row: row.row)
+            changed: Array(Set(row.steps.filter(\.updates).compactMap(\.target))), row: row.row,
+            sharedPaths: each == nil ? rowPaths : nil)
     }
 
     /// Which members of the elements are read, when nothing else is read of them or of their array.

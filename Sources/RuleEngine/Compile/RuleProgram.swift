@@ -84,8 +84,11 @@ struct ForeachProgram {
     /// Slots that these steps change rather than set.
     let changed: [Int]
     let row: RowBuilder
+    /// Without DO, what is read of the rows; see ``SharedColumns``.
+    let sharedPaths: RowPaths?
 
     var program: RuleProgram {
+        if let sharedPaths { return sharingProgram(sharedPaths) }
         let each = elementSteps
         let fields = eventSteps
         let values = values
@@ -104,7 +107,7 @@ struct ForeachProgram {
                 try frame.takeSteps(1)
                 frame.slots[element] = value
                 guard try keeps(frame) else { continue }
-                guard count < EvaluationLimits.rows else { throw .rowLimit }
+                guard count < EvaluationLimits.rows || count < frame.maxRows else { throw .rowLimit }
                 try run(frame)
                 rows.append(try row.build(frame))
                 count += 1
@@ -115,6 +118,36 @@ struct ForeachProgram {
 }
 
 extension ForeachProgram {
+    private func sharingProgram(_ paths: RowPaths) -> RuleProgram {
+        let keeps: Test = if let inCase { inCase.holds } else { { _ in true } }
+        let elementEntry = row.entries.firstIndex { $0.slot == element }
+        return {
+            [condition, row, element, each = elementSteps, fields = eventSteps, values] frame, rows
+                throws(EvaluationError) in
+            try fields?.run(frame)
+            guard try condition?.holds(frame) ?? true else { return 0 }
+            var shared: SharedColumns?
+            var count = 0
+            for value in try values(frame).elements {
+                try frame.takeSteps(1)
+                frame.slots[element] = value
+                guard try keeps(frame) else { continue }
+                guard count < frame.maxRows else { throw .rowLimit }
+                count += 1
+                if let shared {
+                    rows.append(try shared.row(for: value, frame))
+                    continue
+                }
+                try each?.run(frame)
+                let first = try row.build(frame)
+                rows.append(first)
+                shared = SharedColumns(first: first, elementKey: elementEntry.map { row.entries[$0].key })
+            }
+            if count > 1 { try shared?.finish(rows, count: count, read: paths, frame) }
+            return count
+        }
+    }
+
     /// See ``CompileOptions/marksRows``.
     var markingProgram: RuleProgram {
         { [self, each = elementSteps, fields = eventSteps, values] frame, rows throws(EvaluationError) in
@@ -123,7 +156,7 @@ extension ForeachProgram {
             let before = rows.count
             for value in try values(frame).elements {
                 try frame.takeSteps(1)
-                guard rows.count - before < 2 * EvaluationLimits.rows else { throw .rowLimit }
+                guard rows.count - before < 2 * frame.maxRows else { throw .rowLimit }
                 frame.slots[element] = value
                 let holds = if isSelected, let inCase { try inCase.holds(frame) } else { isSelected }
                 do throws(EvaluationError) { try each?.run(frame) } catch {

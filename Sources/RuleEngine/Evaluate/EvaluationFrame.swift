@@ -8,21 +8,6 @@ typealias Test = @Sendable (EvaluationFrame) throws(EvaluationError) -> Bool
 /// Computes a field and stores it in its slot.
 typealias FieldStep = @Sendable (EvaluationFrame) throws(EvaluationError) -> Void
 
-/// The bounds of one evaluation; each raises when it is reached.
-package enum EvaluationLimits {
-    /// Function calls, elements of lists and ranges, and elements of FOREACH, all together.
-    package static let steps = 100_000
-    package static let rows = 10_000
-    /// Text of all rows together, and of one text that a function or a template makes.
-    package static let outputBytes = 8 * 1024 * 1024
-    /// Processor time of the thread. It is looked at between steps, so that one step may exceed it.
-    package static let nanoseconds = 50_000_000
-    /// Between two looks at the clock. An ordinary evaluation takes fewer and never looks.
-    static let stepsPerLook = 128
-    /// What a call costs at least that may take long whatever its arguments are, in steps between looks.
-    static let slowCall = 32
-}
-
 /// What the compiled closures work on: the event, the slots of aliases, the payload read so far.
 ///
 /// One for each ``EvaluationContext``, used by one evaluation after the other.
@@ -33,12 +18,14 @@ package final class EvaluationFrame {
     private var event: UnownedEvent
     /// Aliases, elements and fields by the number the compiler gave them; in the arena.
     var slots: UnsafeMutablePointer<Value>
+    /// Of the steps for a small input; a large one may take it below zero.
     private var stepsLeft = 0
     /// The clock is looked at when fewer steps are left.
     private var nextLook = 0
-    /// When the evaluation has taken too long; `Int.max` until the clock is first read.
+    /// When the evaluation of a small input has taken too long; `Int.max` until the clock is first read.
     private var deadline = Int.max
     private var clock: ProcessorClock
+    /// Of the first ``EvaluationLimits/inputBytes`` of the rows' text; negative beyond these.
     private var outputLeft = 0
     let payload = PayloadCache()
     /// Which of the payload's scanned paths is this rule's n-th.
@@ -88,7 +75,7 @@ package final class EvaluationFrame {
         stepsLeft = EvaluationLimits.steps
         nextLook = EvaluationLimits.steps - EvaluationLimits.stepsPerLook
         deadline = .max
-        outputLeft = EvaluationLimits.outputBytes
+        outputLeft = EvaluationLimits.inputBytes
     }
 
     @inline(__always)
@@ -96,6 +83,8 @@ package final class EvaluationFrame {
         stepsLeft &-= count
         if stepsLeft < nextLook { try lookAtClock() }
     }
+
+    var maxRows: Int { EvaluationLimits.rows * arena.scale }
 
     /// Brings the next look at the clock nearer, by as many steps.
     @inline(__always)
@@ -118,12 +107,14 @@ package final class EvaluationFrame {
 
     @inline(never) @discardableResult
     private func lookAtClock() throws(EvaluationError) -> Int {
-        guard stepsLeft >= 0 else { throw .stepLimit }
-        nextLook = max(0, stepsLeft - EvaluationLimits.stepsPerLook)
+        let extraSteps = (arena.scale - 1) * EvaluationLimits.steps
+        guard stepsLeft >= -extraSteps else { throw .stepLimit }
+        nextLook = max(-extraSteps, stepsLeft - EvaluationLimits.stepsPerLook)
         let now = clock.read()
         if deadline == .max { deadline = now + EvaluationLimits.nanoseconds }
-        guard now < deadline else { throw .timeLimit }
-        return deadline - now
+        let left = deadline + (arena.scale - 1) * EvaluationLimits.nanoseconds - now
+        guard left > 0 else { throw .timeLimit }
+        return left
     }
 
     /// Counts what an expression has made of other values: a list of itself, made again and again, takes little memory and is long all the
@@ -136,26 +127,43 @@ package final class EvaluationFrame {
 
     @inline(never)
     private func measure(_ value: Value) throws(EvaluationError) {
-        let size = withUnsafePointer(to: value) {
-            $0.withMemoryRebound(to: sluice_value.self, capacity: 1) {
-                sluice_text_size($0, EvaluationLimits.outputBytes, 0)
-            }
-        }
+        let size = size(of: value)
         guard size < sluice_too_deep else { throw .depthLimit }
-        guard size <= EvaluationLimits.outputBytes else { throw .memoryLimit }
+        guard size <= arena.limit else { throw .memoryLimit }
         hasten(size >> 6)
         try takeSteps(1)
+    }
+
+    /// About the bytes of a value's text. Counting stops beyond `limit`, by default that of the arena.
+    func size(of value: Value, limit: Int? = nil) -> Int {
+        withUnsafePointer(to: value) {
+            $0.withMemoryRebound(to: sluice_value.self, capacity: 1) { sluice_text_size($0, limit ?? arena.limit, 0) }
+        }
     }
 
     /// Counts a row's text.
     @inline(__always)
     func takeOutput(of members: UnsafeMutableBufferPointer<Member>) throws(EvaluationError) {
-        guard let first = UnsafeRawPointer(members.baseAddress) else { return }
-        let size = sluice_text_size_of_members(
-            first.assumingMemoryBound(to: sluice_member.self), members.count, outputLeft, 1)
+        guard let first = UnsafeRawPointer(members.baseAddress)?.assumingMemoryBound(to: sluice_member.self) else {
+            return
+        }
+        let size = sluice_text_size_of_members(first, members.count, max(0, outputLeft), 1)
+        outputLeft &-= size <= outputLeft ? size : try largeOutput(first, count: members.count)
+    }
+
+    /// The size of a row beyond the first ``EvaluationLimits/inputBytes``. `*` copies columns without ``column(_:)``, so the
+    /// size of the event is checked here.
+    @inline(never)
+    private func largeOutput(_ members: UnsafePointer<sluice_member>, count: Int) throws(EvaluationError) -> Int {
+        if outputLeft >= 0 {
+            let properties = size(of: try column(.pubProps), limit: EvaluationLimits.maxRowBytes)
+            arena.admit(inputBytes: Int(try column(.payload).count) + min(properties, EvaluationLimits.maxRowBytes))
+        }
+        let room = arena.limit - (EvaluationLimits.inputBytes - outputLeft)
+        let size = sluice_text_size_of_members(members, count, max(0, room), 1)
         guard size < sluice_too_deep else { throw .depthLimit }
-        outputLeft &-= size
-        if outputLeft < 0 { throw .memoryLimit }
+        guard size <= room else { throw .memoryLimit }
+        return size
     }
 
     /// Calls a function, without counting an owner of the context.
@@ -166,7 +174,9 @@ package final class EvaluationFrame {
 
     @inline(__always)
     func column(_ column: Column) throws(EvaluationError) -> Value {
-        try event.value(of: column, in: owner.unsafelyUnwrapped)
+        let value = try event.value(of: column, in: owner.unsafelyUnwrapped)
+        if value.count > EvaluationLimits.inputBytes { arena.admit(inputBytes: Int(value.count)) }
+        return value
     }
 
     /// The columns that `SELECT *` copies.

@@ -24,6 +24,11 @@ package final class RowList {
         count += 1
     }
 
+    func replace(at index: Int, with row: Value) {
+        precondition(index >= 0 && index < count, "a row's number is below the count")
+        storage[index] = row
+    }
+
     func truncate(to count: Int) { self.count = count }
 
     private func grow() {

@@ -35,7 +35,7 @@ extension FunctionTable {
     ) -> FunctionEntry {
         FunctionEntry(
             name, .compression, [.init("s", .string)], returns: .string,
-            doc: "\(doc) Invalid data or a result above 8 MiB raises an error.",
+            doc: "\(doc) Invalid data or a result above the limit for text raises an error.",
             examples: [.init(example, "'abc'"), .init("\(name)('garbage')", nil)],
             body: { arguments, context throws(EvaluationError) in
                 // Not the arena's scratch, which would keep the room of the largest result.
@@ -55,8 +55,6 @@ private enum Deflate {
         case gzip = 31
     }
 
-    /// In bytes, of either direction's result.
-    static let limit = EvaluationLimits.outputBytes
     private static let step = 16 * 1024
     /// What zlib gets at once: some milliseconds of work, after which the clock is looked at.
     private static let inputStep = 128 * 1024
@@ -104,6 +102,7 @@ private enum Deflate {
         // zlib reads through this pointer and does not write.
         stream.pointee.next_in = UnsafeMutablePointer(
             mutating: bytes.baseAddress?.assumingMemoryBound(to: UInt8.self))
+        let limit = frame.arena.limit
         var given = 0
         while true {
             if stream.pointee.avail_in == 0, given < bytes.count {

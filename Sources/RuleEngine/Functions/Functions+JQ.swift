@@ -43,7 +43,7 @@ extension FunctionTable {
     private static func json(_ value: Value, in arena: Arena) throws(EvaluationError) -> Bytes {
         if value.isText { return value.bytes }
         arena.scratch.removeAll()
-        try JSON.append(value, to: arena.scratch)
+        try JSON.append(value, to: arena.scratch, limit: arena.limit)
         return try arena.string(copying: arena.scratch.bytes).bytes
     }
 }

@@ -79,7 +79,9 @@ extension FunctionTable {
 
     private static func value(of column: Column, _ context: EvaluationContext) throws(EvaluationError) -> Value {
         guard let event = context.event else { return .undefined }
-        return try event.value(of: column, in: context)
+        let value = try event.value(of: column, in: context)
+        context.arena.admit(inputBytes: Int(value.count))
+        return value
     }
 
     private static func level(_ number: Int, of topic: Bytes) throws(EvaluationError) -> Bytes {

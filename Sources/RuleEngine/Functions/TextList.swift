@@ -22,7 +22,7 @@ enum TextList {
         scratch.removeAll()
         for (index, value) in values.enumerated() {
             if index > 0 { scratch.append(separator) }
-            try value.appendText(to: scratch)
+            try value.appendText(to: scratch, limit: arena.limit)
             guard scratch.count <= arena.limit else { throw .memoryLimit }
         }
         return try arena.string(copying: scratch.bytes)

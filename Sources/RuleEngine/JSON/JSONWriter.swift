@@ -8,13 +8,15 @@ extension JSON {
     /// Appends a value as JSON text: no white space, members in ascending order of their keys, `/` and non-ASCII as
     /// they are, ill-formed UTF-8 replaced by U+FFFD, floats in the shortest form that reads back.
     ///
+    /// - Parameter limit: for what may hold a message, the ``Arena/limit`` of its arena.
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for a bit string, which JSON has no form for, and
-    ///   ``EvaluationError/depthLimit``, and ``EvaluationError/memoryLimit`` beyond ``EvaluationLimits/outputBytes``; the output then
+    ///   ``EvaluationError/depthLimit``, and ``EvaluationError/memoryLimit`` beyond `limit`; the output then
     ///   ends in the middle of the value.
     package static func append(
-        _ value: Value, to output: OutputBuffer, undefinedAs: UndefinedEncoding = .text
+        _ value: Value, to output: OutputBuffer, undefinedAs: UndefinedEncoding = .text,
+        limit: Int = EvaluationLimits.outputBytes
     ) throws(EvaluationError) {
-        try append(value, to: output, undefinedAs, depth: 0, end: output.count + EvaluationLimits.outputBytes)
+        try append(value, to: output, undefinedAs, depth: 0, end: output.count + limit)
     }
 
     /// - Parameter end: where the output must not be longer. Looked at behind what can be long: strings beyond a word's

@@ -10,7 +10,9 @@ extension EvaluationError {
     ) throws(EvaluationError) -> Value {
         var members: [Member] = []
         for column in event.present where column != .metadata {
-            members.append(Member(key: column.nameBytes, value: try event.value(of: column, in: context)))
+            let value = try event.value(of: column, in: context)
+            context.arena.admit(inputBytes: Int(value.count))
+            members.append(Member(key: column.nameBytes, value: value))
         }
         members.append(Member(key: Value.string("error").bytes, value: try context.arena.string(name)))
         members.append(Member(key: Value.string("error_reason").bytes, value: try context.arena.string(explanation)))

@@ -58,7 +58,7 @@ struct GateDigests: Sendable {
             case .path(let template): value = try template.value(row: row, context: context)
             }
             // `undefined` and the text of that name are two values.
-            try JSON.append(value, to: output, undefinedAs: .text)
+            try JSON.append(value, to: output, undefinedAs: .text, limit: context.arena.limit)
             output.append(value.isUndefined ? UInt8(ascii: ";") : UInt8(ascii: ","))
         }
         return output.bytes

@@ -56,7 +56,7 @@ extension TemplateContext {
     /// Appends the whole row as JSON. A payload that is encoded has its encoding's name beside it, in the member
     /// `payload_encoding`.
     package func appendRow(_ row: Value, to output: OutputBuffer) throws(EvaluationError) {
-        try JSON.append(try encoded(row: row), to: output, undefinedAs: undefinedAs)
+        try JSON.append(try encoded(row: row), to: output, undefinedAs: undefinedAs, limit: arena.limit)
     }
 
     /// The row with its member `payload` as it enters JSON.

@@ -85,6 +85,8 @@ package struct RepublishAction: Sendable {
     private let from: Template?
     /// Those of all arguments; the spans are those in their own text.
     package let placeholders: [Template.Placeholder]
+    /// Those of the arguments that have a default.
+    package let optionalPlaceholders: [Template.Placeholder]
     /// The topic when it is the same for all rows, for the check of loops.
     package let constantTopic: [UInt8]?
 
@@ -106,11 +108,17 @@ package struct RepublishAction: Sendable {
             return template
         }
         // What has a default of its own may lack its column, whatever the policy.
+        var optional: [Template.Placeholder] = []
+        func compileOptional(_ text: String) -> Template {
+            let template = Template.compile(text, extensions: arguments.extensions)
+            optional += template.placeholders
+            return template
+        }
         func scalar(_ argument: RepublishArguments.Argument) -> Scalar {
             switch argument {
             case .integer(let value): .integer(value)
             case .boolean(let value): .boolean(value)
-            case .template(let text): .template(Template.compile(text, extensions: arguments.extensions))
+            case .template(let text): .template(compileOptional(text))
             }
         }
         self.ruleID = ruleID
@@ -122,13 +130,14 @@ package struct RepublishAction: Sendable {
         let copied = ["${pub_props.'User-Property'}", "${.pub_props.'User-Property'}"]
         userProperties =
             copied.contains(arguments.userProperties)
-            ? .ofEvent : .template(Template.compile(arguments.userProperties, extensions: arguments.extensions))
+            ? .ofEvent : .template(compileOptional(arguments.userProperties))
         properties = arguments.mqttProperties.compactMap { name, value in
             Property(rawValue: name).map { ($0, Template.compile(value, extensions: arguments.extensions)) }
         }
         for (_, value) in properties { all += value.placeholders }
         from = arguments.from.map { compile($0) }
         placeholders = all
+        optionalPlaceholders = optional
         constantTopic = topic.constant
     }
 }

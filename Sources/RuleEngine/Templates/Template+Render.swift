@@ -53,7 +53,7 @@ private struct Rendering {
     }
 
     mutating func run(_ output: OutputBuffer, _ escaping: TemplateEscaping) throws(EvaluationError) {
-        let end = output.count + EvaluationLimits.outputBytes
+        let end = output.count + context.arena.limit
         for part in template.parts {
             let mark = output.count
             guard mark <= end else { throw .memoryLimit }
@@ -133,10 +133,12 @@ extension Rendering {
     private func filtered(_ value: Value, _ filter: Template.Filter, to output: OutputBuffer) throws(EvaluationError) {
         let mark = output.count
         if filter == .json || value.kind == .object {
-            try JSON.append(value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs)
+            try JSON.append(
+                value, to: output, undefinedAs: template.missing == .null ? .null : context.undefinedAs,
+                limit: context.arena.limit)
             if filter == .json { return }
         } else {
-            try value.appendText(to: output, charlists: .unicode)
+            try value.appendText(to: output, charlists: .unicode, limit: context.arena.limit)
         }
         try encodeTail(filter, from: mark, output)
     }

@@ -62,7 +62,7 @@ package struct TypedJSONTemplate: Sendable {
     ) throws(EvaluationError) {
         let value = try typedValue(template, row, context)
         guard value.isUndefined, missing != .compat else {
-            return try JSON.append(value, to: output, undefinedAs: context.undefinedAs)
+            return try JSON.append(value, to: output, undefinedAs: context.undefinedAs, limit: context.arena.limit)
         }
         switch missing {
         case .null: output.append("null")

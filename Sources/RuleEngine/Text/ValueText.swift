@@ -15,7 +15,9 @@ extension Value {
     ///
     /// - Throws: ``EvaluationError/badArgument(function:reason:)`` for a bit string, also within an array or object;
     ///   ``EvaluationError/depthLimit``.
-    package func appendText(to output: OutputBuffer, charlists: Charlists = .latin1) throws(EvaluationError) {
+    package func appendText(
+        to output: OutputBuffer, charlists: Charlists = .latin1, limit: Int = EvaluationLimits.outputBytes
+    ) throws(EvaluationError) {
         switch kind {
         case .undefined: output.append("undefined")
         case .null: output.append("null")
@@ -27,11 +29,11 @@ extension Value {
         case .bitString:
             throw .badArgument(function: "str", reason: "a bit string of \(count) bits is not text")
         case .array where isCharlist(charlists): appendCharacters(to: output)
-        case .array, .object: try JSON.append(self, to: output)
+        case .array, .object: try JSON.append(self, to: output, limit: limit)
         }
     }
 
-    /// The value as text; strings and atoms without a copy. See ``appendText(to:charlists:)``.
+    /// The value as text; strings and atoms without a copy. See ``appendText(to:charlists:limit:)``.
     package func text(in arena: Arena, charlists: Charlists = .latin1) throws(EvaluationError) -> Value {
         switch kind {
         case .string: return self
@@ -42,7 +44,7 @@ extension Value {
         case .integer: return .string(try arena.decimal(integer))
         default:
             arena.scratch.removeAll()
-            try appendText(to: arena.scratch, charlists: charlists)
+            try appendText(to: arena.scratch, charlists: charlists, limit: arena.limit)
             return try arena.string(copying: arena.scratch.bytes)
         }
     }

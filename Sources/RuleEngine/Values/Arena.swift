@@ -13,13 +13,19 @@ package final class Arena {
     /// that might use it, too.
     let scratch = OutputBuffer()
     /// The most bytes that the rules of one event may take together; beyond it ``allocate(byteCount:alignment:)`` raises.
-    private let memoryLimit: Int
+    private var memoryLimit: Int { min(baseLimit * scale, EvaluationLimits.maxMemoryBytes) }
+    private let baseLimit: Int
     /// The most bytes of one text that an evaluation makes.
-    package let limit: Int
+    package private(set) var limit: Int
+    /// What the ``EvaluationLimits`` are multiplied by until the next reset.
+    private(set) var scale = 1
+    /// Whether it has taken further chunks or a larger scale.
+    private var hasGrown = false
 
-    package init(chunkSize: Int = 16 * 1024, limit: Int = 64 * 1024 * 1024) {
+    /// - Parameter limit: of all its memory, for a small input.
+    package init(chunkSize: Int = 16 * 1024, limit: Int = EvaluationLimits.memoryBytes) {
         let first = UnsafeMutableRawBufferPointer.allocate(byteCount: chunkSize, alignment: 16)
-        memoryLimit = limit
+        baseLimit = limit
         self.limit = min(limit, EvaluationLimits.outputBytes)
         chunks = [first]
         next = first.baseAddress!  // our own allocation of more than zero bytes
@@ -31,11 +37,25 @@ package final class Arena {
     /// Forgets everything handed out. Values made since the last reset are invalid from here on.
     @inline(__always)
     package func reset() {
-        if chunks.count > 1 { releaseExtraChunks() }
-        taken = 0
+        if hasGrown { shrink() }
         let first = chunks[0]
         next = first.baseAddress!  // our own allocation
         end = next + first.count
+    }
+
+    /// Raises the limits for an input of that size, until the next reset: a message, or a row that was stored. Never call it for
+    /// what an evaluation has made.
+    @inline(__always)
+    package func admit(inputBytes: Int) {
+        guard inputBytes > EvaluationLimits.inputBytes else { return }
+        setScale(max(scale, (inputBytes - 1) / EvaluationLimits.inputBytes + 1))
+        hasGrown = true
+    }
+
+    @inline(never)
+    private func setScale(_ scale: Int) {
+        self.scale = scale
+        limit = min(min(baseLimit, EvaluationLimits.outputBytes) * scale, EvaluationLimits.maxRowBytes)
     }
 
     /// Bytes handed out since the last reset, with what alignment and the ends of full chunks left unused.
@@ -58,9 +78,11 @@ package final class Arena {
     @inline(never)
     private func allocateSlowly(byteCount: Int, alignment: Int) throws(EvaluationError) -> UnsafeMutableRawPointer {
         guard byteCount >= 0, byteCount <= memoryLimit else { throw .memoryLimit }
-        let size = max(byteCount + 16, (chunks.last?.count ?? 0) * 2)
+        let room = memoryLimit + 1024 * 1024 - taken
+        guard byteCount + 16 <= room else { throw .memoryLimit }
+        let size = max(byteCount + 16, min((chunks.last?.count ?? 0) * 2, room))
         taken += size
-        guard taken <= memoryLimit + 1024 * 1024 else { throw .memoryLimit }
+        hasGrown = true
         let chunk = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
         chunks.append(chunk)
         next = chunk.baseAddress!  // our own allocation
@@ -69,9 +91,12 @@ package final class Arena {
     }
 
     @inline(never)
-    private func releaseExtraChunks() {
+    private func shrink() {
         for chunk in chunks.dropFirst() { chunk.deallocate() }
         chunks.removeSubrange(1...)
+        taken = 0
+        setScale(1)
+        hasGrown = false
     }
 }
 

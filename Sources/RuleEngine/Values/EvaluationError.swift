@@ -13,6 +13,8 @@ package enum EvaluationError: Error, Equatable {
     case badCondition(String)
     /// The bounds of one evaluation.
     case memoryLimit
+    /// The rows of a FOREACH without DO repeat too much of their event.
+    case repeatLimit
     case stepLimit
     case rowLimit
     case depthLimit
@@ -31,7 +33,7 @@ package enum EvaluationError: Error, Equatable {
         case .arithmetic: "arithmetic"
         case .unknownFunction: "unknown_function"
         case .badCondition: "bad_condition"
-        case .memoryLimit: "memory_limit"
+        case .memoryLimit, .repeatLimit: "memory_limit"
         case .stepLimit: "step_limit"
         case .rowLimit: "row_limit"
         case .depthLimit: "depth_limit"
@@ -45,7 +47,7 @@ package enum EvaluationError: Error, Equatable {
     /// Whether it is one of the bounds of an evaluation, which fail the event wherever they are hit.
     package var isBound: Bool {
         switch self {
-        case .memoryLimit, .stepLimit, .rowLimit, .depthLimit, .timeLimit, .regexLimit: true
+        case .memoryLimit, .repeatLimit, .stepLimit, .rowLimit, .depthLimit, .timeLimit, .regexLimit: true
         default: false
         }
     }
@@ -58,11 +60,14 @@ package enum EvaluationError: Error, Equatable {
         case .arithmetic(let reason): reason
         case .unknownFunction(let name, let arity): "there is no function \(name) with \(arity) arguments"
         case .badCondition(let reason): reason
-        case .memoryLimit: "the evaluation exceeds the limit of 8 MiB of text or 64 MiB in total"
-        case .stepLimit: "the evaluation exceeds the limit of \(EvaluationLimits.steps) steps"
-        case .rowLimit: "the evaluation exceeds the limit of \(EvaluationLimits.rows) rows"
+        case .memoryLimit:
+            "the evaluation exceeds the limit of 8 MiB of text or 64 MiB in total per MiB of the message, or 255 MiB for a row"
+        case .repeatLimit:
+            "each row of FOREACH repeats the payload, more than 64 MiB in all; select the fields with DO, or use templates without the payload"
+        case .stepLimit: "the evaluation exceeds the limit of \(EvaluationLimits.steps) steps per MiB of the message"
+        case .rowLimit: "the evaluation exceeds the limit of \(EvaluationLimits.rows) rows per MiB of the message"
         case .depthLimit: "values are nested deeper than the limit of 128 levels"
-        case .timeLimit: "the evaluation exceeds the limit of 50 ms of CPU time"
+        case .timeLimit: "the evaluation exceeds the limit of 50 ms of CPU time per MiB of the message"
         case .storeFull(let bound): "the table of kv_store_put or proc_dict_put is full: \(bound)"
         case .rejected(_, let reason): reason
         case .regexLimit: "matching the regular expression exceeds the step limit"

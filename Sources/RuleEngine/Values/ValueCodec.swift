@@ -67,12 +67,14 @@ package enum ValueCodec {
 
     /// The first value of the bytes.
     package static func value(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> Value {
+        arena.admit(inputBytes: bytes.count)
         var input = StoredReader(bytes)
         return try read(&input, in: arena)
     }
 
     /// All values of the bytes.
     static func values(_ bytes: Bytes, in arena: Arena) throws(EvaluationError) -> [Value] {
+        arena.admit(inputBytes: bytes.count)
         var input = StoredReader(bytes)
         var values: [Value] = []
         while !input.isAtEnd { values.append(try read(&input, in: arena)) }

@@ -143,7 +143,7 @@ package struct ArchiveRun {
         let before = output.count
         do throws(EvaluationError) {
             let row = try result.row
-            try JSON.append(row, to: output)
+            try JSON.append(row, to: output, limit: EvaluationLimits.maxRowBytes)
             output.append(UInt8(ascii: "\n"))
             summary.rows += 1
             if tried.hasAlarm, row.member(Value.string("alert").bytes).bytes.elementsEqual("firing".utf8) {

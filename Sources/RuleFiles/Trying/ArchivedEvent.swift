@@ -44,6 +44,7 @@ final class ArchivedEvent: EventColumns {
 
     /// Becomes the event of a line, which must outlive it.
     func read(_ line: Bytes, in arena: Arena) throws(BadLine) {
+        arena.admit(inputBytes: line.count)
         let root: Value
         do throws(EvaluationError) { root = try JSON.decode(line, in: arena) } catch {
             if case .decodeJSON(let offset) = error { throw BadLine(reason: "it is not JSON, at byte \(offset)") }
@@ -175,7 +176,7 @@ final class ArchivedEvent: EventColumns {
         guard value.kind != .string else { return value }
         scratch.removeAll()
         do throws(EvaluationError) {
-            try JSON.append(value, to: scratch)
+            try JSON.append(value, to: scratch, limit: arena.limit)
             return try arena.string(copying: scratch.bytes)
         } catch {
             throw BadLine(reason: error.explanation)

@@ -2,6 +2,7 @@ import Archive
 package import Buffers
 import CZlib
 import Glibc
+import RuleEngine
 
 /// Reads a file line by line, expanding it when it is gzip's or zstd's, in memory that does not grow with the file.
 package final class LineReader {
@@ -35,7 +36,9 @@ package final class LineReader {
     /// - Parameters:
     ///   - path: `-` is standard input.
     ///   - limit: the most bytes of a line.
-    package init(_ path: String, limit: Int = 16 * 1024 * 1024, bufferSize: Int = 256 * 1024) throws(Failure) {
+    package init(_ path: String, limit: Int = EvaluationLimits.maxRowBytes, bufferSize: Int = 256 * 1024)
+        throws(Failure)
+    {
         name = path == "-" ? "standard input" : path
         let descriptor = path == "-" ? dup(0) : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {

@@ -86,7 +86,7 @@ package struct TriedRule {
         func receive(_ output: OfflineRun.Output, _: any EventColumns) {
             do throws(EvaluationError) {
                 text.removeAll()
-                try JSON.append(try output.row, to: text)
+                try JSON.append(try output.row, to: text, limit: EvaluationLimits.maxRowBytes)
                 rows.append(text.description)
             } catch { failure = failure ?? failed(error, input, coverage.failure) }
         }
@@ -138,7 +138,10 @@ package struct TriedRule {
             rows.removeAll()
             output.removeAll()
             if case .passed(let count) = rule.evaluate(event, in: context, rows: rows) {
-                for index in 0..<count where (try? JSON.append(rows[index], to: output)) == nil { return nil }
+                for index in 0..<count
+                where (try? JSON.append(rows[index], to: output, limit: EvaluationLimits.maxRowBytes)) == nil {
+                    return nil
+                }
             }
             times.append(ContinuousClock.now - before)
         } while times.count < 1000 && ContinuousClock.now - start < .milliseconds(20)

@@ -92,7 +92,7 @@ struct ArchiveSinkType: SinkType {
         var worker = WorkerSettings.file
         worker.isStored =
             environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"
-        if worker.isStored { worker.maxBytes = 1 << 30 }
+        worker.setDefaultBuffer(worker.isStored ? 1 << 30 : worker.maxBytes, environment)
         // Each batch costs four syncs.
         worker.batch.maxMessages = 10_000
         worker.readBufferAndBatch(values, environment)
@@ -101,6 +101,7 @@ struct ArchiveSinkType: SinkType {
         var definition = SinkDefinition(
             name: action.name, type: name, worker: worker, renderer: renderer,
             makeSink: { ArchiveSink(settings, logger: $0.logger) })
+        definition.clientCertificateFile = upload?.clientCertificateFile
         definition.archiveKey = RowTrace.key(ofArchive: settings.name)
         return definition
     }

@@ -74,7 +74,9 @@ package enum DeliveryFields {
             "mode", .choice("disk", "memory"), doc: "Where rows are queued; default: disk, or memory for a file sink.")
         package static let maximumBytes = Field(
             "max_bytes", .byteSize(.kilobytes(64)...(.gigabytes(1024))),
-            doc: "Defaults to 1GB on disk, 256MB in memory, or 64MB for a file sink.")
+            doc:
+                "Defaults to 1GB on disk, 256MB in memory, or 64MB for a file sink; more with a large mqtt.max_packet_size."
+        )
         package static let maximumAge = Field(
             "max_age",
             .durationOrInfinity.limited("a duration of at least 1s, or infinity") {

@@ -41,6 +41,8 @@ package struct SinkEnvironment: Sendable {
     package let hasStore: Bool
     package let archives: ArchiveStore
     package var nodeName = ""
+    /// Of a message that the node accepts. A buffer without `max_bytes` holds two such rows at least.
+    package var largestRowBytes = 0
     package var setAlarm: AlarmSetter = { _, _ in }
 
     package init(dataDirectory: String, hasStore: Bool = true) {

@@ -10,11 +10,15 @@ extension WorkerSettings {
         isStored = environment.hasStore && buffer[DeliveryFields.Buffer.mode] != "memory"
         replication = buffer[DeliveryFields.Buffer.replicate]
         // In memory as much as EMQX gives each of its workers.
-        maxBytes = isStored ? 1 << 30 : 256 << 20
+        setDefaultBuffer(isStored ? 1 << 30 : 256 << 20, environment)
         keepsDeadLetters = environment.hasStore
         readResourceOptions(action.values)
         readScheduling(action.values, extensions: action.extensions)
         readBufferAndBatch(action.values, environment)
+    }
+
+    mutating func setDefaultBuffer(_ bytes: Int, _ environment: SinkEnvironment) {
+        maxBytes = max(bytes, 2 * environment.largestRowBytes)
     }
 
     /// EMQX's `resource_opts`.

@@ -33,6 +33,7 @@ struct DiskLogSinkType: SinkType {
         // The open file counts too.
         settings.maxFiles = max(connector[Fields.maximumFiles] - 1, 1)
         var worker = WorkerSettings.file
+        worker.setDefaultBuffer(worker.maxBytes, environment)
         worker.readResourceOptions(action.values)
         return try .file(action.name, settings, worker: worker)
     }

@@ -28,6 +28,7 @@ package final class FileRenderer: RowRenderer {
         showsDeliveryID = placeholders.contains { $0.kind == .meta }
     }
 
+    package var writesWholeRow: Bool { template == nil }
     package var constantTarget: [UInt8]? { path.constant.map { Array($0.utf8) } }
 
     package func render(

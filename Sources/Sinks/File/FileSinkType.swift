@@ -50,6 +50,7 @@ struct FileSinkType: SinkType {
         settings.sync = values[Fields.fsync]
         settings.maxOpenFiles = values[Fields.maximumOpenFiles]
         var worker = WorkerSettings.file
+        worker.setDefaultBuffer(worker.maxBytes, environment)
         worker.readBufferAndBatch(values, environment)
         return try .file(action.name, settings, worker: worker)
     }

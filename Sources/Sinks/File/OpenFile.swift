@@ -32,7 +32,7 @@ final class OpenFile {
     private let inode: ino_t
 
     /// The longest line that a torn end is looked for in.
-    private static let longestLine = 64 * 1024 * 1024
+    private static let longestLine = EvaluationLimits.maxRowBytes
 
     /// Opens or creates the file; nothing on the way below `base` may be a link.
     /// - Parameters:

@@ -100,7 +100,7 @@ final class KafkaRenderer: RecordRenderer {
                 if value.isText, !quotesHeaders {
                     output.append(value.bytes)
                 } else {
-                    try JSON.append(value, to: output, undefinedAs: .null)
+                    try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
                 }
             }
         }

@@ -41,6 +41,9 @@ package struct MQTTConnector: Sendable {
         return "\(["localhost", "::1"].contains(host) ? "127.0.0.1" : host):\(endpoint.port)"
     }
 
+    /// The PEM file that it presents to the broker.
+    package var clientCertificateFile: String? { endpoint.scheme.usesTLS ? endpoint.certificateFile : nil }
+
     static func shownURL(_ values: ConfigValues) -> String {
         "\(endpoint(values).scheme)://" + values.shown(server).replacing(/^mqtts?:\/\//, with: "")
     }

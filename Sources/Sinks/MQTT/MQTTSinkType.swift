@@ -71,6 +71,7 @@ struct MQTTSinkType: SinkType {
                     $0)
             }
         }
+        definition.clientCertificateFile = connector.clientCertificateFile
         definition.check = { () throws(SinkFailure) in try connector.check() }
         return definition
     }

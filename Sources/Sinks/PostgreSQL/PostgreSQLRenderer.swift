@@ -59,10 +59,10 @@ final class PostgreSQLRenderer: RecordRenderer {
                 if value.isText {
                     output.append(value.bytes)
                 } else {
-                    try JSON.append(value, to: output, undefinedAs: .null)
+                    try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
                 }
             }
-            guard output.count - start <= EvaluationLimits.outputBytes else { throw .memoryLimit }
+            guard output.count - start <= context.arena.limit else { throw .memoryLimit }
         }
         return RenderedParts(headers: output.count - start)
     }

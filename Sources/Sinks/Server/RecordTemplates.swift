@@ -80,6 +80,7 @@ protocol RecordRenderer: RowRenderer {
 
 extension RecordRenderer {
     var placeholders: [Template.Placeholder] { templates.placeholders }
+    var writesWholeRow: Bool { rowStorage == .body }
     var mask: SecretMask { templates.mask }
     var constantTarget: [UInt8]? { nil }
 

@@ -31,6 +31,7 @@ extension SinkDefinition {
         self.origin = origin
         let tls = ClientTLS(action.requiredConnector[ConnectorFields.tls])
         guard action.requiredConnector[ConnectorFields.tls][ConnectorFields.TLS.enable] else { return }
+        clientCertificateFile = tls.certificateFile
         check = { () throws(SinkFailure) in
             do throws(HTTPSetupError) { try tls.checkFiles() } catch { throw SinkFailure(error.reason) }
         }

@@ -66,7 +66,7 @@ enum WebhookBody: Sendable {
             var text = value.bytes
             if !value.isText, value.kind != .null {
                 let mark = output.count
-                try JSON.append(value, to: output)
+                try JSON.append(value, to: output, limit: arena.limit)
                 text = try arena.string(copying: Bytes(rebasing: output.bytes[mark...])).bytes
                 output.truncate(to: mark)
             }

@@ -28,6 +28,13 @@ package final class WebhookRenderer: RowRenderer {
         lazyMask = LazyMask()
     }
 
+    package var writesWholeRow: Bool {
+        switch body {
+        case .row, .form(nil): true
+        case .none, .text, .json, .form: false
+        }
+    }
+
     package var constantTarget: [UInt8]? { url.constantTarget }
 
     package var mask: SecretMask { lazyMask.value { SecretMask(settings.secrets) } }

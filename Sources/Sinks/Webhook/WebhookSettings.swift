@@ -175,6 +175,7 @@ extension SinkDefinition {
         }
         definition.check = { () throws(SinkFailure) in try renderer.settings.check() }
         definition.responseClasses = ResponseJudge.classes
+        if renderer.url.address.isSecure { definition.clientCertificateFile = settings.tls.certificateFile }
         definition.origin = renderer.url.address.origin
         return definition
     }

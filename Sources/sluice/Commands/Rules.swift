@@ -1,4 +1,5 @@
 import ArgumentParser
+import Buffers
 import ConfigSchema
 import FoundationEssentials
 import RuleFiles
@@ -45,7 +46,8 @@ extension Rules {
         func run() throws {
             let (sources, unreadable) = RuleFileFinder.sources(files.paths)
             let loaded = RuleFileLoader.load(sources, RuleFileLoader.LoadOptions(environment: .process()))
-            let problems = unreadable + loaded.problems
+            let certificates = CertificateCheck.problems(in: loaded.definition, now: WallClock.microseconds / 1_000_000)
+            let problems = unreadable + loaded.problems + certificates
             let warnings = problems.count { $0.severity == .warning }
             let format = json ? .json : format
             if format != .text {

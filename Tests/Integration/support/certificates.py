@@ -28,7 +28,7 @@ class Authority:
         (folder / f"{name}.cnf").write_text(CA_CONFIG.format(name=name))
         (folder / f"{name}.index").write_text("")
         (folder / f"{name}.crlnumber").write_text("1000\n")
-        self.run("req", "-x509", *self.key(kind), "-nodes", "-days", "2", "-subj", f"/CN=test authority {name}",
+        self.run("req", "-x509", *self.key(kind), "-nodes", "-days", "30", "-subj", f"/CN=test authority {name}",
                  "-addext", "keyUsage=critical,keyCertSign,cRLSign", "-keyout", f"{name}.key", "-out", f"{name}.pem")
 
     @staticmethod
@@ -44,7 +44,7 @@ class Authority:
         (self.folder / f"{name}.ext").write_text(f"subjectAltName={names}\n{extensions}\n")
         self.run("req", *self.key(kind), "-nodes", "-utf8", "-subj", subject or f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.csr")
         self.run("x509", "-req", "-in", f"{name}.csr", "-CA", f"{self.name}.pem", "-CAkey", f"{self.name}.key", "-CAcreateserial",
-                 "-days", "2", "-extfile", f"{name}.ext", "-out", f"{name}.pem")
+                 "-days", "30", "-extfile", f"{name}.ext", "-out", f"{name}.pem")
         return self.folder / f"{name}.pem"
 
     def issue_expired(self, name: str) -> Path:

@@ -286,6 +286,9 @@ import Testing
         ("FOREACH [1..10000] AS i DO [payload] AS p FROM t", "memory_limit"),
         ("FOREACH [1..10000] AS i DO i AS p FROM t", "passed"),
         ("FOREACH [1..10001] AS i DO i AS p FROM t", "row_limit"),
+        // Without DO the rows may repeat 64 MiB.
+        ("FOREACH [1..6000] AS i FROM t", "passed"),
+        ("FOREACH [1..7000] AS i FROM t", "memory_limit"),
         ("SELECT \((0..<2_000).map { "payload AS p\($0)" }.joined(separator: ",")) FROM t", "memory_limit"),
         ("SELECT \((0..<200).map { "payload AS p\($0)" }.joined(separator: ",")) FROM t", "passed"),
     ])

@@ -42,11 +42,10 @@ struct EventDispatcher {
             }
             side.sender.receive(fed.queued(note), position: position, connection: connection, for: session, held)
         case .counts(let epoch, let unfed, let enqueued, let dropped):
-            shard.counters.countDropped(.queueFull, Int(dropped))
+            if dropped > 0 { shard.drops.droppedInLog(Int(dropped), of: holder.sessions[epoch]) }
             guard let session = holder.sessions[epoch], let held = HeldSession.of(session) else { return }
             held.unfed = Int(unfed)
             session.statistics.enqueued += Int(enqueued)
-            session.statistics.countDropped(.queueFull, Int(dropped))
             if session.retainedBacklog.hasOthers { shard.delivery.sendQueued(of: session) }
         case .confirmed(let batch):
             side.holds.confirmedBatch = batch
@@ -74,8 +73,13 @@ struct EventDispatcher {
             side.requests.refused(
                 String(decoding: client, as: UTF8.self), refusal, epoch: epoch, isHolderUp: isHolderUp)
         case .dropped(let epoch, let client, let note):
-            guard let queued = message(note)?.queued(note) else { return shard.counters.countDropped(.queueFull) }
-            let session = holder.sessions[epoch] ?? Session(placeholderFor: String(decoding: client, as: UTF8.self))
+            guard let queued = message(note)?.queued(note) else {
+                return shard.drops.droppedInLog(1, of: holder.sessions[epoch])
+            }
+            guard let session = holder.sessions[epoch] else {
+                return shard.drops.dropped(
+                    queued, clientID: String(decoding: client, as: UTF8.self), reason: .queueFull)
+            }
             shard.drops.dropped(queued, session: session, reason: .queueFull)
         case .drain(let epoch, let client, let reason, let position, let note, let wasSent):
             side.drain.add(

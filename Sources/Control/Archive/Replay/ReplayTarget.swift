@@ -134,6 +134,7 @@ struct ReplayTarget: Sendable {
         guard case .topic(let template) = kind else { return message }
         do throws(EvaluationError) {
             arena.reset()
+            arena.admit(inputBytes: json.utf8.count)
             let topic = try template.bytes(
                 row: JSON.decode(arena.string(json).bytes, in: arena), context: TemplateContext(arena: arena))
             message.draft.topic = String(decoding: topic, as: UTF8.self)
