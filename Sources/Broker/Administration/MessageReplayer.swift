@@ -59,9 +59,10 @@ package struct MessageReplayer: Sendable {
                     let message = Self.message(original, on: shard)
                     withExtendedLifetime(message) {
                         if case .sink(let worker) = target, let everything = Self.everything {
-                            shard.rules.replay(message.view, selectedBy: everything, to: worker)
+                            shard.rules.replayer.replay(message.view, selectedBy: everything, to: worker)
                         }
-                        shard.rules.replay(message.view, through: rules.filter { $0.takes(topic: message.view.topic) })
+                        shard.rules.replayer.replay(
+                            message.view, through: rules.filter { $0.takes(topic: message.view.topic) })
                     }
                 }
                 shard.rules.handOver()

@@ -5,10 +5,10 @@ import MQTTCodec
 final class AcknowledgementHandler {
     private let context: ShardContext
     private let delivery: Delivery
-    private let rules: RuleStage
+    private let rules: RuleEvents
     private let persistence: (any SessionPersistence)?
 
-    init(delivery: Delivery, rules: RuleStage, persistence: (any SessionPersistence)?, context: ShardContext) {
+    init(delivery: Delivery, rules: RuleEvents, persistence: (any SessionPersistence)?, context: ShardContext) {
         self.context = context
         self.delivery = delivery
         self.rules = rules

@@ -74,7 +74,7 @@ final class Authorizer {
     @inline(__always)
     func beginTick() {
         guard let access else { return }
-        generation = rules.wantsAuthorization ? 0 : access.generation
+        generation = rules.events.wantsAuthorization ? 0 : access.generation
         if rules.authorizes != access.authorizes { rules.authorizes.toggle() }
     }
 
@@ -260,7 +260,7 @@ final class Authorizer {
             default: if decision.isAllowed { counters.matchedAllow.add(1) } else { counters.matchedDeny.add(1) }
             }
         }
-        if rules.wantsAuthorization || !decision.isAllowed {
+        if rules.events.wantsAuthorization || !decision.isAllowed {
             events.authorizationChecked(
                 connection, session: session, action: request.action, topic: request.topic, result: decision)
         }

@@ -9,10 +9,10 @@ import RuleEngine
 final class ClientRuleEvents {
     private typealias Columns = [(name: String, value: StoredValue)]
 
-    private let rules: RuleStage
+    private let rules: RuleEvents
     private let shard: ShardContext
 
-    init(rules: RuleStage, shard: ShardContext) {
+    init(rules: RuleEvents, shard: ShardContext) {
         self.rules = rules
         self.shard = shard
     }

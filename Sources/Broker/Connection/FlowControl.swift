@@ -40,7 +40,7 @@ final class FlowControl {
         if let index = pausedBySinks.firstIndex(where: { $0.rules === set }) {
             pausedBySinks[index].connections.append(connection)
         } else {
-            pausedBySinks.append((set, rules.installs, [connection]))
+            pausedBySinks.append((set, rules.sets.installs, [connection]))
         }
         connection.pause(for: .fullSink)
     }
@@ -113,7 +113,7 @@ final class FlowControl {
             for connection in exchange(&paused, with: []) { resume(connection, from: [.congestion, .noRoom]) }
         }
         while let index = pausedBySinks.firstIndex(where: {
-            $0.installs != rules.installs || !rules.isCongested($0.rules)
+            $0.installs != rules.sets.installs || !rules.isCongested($0.rules)
         }) {
             for connection in pausedBySinks.remove(at: index).connections { resume(connection, from: .fullSink) }
         }

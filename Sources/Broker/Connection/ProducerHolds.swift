@@ -5,11 +5,11 @@ struct ProducerHolds {
     private var held: [String: (rules: RuleSetRunner?, installs: Int)] = [:]
 
     mutating func note(_ outcome: PublishPipeline.Outcome, of producer: String, _ stage: RuleStage) {
-        if outcome.isCongested { held[producer] = (outcome.congestedRules, stage.installs) }
+        if outcome.isCongested { held[producer] = (outcome.congestedRules, stage.sets.installs) }
     }
 
     mutating func holds(_ producer: String, _ stage: RuleStage, _ flow: FlowControl) -> Bool {
-        held = held.filter { $0.value.installs == stage.installs }
+        held = held.filter { $0.value.installs == stage.sets.installs }
         guard let hold = held[producer] else { return false }
         if hold.rules?.isCongested ?? flow.isAnyBehind() { return true }
         held[producer] = nil

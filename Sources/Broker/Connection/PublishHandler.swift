@@ -322,7 +322,7 @@ final class PublishHandler {
         let limit = connection.terms.receiveMaximum
         guard session.awaitingRelease.outstanding < limit else {
             context.counters.receiveMaximumExceeded.add(1)
-            if rules.wantsDropped { rules.messageDropped(message, reason: "receive_maximum_exceeded") }
+            if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "receive_maximum_exceeded") }
             throw ProtocolViolation(
                 .receiveMaximumExceeded, clause: "MQTT-3.3.4-7",
                 "More than \(limit) QoS 2 messages are awaiting PUBREL.")

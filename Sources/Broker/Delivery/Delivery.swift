@@ -5,14 +5,14 @@ import MQTTCodec
 /// its shard.
 final class Delivery {
     private let context: ShardContext
-    private let rules: RuleStage
+    private let rules: RuleEvents
     private let drops: DropReporter
     private let moves: MovingSessions
     private let retained: RetainedLookup
     private let persistence: (any SessionPersistence)?
 
     init(
-        rules: RuleStage, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup,
+        rules: RuleEvents, drops: DropReporter, moves: MovingSessions, retained: RetainedLookup,
         persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context

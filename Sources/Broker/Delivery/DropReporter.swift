@@ -2,12 +2,12 @@
 final class DropReporter {
     private let context: ShardContext
     private let counters: ShardCounters
-    private let rules: RuleStage
+    private let rules: RuleEvents
     private let alarms: SessionLossAlarms
     /// Since the last report.
     private var losses = SessionLosses()
 
-    init(rules: RuleStage, alarms: SessionLossAlarms, context: ShardContext) {
+    init(rules: RuleEvents, alarms: SessionLossAlarms, context: ShardContext) {
         self.context = context
         counters = context.counters
         self.rules = rules

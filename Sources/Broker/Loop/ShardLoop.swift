@@ -43,7 +43,7 @@ final class ShardLoop: @unchecked Sendable {
         }
         shard.mailbox.wake = { [unowned self] in self.wake() }
         shard.mailbox.runTickInline = { [unowned self] in self.runTickInline() }
-        shard.rules.linger = Self.linger
+        shard.rules.window.linger = Self.linger
     }
 
     /// Hands an accepted socket to the shard. From any thread.
@@ -103,7 +103,7 @@ final class ShardLoop: @unchecked Sendable {
             sockets.closeAll()
             return nil
         }
-        let due = min(nextTimer, shard.rules.due)
+        let due = min(nextTimer, shard.rules.window.due)
         sleepsUntil = due
         return Int32(max(0, due - shard.context.now))
     }
@@ -118,7 +118,7 @@ final class ShardLoop: @unchecked Sendable {
             shard.beginTick()
             shard.drainMailbox()
             shard.endTick()
-            if shard.rules.due < sleepsUntil { wake() }
+            if shard.rules.window.due < sleepsUntil { wake() }
             let took = MonotonicClock.nanoseconds - began
             if took >= Self.longInlineTick { nextInlineTick = began + 100 * took }
             return true

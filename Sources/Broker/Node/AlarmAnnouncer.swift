@@ -14,7 +14,7 @@ struct AlarmAnnouncer {
 
     /// [EMQX rule-sql: alarm.activated, alarm.deactivated]
     private func raiseEvent() {
-        shard.rules.run(alarm.isActive ? .alarmActivated : .alarmDeactivated, clientID: "") {
+        shard.rules.events.run(alarm.isActive ? .alarmActivated : .alarmDeactivated, clientID: "") {
             var columns: [(name: String, value: StoredValue)] = [
                 ("name", .string(Array(alarm.name.utf8))), ("details", storedDetails),
                 ("message", .string(Array(alarm.message.utf8))),

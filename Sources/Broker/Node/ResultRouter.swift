@@ -75,8 +75,8 @@ final class ResultRouter: StateHost {
         guard shard.persistence?.canPublishDelayed != false, !rule.workers.contains(where: \.isCongested),
             !shard.producers.holds(producer, stage, shard.handlers.flow)
         else { return done(.postponed) }
-        stage.evaluateBacklog()
-        let runner = stage.runner(of: rule)
+        stage.window.evaluateBacklog()
+        let runner = stage.sets.runner(of: rule)
         let event = ResultEvent()
         let none = Bytes(start: nil, count: 0)
         stage.presence.beginResults(of: results.leadership, now: stage.context.uptimeNanoseconds)
@@ -96,12 +96,11 @@ final class ResultRouter: StateHost {
             let message = MessageView(
                 topic: source.topic, properties: none, payload: none, traits: traits,
                 id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? runner.publisher : nil)
-            stage.act(on: result, runner, as: record, event: event, message: message)
+            stage.evaluator.act(on: result, runner, as: record, event: event, message: message)
         }
         stage.presence.endResults()
         shard.producers.note(shard.pipeline.publishDeferred(), of: producer, stage)
-        stage.awaitsRows = true
-        if rule.workers.contains(where: \.requiresReplication) { stage.awaitsReplication = true }
+        stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.storeRows()
         guard let persistence = shard.persistence else { return results.remove { done($0 ? .committed : .unknown) } }
         persistence.remove(results)

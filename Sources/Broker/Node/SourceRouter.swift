@@ -46,20 +46,18 @@ struct SourceRouter: SourceHost {
     ) {
         let stage = shard.rules
         let producer = "source:\(messages.source.id)"
-        guard let set = stage.sourceSets[messages.source.id], !set.refusesMessages, !set.isCongested,
-            !stage.delaysRows, shard.persistence?.canPublishDelayed != false,
+        guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages, !set.isCongested,
+            !stage.sets.delaysRows, shard.persistence?.canPublishDelayed != false,
             !shard.producers.holds(producer, stage, shard.handlers.flow)
         else { return done(.postponed) }
         let event = SourceEvent(messages)
         let end = min(messages.count, maxMessagesPerTick)
-        let step = stage.mayBlock ? stepBytes : .max
+        let step = stage.sets.mayBlock ? stepBytes : .max
         var count = 0
         var derived: PublishPipeline.Outcome
         // A buffer with `on_full: block` drops what overshoots it by far, so it is asked after each few messages.
         repeat {
-            stage.evaluateBacklog()
-            // An archive traces them as it does publishes.
-            (stage.event.kind, stage.event.receiver) = (.messagePublish, nil)
+            stage.window.evaluateBacklog()
             stage.presence.beginResults(of: leadership, now: stage.context.uptimeNanoseconds)
             var bytes = 0
             while count < end, bytes < step {
@@ -68,8 +66,7 @@ struct SourceRouter: SourceHost {
             }
             stage.presence.endResults()
             derived = shard.pipeline.publishDeferred()
-            stage.awaitsRows = true
-            if set.requiresReplication { stage.awaitsReplication = true }
+            stage.pending.awaitCommit(replicated: set.requiresReplication)
             stage.handOver()
             stage.tick &+= 1
             guard !derived.storage.contains(.refused) else { return done(.unknown) }
@@ -87,7 +84,8 @@ struct SourceRouter: SourceHost {
                 receivedAt: event.receivedAt, publisherID: 0, qos: packet.qos.rawValue, isRetained: packet.isRetained),
             id: shard.context.nextMessageID(), publisher: nil)
         event.message = (packet, message.id)
-        shard.rules.run(set, event: event, message: message, clientID: event.sender, topic: packet.topic)
+        shard.rules.evaluator.run(
+            set, event: event, kind: .message, message: message, clientID: event.sender, topic: packet.topic)
         return packet.payload.count
     }
 }

@@ -3,6 +3,7 @@ import Cluster
 import Dispatcher
 import MQTTCodec
 import Replication
+import RowQueue
 import RuleState
 import Sessions
 import Storage
@@ -44,7 +45,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func connect(to shard: Shard) {
         core = shard
         sender = SessionSender(
-            writer: writer, delivery: shard.delivery, drops: shard.drops, rules: shard.rules, context: context)
+            writer: writer, delivery: shard.delivery, drops: shard.drops, rules: shard.rules.events, context: context)
         requests = SessionRequests(writer: writer, registry: node.registry, shard: shard)
         relay = QueueRelay(client: writer.client, delivery: shard.delivery, context: context)
         holder = SessionHolder(
@@ -107,7 +108,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         holds.endTick()
         let state = state
         updateCongestion(state)
-        node.noteDropListeners(core.rules.wantsDeliveryDropped)
+        node.noteDropListeners(core.rules.events.wantsDeliveryDropped)
         if writer.hasDeferred { core.scheduler.wakeSoon() }
         if let local, let awaited = holds.awaitedSequence(above: local.store.acknowledgeable) {
             local.waiter.wait(for: awaited)
@@ -127,11 +128,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     private func updateCongestion(_ state: SessionLogState) {
         let congestion = context.congestion
         congestion.isLogBehind =
-            local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.delaysRows
+            local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.sets.delaysRows
             || state.delaysWrites
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
-        congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.stateInputs.mayRefuse
+        congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
     }
 
@@ -201,6 +202,13 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         if areAwaited { holds.awaitsSessionLog = true }
     }
 
+    func store(_ letters: RuleLetterBatch, areAwaited: Bool) {
+        if let sequence = letters.storeLocal() { local?.follow(sequence) }
+        guard !letters.sharedCommands.isEmpty else { return }
+        commands.append(letters.sharedCommands)
+        if areAwaited { holds.awaitsSessionLog = true }
+    }
+
     func remove(_ results: ResultBatch) {
         results.appendRemoval(to: commands)
         writer.followsWAL = true
@@ -215,7 +223,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     /// Nil while no rule has a sink with a disk buffer.
-    private var journal: RowJournal? { core.rules.storesRows ? local?.journal : nil }
+    private var journal: RowJournal? { core.rules.pending.storesRows ? local?.journal : nil }
 
     // MARK: Sessions
 
@@ -308,7 +316,10 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         let held = HeldSession.of(session)
         writer.flowEpoch = held?.epoch ?? 0
         let earlier = held?.takeJournaledFlow(identifier, for: message)
-        if let earlier { (message.id, core.rules.journaledMessages[earlier.id]) = (earlier.id, earlier.sinks) }
+        if let earlier {
+            message.id = earlier.id
+            core.rules.repeats.note(earlier.id, storedIn: earlier.sinks)
+        }
         flow = (message, earlier)
         core.rules.noteExactlyOnce(message.id)
     }
@@ -381,7 +392,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     func takeDelayed(_ id: MessageID, publish: () -> Bool) {
         let earlier = node.journaled.delayed[id]
-        core.rules.journaledMessages[id] = earlier?.sinks
+        core.rules.repeats.note(id, storedIn: earlier?.sinks)
         core.rules.noteExactlyOnce(id)
         deleteDelayed(id)
         writer.followsWAL = true

@@ -75,7 +75,7 @@ final class PublishPipeline {
             if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
             // [EMQX metrics: messages.dropped]
             if !message.topic.starts(with: "$SYS/".utf8) { context.counters.countMessagesDropped(.noSubscribers) }
-            if rules.wantsDropped { rules.messageDropped(message, reason: "no_subscribers") }
+            if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "no_subscribers") }
             return false
         }
         delivery.deliver(message, &publication, route: route, epoch: .max)
@@ -153,7 +153,7 @@ final class PublishPipeline {
     @inline(__always)
     private func sendToShards(_ message: MessageView, _ publication: inout Publication, route: Route) {
         let byReference =
-            message.traits.qos > 0 || message.payload.count >= Self.minReferencedPayload || rules.needsPublisher
+            message.traits.qos > 0 || message.payload.count >= Self.minReferencedPayload || rules.events.needsPublisher
         var shards = message.traits.qos == 0 ? route.remoteShards : route.liveShards
         while shards != 0 {
             let shard = shards.trailingZeroBitCount

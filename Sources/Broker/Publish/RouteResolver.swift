@@ -6,10 +6,10 @@ import Buffers
 final class RouteResolver {
     private let shard: Int
     private let router: Router
-    private let rules: RuleStage
+    private let rules: ShardRules
     private var cache = RouteCache()
 
-    init(shard: Int, router: Router, rules: RuleStage) {
+    init(shard: Int, router: Router, rules: ShardRules) {
         self.shard = shard
         self.router = router
         self.rules = rules

@@ -180,7 +180,7 @@ final class SpecialTopics {
         let entry = DelayedMessage(message: Message.make(copying: message), dueAt: dueAt)
         guard delayed.add(entry) else {
             context.counters.delayedFull.add(1)
-            if rules.wantsDropped { rules.messageDropped(message, reason: "delayed_full") }
+            if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "delayed_full") }
             return nil
         }
         let effect = persistence?.save(delayed: entry) ?? []
@@ -191,7 +191,7 @@ final class SpecialTopics {
     @inline(never)
     func reportRefused(_ message: MessageView) {
         context.counters.topicsRefused.add(1)
-        if rules.wantsDropped { rules.messageDropped(message, reason: "topic_refused") }
+        if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "topic_refused") }
     }
 
     private func rewrite(_ action: TopicRewriter.Action, _ topic: Bytes, publisher: Publisher?) -> TopicRewriter.Outcome

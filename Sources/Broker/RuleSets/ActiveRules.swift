@@ -153,7 +153,8 @@ package final class ActiveRules: Sendable {
                 state.backlogChanges = changes.backlog
                 state.descriptions = SinkDescription.all(in: loaded.definition)
                 state.rules = RuleBuilder(
-                    loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs
+                    loaded.definition, plan: plan, sinks: Dictionary(handles) { $1 }, generation: state.installs,
+                    letters: runtime.queues.deadLetters.rules
                 ) { [log = ruleState.log] in StateChannel($0, version: version, log: log) }
                 .rules(replacing: state.rules, &changes)
                 activator.activate(

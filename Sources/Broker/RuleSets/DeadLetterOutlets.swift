@@ -8,6 +8,7 @@ enum DeadLetterOutlets {
     private static let alarm = "dead_letters_dropped"
 
     static func apply(_ limits: DeadLetterSettings, to node: NodeCore) {
+        node.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule
         node.queues.deadLetters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) {
             [alarms = node.alarms] losses in
             guard let losses else {
@@ -18,10 +19,11 @@ enum DeadLetterOutlets {
                 alarm,
                 details: [
                     "expired": .integer(losses.expired), "over_limit": .integer(losses.overLimit),
-                    "unstored": .integer(losses.unstored),
+                    "over_rule_limit": .integer(losses.overRuleLimit), "unstored": .integer(losses.unstored),
                 ],
                 message: "dead letters were dropped: \(losses.expired) older than rules.dead_letters.max_age, "
-                    + "\(losses.overLimit) over max_bytes, \(losses.unstored) not written to disk; "
+                    + "\(losses.overLimit) over max_bytes, \(losses.overRuleLimit) over max_bytes_per_rule, "
+                    + "\(losses.unstored) not written to disk; "
                     + "replay or purge the rest (sluice ctl dlq list), or raise the limits")
         }
     }

@@ -1,4 +1,5 @@
 import Dispatcher
+import RowQueue
 import RuleEngine
 import RuleFiles
 import RuleState
@@ -12,10 +13,14 @@ struct RuleBuilder {
     private let sinkDefinitions: [String: SinkDefinition]
     private let disabled: Set<String>
     private let generation: Int
+    /// By id.
+    private let inlineActions: [String: ActionDefinition]
+    private let letterStore: RuleLetterStore
     private let channel: (StatefulRule) -> StateChannel
 
     init(
         _ set: RuleSetDefinition, plan: SinkPlan, sinks: [String: SinkHandle], generation: Int,
+        letters: RuleLetterStore,
         channel: @escaping (StatefulRule) -> StateChannel
     ) {
         self.channel = channel
@@ -24,6 +29,8 @@ struct RuleBuilder {
         sinkDefinitions = plan.definitions
         disabled = Set(set.actions.lazy.filter { !$0.isEnabled }.map(\.id))
         self.generation = generation
+        inlineActions = Dictionary(set.actions.filter { $0.owner != nil }.map { ($0.id, $0) }) { first, _ in first }
+        letterStore = letters
     }
 
     /// Unchanged rules are the same objects as in `previous`, with their counters.
@@ -65,6 +72,7 @@ struct RuleBuilder {
         }
         var actions: [InstalledAction] = []
         var letters: [InstalledDeadLetter?] = []
+        var keys: [ActionKey] = []
         for (place, item) in definition.actions.enumerated() {
             let action: InstalledAction
             switch item.kind {
@@ -74,6 +82,7 @@ struct RuleBuilder {
                 guard !disabled.contains(id) else {
                     actions.append(.disabled(name: item.name))
                     letters.append(nil)
+                    keys.append(key(of: item))
                     continue
                 }
                 action = sinks[id].map { sink($0, place, item.name) } ?? .missing(name: item.name)
@@ -83,13 +92,27 @@ struct RuleBuilder {
             }
             actions.append(item.when.map { .guarded($0, action) } ?? action)
             letters.append(deadLetter(item.onError, definition, place: -2 - place))
+            keys.append(key(of: item))
         }
         var installed = definition
         installed.compiled = definition.compiled.selecting(RowPaths(readBy: definition, sinks: sinkDefinitions))
         return InstalledRule(
             installed, actions: actions, gate: gate(definition, running), state: definition.state.map(channel),
             deadLetter: deadLetter(definition.onError, definition, place: -1), actionLetters: letters,
-            contentHash: content)
+            actionKeys: keys, letters: RuleLetterBudget(letterStore), contentHash: content)
+    }
+
+    private func key(of action: RuleActionUse) -> ActionKey {
+        switch action.kind {
+        case .republish(let arguments):
+            return ActionKey(
+                name: action.name, inlineType: InstalledAction.republishName,
+                destination: stableHash(text: arguments.topic))
+        case .console: return ActionKey(name: action.name, inlineType: "console", destination: 0)
+        case .action(let id):
+            guard let inline = inlineActions[id] else { return ActionKey(name: id, inlineType: "", destination: 0) }
+            return ActionKey(name: action.name, inlineType: inline.type, destination: inline.writtenDestination.number)
+        }
     }
 
     /// A rule keeps its per-key state as long as its SQL and options stay the same.

@@ -28,6 +28,10 @@ final class InstalledRule: Sendable {
     let deadLetter: InstalledDeadLetter?
     /// By action: where events go whose row it makes nothing of.
     let actionLetters: [InstalledDeadLetter?]
+    /// By action.
+    let actionKeys: [ActionKey]
+    /// For the events that no `on_error` takes.
+    let letters: RuleLetterBudget
     /// Where it is written: `rules/alert.yaml:3`.
     let origin: String
     let name: String
@@ -50,7 +54,7 @@ final class InstalledRule: Sendable {
     init(
         _ definition: RuleDefinition, actions: [InstalledAction], gate: RowGate?, state: StateChannel?,
         deadLetter: InstalledDeadLetter?,
-        actionLetters: [InstalledDeadLetter?], contentHash: String
+        actionLetters: [InstalledDeadLetter?], actionKeys: [ActionKey], letters: RuleLetterBudget, contentHash: String
     ) {
         id = definition.id
         compiled = definition.compiled
@@ -64,6 +68,8 @@ final class InstalledRule: Sendable {
         self.state = state
         self.deadLetter = deadLetter
         self.actionLetters = actionLetters
+        self.actionKeys = actionKeys
+        self.letters = letters
         origin = definition.origin.description
         name = definition.name
         description = definition.description
@@ -91,6 +97,12 @@ final class InstalledRule: Sendable {
 
     /// Those that get a row with the event itself. A stateful rule's actions follow its queue, which holds no publisher up.
     var directWorkers: [SinkHandle] { state == nil ? workers : deadLetter.map { [$0.worker] } ?? [] }
+
+    /// Whether its dead letters belong in the shared log: unless all its rows stay on this node.
+    var replicatesLetters: Bool {
+        state != nil
+            || actions.contains { if case .sink(let sink, _, _) = $0.unguarded { sink.mayReplicate } else { true } }
+    }
 
     func listens(to event: EventName) -> Bool { compiled.topics.contains(.event(event)) }
 

@@ -78,6 +78,12 @@ final class MessageTracer {
         }
     }
 
+    /// The message has become a dead letter of the rule; without an id, it was not kept.
+    func note(_ rule: InstalledRule, letter id: DeliveryID?, _ detail: String) {
+        guard archives != 0 else { return }
+        add(rule, DeadLetter.sink(ofRule: rule.id), id == nil ? .dropped : .deadLetter, detail) { id?.append(to: $0) }
+    }
+
     func note(_ rule: InstalledRule, republished child: MessageView, of parent: MessageID?) {
         if hasArchives, let parent { parents[child.id] = SourceMessageID(parent) }
         guard archives != 0, hasRoom(rule) else { return }

@@ -1,4 +1,5 @@
 import Dispatcher
+import RowQueue
 import RuleState
 
 /// Writes the rows of disk-buffered sinks to the WAL. [ADR-0009]
@@ -7,6 +8,8 @@ protocol RowStore: AnyObject {
     func store(_ appender: SinkAppender, areAwaited: Bool)
     /// Adds a stateful rule's inputs to the tick's batch for the session log.
     func store(_ inputs: InputWriter, areAwaited: Bool)
+    /// Adds the dead letters of rules to the tick's commit.
+    func store(_ letters: RuleLetterBatch, areAwaited: Bool)
     /// Removes results in the batch that has their effects so far.
     func remove(_ results: ResultBatch)
     /// Whether the cluster has other nodes.

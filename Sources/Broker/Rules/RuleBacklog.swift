@@ -6,7 +6,7 @@ import Buffers
 /// three times as much as one that runs a dozen times in a row; the copy costs a fraction of that. Confined to its shard's thread.
 struct RuleBacklog {
     private struct Header: BitwiseCopyable {
-        /// Kept alive by the rule stage, which empties the backlog before it lets go of a set.
+        /// Kept alive by ``ShardRules``. The backlog is emptied before that releases a set.
         var set: UnsafeRawPointer
         /// A reference of its own: the client may be gone when its message's turn comes.
         var publisher: UnsafeRawPointer?

@@ -114,6 +114,8 @@ package struct RuleFailure: Sendable {
         case template
         /// A republish; counted as a failure of the action.
         case republish
+        /// An action that cannot run on this node; counted as a failure of the action.
+        case action
         /// The rule's state; counted as `state.rejected`.
         case state
     }

@@ -38,10 +38,11 @@ final class RuleRunner {
     /// The sender of what this rule republishes.
     let publisher: Publisher
 
-    init(_ rule: InstalledRule, appender: (SinkHandle) -> SinkAppender) {
+    /// - Parameter isCounted: false for rows that the rule's counters already include.
+    init(_ rule: InstalledRule, isCounted: Bool = true, appender: (SinkHandle) -> SinkAppender) {
         func action(_ installed: InstalledAction) -> Action {
             switch installed {
-            case .sink(let sink, let use, _): .sink(appender(sink), use)
+            case .sink(let sink, let use, _): .sink(appender(sink), isCounted ? use : sink.replayUse(like: use))
             case .republish(let republish, _): .republish(republish)
             case .missing: .missing
             case .disabled: .disabled
@@ -49,7 +50,7 @@ final class RuleRunner {
             }
         }
         self.rule = rule
-        let counters = rule.makeCounters()
+        let counters = isCounted ? rule.makeCounters() : RuleCounters(rule)
         self.counters = counters
         publisher = Publisher(clientID: rule.id, username: nil, peerHost: "", peerName: "", ruleID: rule.id)
         actions = zip(rule.actions, counters.guards).map { installed, guarding in

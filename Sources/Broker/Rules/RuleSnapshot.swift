@@ -1,3 +1,4 @@
+import Dispatcher
 import RuleEngine
 import RuleState
 
@@ -27,6 +28,9 @@ final class RuleSnapshot: Sendable {
 
     /// Those of the enabled rules.
     var states: [StateChannel] { rules.filter(\.isEnabled).compactMap(\.state) }
+
+    /// The sinks that the enabled rules use.
+    var enabledSinks: [SinkHandle] { rules.filter(\.isEnabled).flatMap(\.workers) }
 
     func rule(_ id: String) -> InstalledRule? { byID[id] }
 

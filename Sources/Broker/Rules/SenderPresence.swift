@@ -2,7 +2,7 @@ import Buffers
 
 /// Tells `on_change` since when a sender's events have come to this node only. A value that the node has seen earlier may
 /// have changed elsewhere. Confined to its shard.
-struct SenderPresence {
+final class SenderPresence {
     /// Whether a rule asks.
     var isTracked = false
     /// What a republished message has of the event that caused it.
@@ -12,12 +12,12 @@ struct SenderPresence {
     private var leadership: (number: Int?, since: Int64) = (nil, .max)
     private var isInResults = false
 
-    mutating func beginResults(of number: Int?, now: Int64) {
+    func beginResults(of number: Int?, now: Int64) {
         if number != leadership.number { leadership = (number, number == nil ? .max : now) }
         isInResults = true
     }
 
-    mutating func endResults() { isInResults = false }
+    func endResults() { isInResults = false }
 
     /// - Returns: uptime in nanoseconds; `max` if it is unknown.
     func since(of message: MessageView?, clientID: Bytes) -> Int64 {
@@ -27,10 +27,10 @@ struct SenderPresence {
         return message.traits.hops > 0 ? inherited[message.id] ?? .max : message.publisher?.presentSince ?? .max
     }
 
-    mutating func note(republished id: MessageID, of message: MessageView?, clientID: Bytes) {
+    func note(republished id: MessageID, of message: MessageView?, clientID: Bytes) {
         if isTracked { inherited[id] = since(of: message, clientID: clientID) }
     }
 
     /// All republished messages have been evaluated.
-    mutating func forget() { if !inherited.isEmpty { inherited.removeAll(keepingCapacity: true) } }
+    func forget() { if !inherited.isEmpty { inherited.removeAll(keepingCapacity: true) } }
 }

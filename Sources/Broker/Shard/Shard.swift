@@ -65,17 +65,17 @@ final class Shard: @unchecked Sendable {
             ignoresSystemTopics: options.ignoresSystemTopics, rowStore: persistence, shard: context)
         rules.authorizes = access?.authorizes ?? false
 
-        drops = DropReporter(rules: rules, alarms: node.losses, context: context)
+        drops = DropReporter(rules: rules.events, alarms: node.losses, context: context)
         moves = MovingSessions(drops: drops, context: context)
         delivery = Delivery(
-            rules: rules, drops: drops, moves: moves,
+            rules: rules.events, drops: drops, moves: moves,
             retained: RetainedLookup(store: node.retained, access: access, context: context), persistence: persistence,
             context: context)
         groups = SharedGroupDispatcher(
             router: router, delivery: delivery, drops: drops, moves: moves, outboxes: outboxes,
             persistence: persistence, forwarding: forwarding, context: context)
 
-        routes = RouteResolver(shard: context.index, router: router, rules: rules)
+        routes = RouteResolver(shard: context.index, router: router, rules: rules.sets)
         topics = try SpecialTopics(
             delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
         retained = RetainedPublisher(
@@ -102,7 +102,7 @@ final class Shard: @unchecked Sendable {
         let connections = ConnectionTable(context: context)
         let flow = FlowControl(
             rules: rules, outboxes: outboxes, scheduler: scheduler, forwarding: forwarding, context: context)
-        let ruleEvents = ClientRuleEvents(rules: rules, shard: context)
+        let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
         let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
         authorizer = Authorizer(
             access: access, rules: rules, events: ruleEvents, scheduler: scheduler, persistence: persistence,
@@ -133,7 +133,7 @@ final class Shard: @unchecked Sendable {
                 routes: routes, pipeline: pipeline, topics: topics, rules: rules, authorizer: authorizer, flow: flow,
                 persistence: persistence, context: context),
             acknowledgements: AcknowledgementHandler(
-                delivery: delivery, rules: rules, persistence: persistence, context: context),
+                delivery: delivery, rules: rules.events, persistence: persistence, context: context),
             subscriptions: subscriptions, connections: connections, flow: flow, delivery: delivery,
             scheduler: scheduler)
         acknowledgementTimers = AcknowledgementTimers(
@@ -252,7 +252,7 @@ final class Shard: @unchecked Sendable {
         output.checkStalled()
         drops.reportLosses()
         handlers.connections.sweepAbandoned()
-        rules.reportFailures(now: context.now)
+        rules.timerTick(now: context.now)
     }
 
     /// Sends what the tick has gathered: one commit, one batch per shard and node, one write per connection, one hand-over
@@ -265,7 +265,7 @@ final class Shard: @unchecked Sendable {
             if pipeline.hasDeferred { pipeline.publishDeferred() }
             // The commit precedes the batches, so that the other shards' writes follow it in the WAL.
             if let persistence {
-                if rules.storesRows { rules.storeRows() }
+                if rules.pending.storesRows { rules.storeRows() }
                 persistence.commitTick()
             }
             // The batches precede the acknowledgements, so that an acknowledged client can rely on the other shards.

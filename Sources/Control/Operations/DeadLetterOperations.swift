@@ -132,12 +132,16 @@ package enum DeadLetterOperations {
         var groups: [[String]: Group] = [:]
         try forEachPage(query, plane) { page in
             for letter in page {
+                // A rule's error may quote the payload.
                 let known = groups[[letter.sink, letter.cause]]
                 groups[[letter.sink, letter.cause]] = Group(
                     sink: letter.sink, sinkName: known?.sinkName ?? SinkNames.displayName(of: letter.sink),
                     cause: letter.cause, count: (known?.count ?? 0) + 1,
                     firstAt: known?.firstAt ?? Int(letter.time),
-                    lastAt: Int(letter.time), error: letter.reason, response: caller.seesPayloads ? letter.response : ""
+                    lastAt: Int(letter.time),
+                    error: letter.isOfRule && !caller.seesPayloads
+                        ? "the rule failed with \(letter.cause)" : letter.reason,
+                    response: caller.seesPayloads ? letter.response : ""
                 )
             }
         }
@@ -196,13 +200,27 @@ package enum DeadLetterOperations {
         guard (1...maxReplayLimit).contains(query.limit ?? 1) else {
             throw ControlError(.invalid, "the limit must be a number from 1 to \(maxReplayLimit)")
         }
-        let replay = try plane.rules.active.runtime.replay(
-            filter(query, plane), to: query.to.map { try SinkOperations.sink($0, plane).id },
-            limit: query.limit ?? .max, isDryRun: query.dryRun == true)
-        guard query.id == nil || replay.replayed > 0 || !replay.skipped.isEmpty else { throw notFound }
-        return Replayed(
-            replayed: replay.replayed, skipped: replay.skipped.values.reduce(0, +), reasons: replay.skipped,
-            dryRun: query.dryRun == true)
+        let filter = try filter(query, plane)
+        let limit = query.limit ?? .max
+        let isDryRun = query.dryRun == true
+        let rows = try plane.rules.active.runtime.replay(
+            filter, to: query.to.map { try SinkOperations.sink($0, plane).id }, limit: limit, isDryRun: isDryRun)
+        var replayed = rows.replayed
+        var reasons = rows.skipped
+        if query.to == nil {
+            let events = try RuleLetterReplay(
+                filter, limit: limit - replayed, isDryRun: isDryRun, node: plane.node, rules: plane.rules.active)
+            replayed += events.replayed
+            reasons.merge(events.skipped, uniquingKeysWith: +)
+        } else if replayed == 0, reasons.isEmpty, query.id != nil || query.sink != nil {
+            // No statement has selected these messages, so another action must not get them.
+            try forEachPage(query, plane) { page in
+                reasons["the dead letters of a rule go to that rule alone; replay them without --to", default: 0] +=
+                    page.count
+            }
+        }
+        guard query.id == nil || replayed > 0 || !reasons.isEmpty else { throw notFound }
+        return Replayed(replayed: replayed, skipped: reasons.values.reduce(0, +), reasons: reasons, dryRun: isDryRun)
     }
 
     package static let purge: ControlOperation<DeadLetterQuery, Purged> = .change("dlq.purge", audit: \.summary) {
@@ -238,13 +256,16 @@ package enum DeadLetterOperations {
         guard isFound || query.id == nil else { throw notFound }
     }
 
-    /// Includes removed actions.
+    /// Includes removed actions. A rule's id stands for its own dead letters and for those of its actions.
     private static func sinks(named name: String, _ plane: ControlPlane) throws(ControlError) -> Set<String> {
         let active = plane.rules.active
         let letters = active.runtime.queues.deadLetters
         let removed = letters.removedActions
         var ids = SinkNames.find(name, among: active.sinkDescriptions).map(\.id)
         ids += SinkNames.find(name, amongIDs: removed.map(\.id)) + removed.filter { $0.name == name }.map(\.id)
+        let own = SinkNames.ruleLetters(named: name, among: plane.rules.ruleStatuses.map(\.id))
+        // An action's name has precedence over a rule's id.
+        if !ids.contains(where: { SinkNames.isNamed($0, name) }) { ids += own }
         if ids.isEmpty {
             do {
                 ids = SinkNames.find(name, amongIDs: Array(try letters.countsBySink(includesRemoved: true).keys))

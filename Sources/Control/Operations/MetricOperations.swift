@@ -129,7 +129,7 @@ package enum MetricOperations {
             sources: sources, connectors: connectors(plane, sinks, sources),
             deadLetters: [
                 "count": size.count, "bytes": size.bytes, "expired": losses.expired, "over_limit": losses.overLimit,
-                "unstored": losses.unstored,
+                "over_rule_limit": losses.overRuleLimit, "unstored": losses.unstored,
             ], deciders: try deciders.body(plane, caller, none), users: access.users.count,
             accessRules: access.rules.count,
             bans: access.bans.list(now: WallClock.microseconds / 1_000_000).count)

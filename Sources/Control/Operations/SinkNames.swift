@@ -36,6 +36,16 @@ enum SinkNames {
         }
     }
 
+    /// The ids under which the rules with that name have dead letters of their own.
+    static func ruleLetters(named name: String, among rules: [String]) -> [String] {
+        rules.map(DeadLetter.sink(ofRule:)).filter { id in
+            [id, ShortForm.naming(id), displayName(of: id), String(id.drop { $0 != ":" }.dropFirst())].contains(name)
+        }
+    }
+
+    /// Whether it is the id of an action that is defined with that name.
+    static func isNamed(_ id: String, _ name: String) -> Bool { id.drop { $0 != ":" }.dropFirst() == name }
+
     static func notFound(_ name: String, among ids: [String]) -> ControlError {
         ControlError(
             .notFound,

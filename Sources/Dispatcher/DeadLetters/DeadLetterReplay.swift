@@ -23,6 +23,8 @@ package struct DeadLetterReplay {
     {
         self.outlets = outlets
         self.isDryRun = isDryRun
+        var filter = filter
+        filter.owners.formIntersection(.actions)
         let targetQueue = target.flatMap(outlets.injector)?.queue
         try outlets.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
             var rest = page[...]

@@ -56,6 +56,11 @@ package final class SinkHandle: Sendable {
     /// For rows that a replay gives to the sink without a rule.
     package var replayUse: RuleUse { injector.use(ruleID: "replay", undefinedAs: .text, payloadEncoding: .auto) }
 
+    /// For a rule's rows that are given to the sink again, and are counted apart from its own.
+    package func replayUse(like use: RuleUse) -> RuleUse {
+        injector.use(ruleID: use.ruleID, undefinedAs: use.undefinedAs, payloadEncoding: use.payloadEncoding)
+    }
+
     /// While it is set, no batch waits for more rows.
     package func setUrgent(_ isUrgent: Bool) { control.order { $0.isUrgent = isUrgent } }
 

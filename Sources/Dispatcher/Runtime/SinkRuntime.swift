@@ -205,6 +205,12 @@ package final class SinkRuntime: Sendable {
         outlets.recorder.record(letters, as: .dropped, "purged", at: queues.runtime.read().wall)
     }
 
+    /// The same for dead letters that their rule has evaluated again at that time.
+    package func remove(replayed letters: [DeadLetter], at time: Int64) throws(SinkFailure) {
+        try queues.deadLetters.remove(letters)
+        outlets.recorder.record(letters, as: .replayed, "", at: time)
+    }
+
     /// Delivers what the sinks have until the timeout, and ends them. Stored rows stay for the next start. Blocks.
     /// - Returns: by name, the rows that were neither delivered nor stored.
     package func stop(within timeout: Duration) -> [(name: String, lost: Int)] {

@@ -182,7 +182,7 @@ private struct MetricWriter {
         }
         add("dead_letters", .gauge, report.deadLetters["count"] ?? 0)
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)
-        for reason in ["expired", "over_limit", "unstored"] {
+        for reason in ["expired", "over_limit", "over_rule_limit", "unstored"] {
             add("dead_letters.dropped", .counter, report.deadLetters[reason] ?? 0, [("reason", reason)])
         }
     }

@@ -34,7 +34,9 @@ package struct RuleFileSettings: Sendable {
             doc: "Whether a node that starts with invalid rule files, and runs the cluster's rules, is not ready "
                 + "(`/readyz`) until they are fixed. A node without cluster rules does not start in either case.")
         deadLetters = DeadLetterSettings(
-            keys.group("dead_letters", doc: "Limits for the rows that webhooks could not deliver."))
+            keys.group(
+                "dead_letters", doc: "Limits for rows that could not be delivered, and messages on which a rule failed."
+            ))
 
         let engine = root.group("rule_engine", doc: "How rules run.")
         ignoresSysMessages = engine.declare(
@@ -47,6 +49,7 @@ package struct RuleFileSettings: Sendable {
 package struct DeadLetterSettings: Sendable {
     package var maxAge: Duration
     package var maxBytes: Int
+    package var maxBytesPerRule: Int
 
     /// - Parameters: nil stands for the key's default.
     package init(maxAge: Duration? = nil, maxBytes: Int? = nil) {
@@ -63,6 +66,13 @@ package struct DeadLetterSettings: Sendable {
             keys.declare(
                 "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1),
                 doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted."
+            ).bytes
+        maxBytesPerRule =
+            keys.declare(
+                "max_bytes_per_rule", .byteSize(.kilobytes(0) ... .gigabytes(1024)), default: .megabytes(8),
+                emqx: .absent,
+                doc: "Maximum size of the messages on which one rule has failed, apart from `max_bytes`. "
+                    + "Above it, they are deleted and counted. With 0, none are kept."
             ).bytes
     }
 }

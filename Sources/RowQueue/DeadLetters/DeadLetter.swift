@@ -17,7 +17,7 @@ package struct RequestPreview: Sendable {
     }
 }
 
-/// A row that a sink could not deliver, or whose action was removed.
+/// A row that a sink could not deliver or whose action was removed, or a message on which a rule has failed.
 package struct DeadLetter: Sendable {
     /// Where it is stored.
     struct Place: Sendable {
@@ -27,6 +27,12 @@ package struct DeadLetter: Sendable {
     }
 
     package static let removedCause = "action_removed"
+
+    /// What stands for the sink in the dead letters of a rule.
+    package static func sink(ofRule id: String) -> String { "rule:" + id }
+
+    /// Whether it holds a message for its rule, and not a row for an action.
+    package var isOfRule: Bool { sink == Self.sink(ofRule: ruleID) }
 
     /// Follows from its place, and is equal on all cores for a replicated row.
     package internal(set) var number: UInt64 = 0
@@ -79,7 +85,7 @@ package struct DeadLetter: Sendable {
     }
 
     private static let firstSharedNumber: UInt64 = 1_000_000_000_000
-    /// Of the rows of removed actions. All numbers stay below 2^53, which JSON readers take.
+    /// Of the rows of removed actions, and of the dead letters of rules. All numbers stay below 2^53, which JSON readers take.
     private static let firstParkedNumber: (local: UInt64, shared: UInt64) = (1 << 51, 1 << 52)
 
     static func number(at place: Place, isParked: Bool) -> UInt64 {
@@ -101,9 +107,9 @@ extension DeadLetter {
     private static let fixedFields = 14
 
     /// The entry's note is its time in seconds, so expiry reads nothing from disk.
-    func append(to batch: RowLogBatch) {
+    func append(to batch: RowLogBatch, queue: [UInt8] = ReservedQueue.deadLetters) {
         OutputBuffer.encode(encode).withUnsafeBytes {
-            batch.append($0, note: UInt32(clamping: time / 1000), to: ReservedQueue.deadLetters)
+            batch.append($0, note: UInt32(clamping: time / 1000), to: queue)
         }
     }
 

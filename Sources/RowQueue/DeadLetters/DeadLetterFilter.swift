@@ -2,7 +2,16 @@ import Buffers
 
 /// Selects dead letters. An empty filter selects all.
 package struct DeadLetterFilter: Sendable {
-    /// The ids of actions.
+    package struct Owners: OptionSet, Sendable {
+        package let rawValue: UInt8
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        package static let actions = Owners(rawValue: 1)
+        package static let rules = Owners(rawValue: 2)
+    }
+
+    package var owners: Owners = [.actions, .rules]
+    /// The ids of actions, or ``DeadLetter/sink(ofRule:)``.
     package var sinks: Set<String>?
     /// A part of the cause, in any letter case.
     package var cause: String?

@@ -3,12 +3,15 @@ import Storage
 import Synchronization
 
 /// The node's dead letters, and on the leader those of replicated rows. Each log's queue of them is oldest first, and bounded
-/// by age and bytes. The rows of removed actions are outside these bounds. Any thread except a shard's. [ADR-0037]
+/// by age and bytes. Each rule's dead letters have a bound in bytes of their own, and the rows of removed actions have none.
+/// Any thread except a shard's. [ADR-0037]
 package final class DeadLetterQueue: Sendable {
     /// Dead letters that were lost since the node started.
     package struct Losses: Sendable, Equatable {
         package var expired = 0
         package var overLimit = 0
+        /// Of rules, beyond their own bound.
+        package var overRuleLimit = 0
         /// The WAL refused them, or they were damaged on disk.
         package var unstored = 0
     }
@@ -20,11 +23,13 @@ package final class DeadLetterQueue: Sendable {
         /// Monotonic milliseconds of the last loss, while it is being reported.
         var lostAt: Int64?
         var nextCheck: Int64 = 0
+        var lastCheck: Int64 = 0
     }
 
     /// Milliseconds without a loss after which the observer is told that it is over.
     private static let quietPeriod: Int64 = 600_000
 
+    package let rules: RuleLetterStore
     private let logs: RowLogs
     private let contents: @Sendable (_ isShared: Bool) -> LogContents?
     private let state = Mutex(State())
@@ -37,6 +42,7 @@ package final class DeadLetterQueue: Sendable {
     init(_ logs: RowLogs, contents: @escaping @Sendable (_ isShared: Bool) -> LogContents?) {
         self.logs = logs
         self.contents = contents
+        rules = RuleLetterStore(logs)
     }
 
     /// - Parameter observer: gets the totals when they rise, and nil once they have stopped rising.
@@ -75,6 +81,7 @@ package final class DeadLetterQueue: Sendable {
         var sum: [String: Int] = [:]
         for source in sources {
             if includesRemoved { sum.merge(source.contents.parkedRows(in: source.log), uniquingKeysWith: +) }
+            for queue in source.ruleQueues { sum[queue.sink, default: 0] += queue.count }
             for (owner, count) in try counts(in: source, until: deadline) {
                 let entry = source.entry(key: owner.key, sink: owner.sink)
                 guard includesRemoved || entry.map({ $0.removedAt == nil }) == true else { continue }
@@ -135,6 +142,8 @@ package final class DeadLetterQueue: Sendable {
         enforceLimits()
         for source in sources where source.log.isShared || !filter.isReplicatedOnly {
             defer { countDamaged(in: source) }
+            guard try forEachPage(ofRulesIn: source, matching: filter, body) else { return }
+            guard filter.owners.contains(.actions) else { continue }
             let catalog = source.contents.catalog
             var owners: [DeadLetterIndex.Owner: (sink: String, key: UInt64?)] = [:]
             func visit(_ page: [DeadLetter]) throws(SinkFailure) -> Bool {
@@ -162,6 +171,21 @@ package final class DeadLetterQueue: Sendable {
         }
     }
 
+    /// - Returns: false if `body` has stopped it.
+    private func forEachPage(
+        ofRulesIn source: DeadLetterSource, matching filter: DeadLetterFilter, _ body: DeadLetterSource.Visitor
+    ) throws(SinkFailure) -> Bool {
+        guard filter.owners.contains(.rules) else { return true }
+        for queue in source.ruleQueues where filter.sinks?.contains(queue.sink) != false {
+            let goesOn = try source.forEach(inQueue: queue.id) { page throws(SinkFailure) in
+                let matching = page.filter(filter.matches)
+                return matching.isEmpty ? true : try body(matching)
+            }
+            guard goesOn else { return false }
+        }
+        return true
+    }
+
     /// Blocks until they are removed.
     /// - Parameters:
     ///   - letters: of one log.
@@ -184,7 +208,9 @@ package final class DeadLetterQueue: Sendable {
     func enforceLimitsIfDue() -> Int64 {
         let now = logs.runtime.now
         let (isDue, next) = state.withLock { state in
+            if rules.hasChanges { state.nextCheck = min(state.nextCheck, state.lastCheck + 1000) }
             let isDue = now >= state.nextCheck
+            if isDue { state.lastCheck = now }
             let longest: Int64 = logs.shared.isLeading && logs.shared.conditions.contains(.replicated) ? 1 : 60
             if isDue { state.nextCheck = now + 1000 * min(longest, max(1, state.limits.maxAge / 2)) }
             return (isDue, state.nextCheck)
@@ -199,12 +225,11 @@ package final class DeadLetterQueue: Sendable {
         state.withLock { state in
             let known = state.losses
             let limits = state.limits
-            state.losses.unstored += unstored
+            let refused = rules.takeLosses()
+            state.losses.unstored += unstored + refused.unstored
+            state.losses.overRuleLimit += refused.overLimit
             for log in logs.shared.isLeading ? [logs.local, logs.shared] : [logs.local] as [any RowLog] {
-                state.losses.expired += trim(log) {
-                    Self.expired(before: clock.wall / 1000 - limits.maxAge, in: $0, $1)
-                }
-                state.losses.overLimit += trim(log) { $0.surplus(of: $1, limit: limits.maxBytes) }
+                trim(log, before: clock.wall / 1000 - limits.maxAge, maxBytes: limits.maxBytes, &state.losses)
             }
             if state.losses != known {
                 state.lostAt = clock.now
@@ -218,14 +243,26 @@ package final class DeadLetterQueue: Sendable {
 
     private typealias Oldest = (positions: Range<UInt64>, messages: Int)
 
-    /// - Returns: the number of removed dead letters.
-    private func trim(_ log: any RowLog, _ select: (DurableStore, StoredQueue) -> Oldest?) -> Int {
-        guard !log.isShared || !isTrimming.load(ordering: .acquiring),
-            let id = log.queueID(named: ReservedQueue.deadLetters),
-            case let oldest?? = log.withQueue(named: ReservedQueue.deadLetters, select)
-        else { return 0 }
+    /// Removes the dead letters that are older than a time in seconds, and the oldest of each queue that is too large.
+    private func trim(_ log: any RowLog, before oldest: Int64, maxBytes: Int, _ losses: inout Losses) {
+        guard !log.isShared || !isTrimming.load(ordering: .acquiring) else { return }
         let batch = RowLogBatch()
-        batch.remove(oldest.positions, from: id)
+        var counted = losses
+        let ruleQueues = log.queueIDs(withPrefix: ReservedQueue.ruleLettersPrefix).sorted { $0.value < $1.value }
+        for name in [ReservedQueue.deadLetters] + ruleQueues.map(\.key) {
+            let isOfRule = name != ReservedQueue.deadLetters
+            _ = log.withQueue(named: name) { store, queue in
+                let expired = Self.expired(before: oldest, in: store, queue)
+                let surplus = store.surplus(of: queue, limit: isOfRule ? rules.maxBytes : maxBytes)
+                // Both begin with the oldest dead letter, so one includes the other.
+                let excess = max(0, (surplus?.messages ?? 0) - (expired?.messages ?? 0))
+                guard let removed = excess > 0 ? surplus : expired else { return }
+                batch.remove(removed.positions, from: queue.id)
+                counted.expired += expired?.messages ?? 0
+                if isOfRule { counted.overRuleLimit += excess } else { counted.overLimit += excess }
+            }
+        }
+        guard !batch.isEmpty else { return }
         let outcome = CommitOutcome()
         if log.isShared { isTrimming.store(true, ordering: .releasing) }
         log.submit(batch) { [self, isShared = log.isShared] isCommitted in
@@ -233,7 +270,7 @@ package final class DeadLetterQueue: Sendable {
             if isShared { isTrimming.store(false, ordering: .releasing) }
         }
         // A failed disk has raised its own alarm.
-        return outcome.isCommitted == false ? 0 : oldest.messages
+        if outcome.isCommitted != false { losses = counted }
     }
 
     private static func expired(before oldest: Int64, in store: DurableStore, _ queue: StoredQueue) -> Oldest? {

@@ -1,7 +1,7 @@
 import Storage
 
-/// The dead letters of one log: its queue of them, and the rows of its removed actions, which stay where they are.
-/// Confined to one thread, which may block.
+/// The dead letters of one log: those of actions, those of each rule, and the rows of removed actions, which stay where
+/// they are. Confined to one thread, which may block.
 struct DeadLetterSource {
     typealias Visitor = ([DeadLetter]) throws(SinkFailure) -> Bool
 
@@ -21,6 +21,19 @@ struct DeadLetterSource {
     var sizes: [(count: Int, bytes: Int)] {
         let stored = log.withQueue(named: ReservedQueue.deadLetters) { $0.size(of: $1) } ?? (0, 0)
         return contents.parked(in: log).map { ($0.rows, $0.bytes) } + [(stored.0, stored.1)]
+            + ruleQueues.map { ($0.count, $0.bytes) }
+    }
+
+    /// Those that are not empty, in the order of the rules' ids.
+    var ruleQueues: [(sink: String, id: UInt64, count: Int, bytes: Int)] {
+        log.queueIDs(withPrefix: ReservedQueue.ruleLettersPrefix).compactMap { name, _ in
+            let sink = DeadLetter.sink(ofRule: String(decoding: name.dropFirst(), as: UTF8.self))
+            return log.withQueue(named: name) { store, queue in
+                let size = store.size(of: queue)
+                return (sink: sink, id: queue.id, count: size.messages, bytes: size.bytes)
+            }
+        }
+        .filter { $0.count > 0 }.sorted { $0.sink < $1.sink }
     }
 
     /// The entry of a dead letter's queue; nil if it is not known any more.
@@ -35,13 +48,18 @@ struct DeadLetterSource {
     /// - Returns: false if `body` has stopped it.
     func forEachStored(from start: UInt64 = 0, _ body: Visitor) throws(SinkFailure) -> Bool {
         guard let id = log.queueID(named: ReservedQueue.deadLetters) else { return true }
+        return try forEach(inQueue: id, from: start, body)
+    }
+
+    /// The same for one of the ``ruleQueues``.
+    func forEach(inQueue id: UInt64, from start: UInt64 = 0, _ body: Visitor) throws(SinkFailure) -> Bool {
         var scanner = StreamScanner()
         scanner.add([RowStream(id: id, name: StreamName(scope: 0, rank: 0, action: ""))])
         scanner.skip(to: start)
         return try forEachPage(&scanner, body) { message, _ in
             guard var letter = DeadLetter(decoding: message.body) else { return nil }
             letter.place = .init(isShared: log.isShared, queue: id, position: message.position)
-            letter.number = DeadLetter.number(at: letter.place, isParked: false)
+            letter.number = DeadLetter.number(at: letter.place, isParked: letter.isOfRule)
             return letter
         }
     }

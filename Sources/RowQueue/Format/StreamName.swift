@@ -41,10 +41,14 @@ package struct StreamName: Hashable, Sendable {
 /// The queues of a log that are not streams.
 package enum ReservedQueue {
     static let deadLetters = [UInt8(ascii: "d")]
+    /// Followed by a rule's id, it names the queue of that rule's dead letters.
+    static let ruleLettersPrefix = UInt8(ascii: "e")
     /// See ``ControlRecord``. It is valid in its own log only.
     package static let control = [UInt8(ascii: "m")]
     /// An entry tells a leader of version 0.2 that a pause has changed.
     static let pauseSignal = [UInt8(ascii: "s")]
+
+    static func letters(ofRule id: String) -> [UInt8] { [ruleLettersPrefix] + id.utf8 }
 }
 
 /// The prefixes of the table's keys with which versions up to 0.2 noted that an action is paused or missing.

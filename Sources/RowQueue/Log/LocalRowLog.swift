@@ -14,7 +14,11 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
 
     func open(_ store: DurableStore) {
         lock.withLock {
-            named[ReservedQueue.deadLetters] = store.queues().first { $0.name == ReservedQueue.deadLetters }
+            named = [:]
+            for queue in store.queues()
+            where queue.name == ReservedQueue.deadLetters || queue.name.first == ReservedQueue.ruleLettersPrefix {
+                named[queue.name] = queue
+            }
             batch = store.makeBatch()
         }
         self.store.open(store)
@@ -26,23 +30,33 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
 
     package func isLost(_ position: UInt64, of queue: UInt64) -> Bool { true }
 
+    package func queueIDs(withPrefix prefix: UInt8) -> [[UInt8]: UInt64] {
+        lock.withLock { named.filter { $0.key.first == prefix }.mapValues(\.id) }
+    }
+
     package func submit(_ commands: RowLogBatch, completion: Completion?) {
-        let isCommitted = store.withStore { store in
-            lock.withLock {
-                guard let batch else { return false }
+        let isCommitted = write(commands) != nil
+        completion?(isCommitted)
+    }
+
+    /// - Returns: the WAL's sequence number of the commit; nil if it was refused.
+    func write(_ commands: RowLogBatch) -> UInt64? {
+        defer { withExtendedLifetime(commands) {} }
+        let sequence = store.withStore { store in
+            lock.withLock { () -> UInt64? in
+                guard let batch else { return nil }
                 do throws(StorageError) {
                     let hasPut = try apply(commands.commands.bytes, to: batch, in: store)
                     // A saved batch is to be on disk before its request leaves.
-                    try store.commit(batch, writingNow: hasPut)
-                    return true
+                    return try store.commit(batch, writingNow: hasPut)
                 } catch {
                     // The store reports a full or failed disk.
                     batch.discard()
-                    return false
+                    return nil
                 }
             }
         }
-        withExtendedLifetime(commands) { completion?(isCommitted ?? false) }
+        return sequence ?? nil
     }
 
     /// - Returns: whether one of them sets a key.

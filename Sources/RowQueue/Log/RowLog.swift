@@ -11,6 +11,8 @@ package protocol RowLog: AnyObject, Sendable {
     var store: StoreHandle { get }
 
     func queueID(named name: [UInt8]) -> UInt64?
+    /// By name.
+    func queueIDs(withPrefix prefix: UInt8) -> [[UInt8]: UInt64]
 
     /// Applies the commands in this node's order of submission. It does not wait for the disk.
     /// - Parameter completion: must not block. After false, the shared log may still apply them.

@@ -77,6 +77,10 @@ package final class SharedRowLog: RowLog {
 
     package func queueID(named name: [UInt8]) -> UInt64? { state.withLock { $0.named[name] } }
 
+    package func queueIDs(withPrefix prefix: UInt8) -> [[UInt8]: UInt64] {
+        state.withLock { $0.named.filter { $0.key.first == prefix } }
+    }
+
     package func submit(_ batch: RowLogBatch, completion: Completion?) {
         guard let transport = state.withLock({ $0.transport }) else { return completion?(false) ?? () }
         transport.submit(batch.commands, completion: completion)

@@ -5,12 +5,12 @@ import RowQueue
 
 struct DeadLetterCommands: ParsableCommand {
     static let configuration = group(
-        "dlq", "Dead letters: rows that failed, or whose action was removed.",
+        "dlq", "Dead letters: rows that failed or whose action was removed, and messages on which a rule failed.",
         [List.self, Show.self, Replay.self, Purge.self])
 
     struct Filter: ParsableArguments {
         @Argument(help: "A dead letter's number, a webhook-id or a message id.") var id: String?
-        @Option(help: "Only this sink's dead letters.") var sink: String?
+        @Option(help: "Only the dead letters of this sink or rule.") var sink: String?
         @Option(help: "Only dead letters whose cause contains this text.") var cause: String?
         @Option(help: "The start time: a duration such as 2h, or an RFC 3339 time.") var since: String?
         @Option(help: "The end time.") var until: String?
@@ -59,7 +59,8 @@ struct DeadLetterCommands: ParsableCommand {
     }
 
     struct Replay: NodeCommand {
-        static let configuration = command("replay", "Requeue dead letters for their sinks.")
+        static let configuration = command(
+            "replay", "Requeue dead letters for their sinks, or evaluate them again for their rules.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
         @Option(help: "Send them to this action instead of the original one.") var to: String?

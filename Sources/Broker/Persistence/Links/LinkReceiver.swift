@@ -36,7 +36,7 @@ struct LinkReceiver {
         // A cached topic was validated when it was first seen.
         guard cached != nil || message.hasDeliverableTopic, message.hasDeliverableProperties else { return false }
         let pipeline = shard.pipeline
-        let publisher = shard.rules.needsPublisher ? message.makePublisher() : nil
+        let publisher = shard.rules.events.needsPublisher ? message.makePublisher() : nil
         var view = message.view
         view.publisher = publisher
         withExtendedLifetime(publisher) {

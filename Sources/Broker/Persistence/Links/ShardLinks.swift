@@ -82,7 +82,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     func forward(_ message: MessageView, to nodes: UInt64) {
         // Only rules ask who published a delivered message, and all nodes have the same rules.
-        let withPublisher = shard.rules.needsPublisher
+        let withPublisher = shard.rules.events.needsPublisher
         var left = nodes
         while left != 0 {
             let slot = left.trailingZeroBitCount

@@ -44,6 +44,9 @@ final class LocalWrites {
         }
     }
 
+    /// Makes the held output wait for a commit that the shard has made outside its own batch.
+    func follow(_ commit: UInt64) { sequence = max(sequence, commit) }
+
     func changeRetained(_ topic: Bytes, _ body: (RetainedTables) throws(StorageError) -> Void) -> StorageEffect {
         guard RetainedTables.stores(topic) else { return [] }
         var effect = StorageEffect.written

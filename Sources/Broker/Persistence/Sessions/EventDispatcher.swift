@@ -23,7 +23,8 @@ struct EventDispatcher {
 
     private mutating func message(_ note: QueueNote) -> FedMessage? {
         if decoded == nil {
-            decoded = FedMessage(body, note, withPublisher: side.core.rules.needsPublisher, sharing: side.largeMessages)
+            decoded = FedMessage(
+                body, note, withPublisher: side.core.rules.events.needsPublisher, sharing: side.largeMessages)
         }
         return decoded
     }

@@ -86,7 +86,7 @@ final class SessionHolder {
         writer.append(
             .delete(
                 epoch: epoch, reason: UInt8(reason.rawValue), sentBelow: sentBelow,
-                reportsDrops: shard.rules.wantsDeliveryDropped))
+                reportsDrops: shard.rules.events.wantsDeliveryDropped))
     }
 
     private func release(_ session: Session) -> HeldSession? {

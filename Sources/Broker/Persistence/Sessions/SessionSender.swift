@@ -8,9 +8,9 @@ final class SessionSender {
     private let writer: CommandWriter
     private let delivery: Delivery
     private let drops: DropReporter
-    private let rules: RuleStage
+    private let rules: RuleEvents
 
-    init(writer: CommandWriter, delivery: Delivery, drops: DropReporter, rules: RuleStage, context: ShardContext) {
+    init(writer: CommandWriter, delivery: Delivery, drops: DropReporter, rules: RuleEvents, context: ShardContext) {
         (self.writer, self.delivery, self.drops, self.rules, self.context) = (writer, delivery, drops, rules, context)
     }
 

@@ -51,6 +51,8 @@ struct RecordedSteps {
                 )
             } else if step.action.isEmpty {
                 steps.append(Self.rule(step, of: rules, version: versions[step.rule]))
+            } else if result == .deadLetter {
+                continue  // It is among the outcomes.
             } else if result != .queued {
                 steps.append(Self.action(step, of: rules))
             } else if histories[step.ref] == nil {
@@ -58,17 +60,21 @@ struct RecordedSteps {
             }
         }
         if let rules, notes.isEmpty {
-            // Only a replay of the archived message makes rows that its rules have not queued.
+            // Only a replay makes rows that its rules have not queued.
             let queued = Set(rules.steps.map(\.ref))
+            let replayed = Set(outcomes.filter(Self.isRuleReplay).compactMap(\.rule))
             for (index, step) in outcomes.enumerated() where step.delivery.map(queued.contains) == false {
-                outcomes[index].detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of the archive"
+                let source = replayed.contains(step.rule ?? "") ? "the rule's dead letter" : "the archive"
+                outcomes[index].detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of \(source)"
             }
         }
         steps += outcomes
         for delivery in histories.keys.compactMap(\.self).sorted() {
             let replays = histories[delivery, default: []].filter { $0.outcome == TraceResult.replayed.rawValue }
             // The row was queued once more than it was replayed, and each time has one final outcome.
-            guard let last = replays.last, histories[delivery, default: []].count <= 2 * replays.count else { continue }
+            guard let last = replays.last, !Self.isRuleReplay(last),
+                histories[delivery, default: []].count <= 2 * replays.count
+            else { continue }
             steps.append(Self.pending(last, queues))
         }
     }
@@ -109,8 +115,10 @@ struct RecordedSteps {
     /// In the order of their times. Two archives, or a retried write, may have the same.
     private static func outcomes(_ records: [ArchivedRecord], _ deadLetters: [Step]) -> [Step] {
         var seen: Set<[String]> = []
-        var steps = records.filter { $0.event == "outcome" }.flatMap { record in
-            record.steps.map { action($0, of: record) }
+        var steps = records.flatMap { record in
+            record.steps.filter { record.event == "outcome" || $0.result == TraceResult.deadLetter.rawValue }.map {
+                action($0, of: record)
+            }
         }
         // A replayed row may be delivered within the millisecond, before its replay is recorded.
         .sorted { ($0.time ?? 0, isFinal($0) ? 1 : 0) < ($1.time ?? 0, isFinal($1) ? 1 : 0) }
@@ -127,6 +135,11 @@ struct RecordedSteps {
             steps[index].detail += letter.detail[number.lowerBound...]
         }
         return steps
+    }
+
+    /// Whether a rule has evaluated its dead letter again, which ends that dead letter.
+    private static func isRuleReplay(_ step: Step) -> Bool {
+        step.outcome == TraceResult.replayed.rawValue && step.subject == step.rule.map(DeadLetter.sink(ofRule:))
     }
 
     /// Whether it is neither a replay nor the removal of an action, which is recorded with the replay.

@@ -1,0 +1,116 @@
+import Dispatcher
+package import RowQueue
+
+/// Evaluates the dead letters of rules again, each for its own rule alone. A dead letter is removed when what the rule has
+/// made of it is committed. It blocks, so it is not for a shard's thread. [ADR-0043]
+package struct RuleLetterReplay {
+    private enum Step: Sendable {
+        /// For each of the first dead letters, why it stays; nil if it was replayed.
+        case committed([String?])
+        case postponed
+        case unknown
+    }
+
+    /// Milliseconds for which it waits for a full buffer or a busy session log.
+    private static let maxWait: Int64 = 5000
+    private static let lettersPerTick = 64
+
+    /// Dead letters that were evaluated, or would be in a dry run.
+    package private(set) var replayed = 0
+    /// Those that stay, by reason.
+    package private(set) var skipped: [String: Int] = [:]
+
+    private let node: BrokerNode
+    private let sinks: SinkRuntime
+    /// The rules whose actions have had no room. Later dead letters must not overtake the earlier ones.
+    private var blocked: Set<String> = []
+
+    /// - Parameter limit: on those that are replayed, the oldest first.
+    package init(_ filter: DeadLetterFilter, limit: Int, isDryRun: Bool, node: BrokerNode, rules: ActiveRules)
+        throws(SinkFailure)
+    {
+        self.node = node
+        sinks = rules.runtime
+        var filter = filter
+        filter.owners.formIntersection(.rules)
+        try sinks.queues.deadLetters.forEachPage(matching: filter) { page throws(SinkFailure) in
+            var rest = page[...]
+            while !rest.isEmpty, replayed < limit {
+                let letters = Array(rest.prefix(min(Self.lettersPerTick, limit - replayed)))
+                rest = rest.dropFirst(try replay(letters, isDryRun: isDryRun))
+            }
+            return replayed < limit
+        }
+    }
+
+    /// - Parameter letters: of one rule.
+    /// - Returns: how many of them it has dealt with.
+    private mutating func replay(_ letters: [DeadLetter], isDryRun: Bool) throws(SinkFailure) -> Int {
+        let id = letters[0].ruleID
+        guard let rule = node.activeRules.rule(id), rule.isEnabled else {
+            return skip(letters.count, "the rule \(id) is not running; define or enable it, then replay again")
+        }
+        guard !isDryRun else {
+            replayed += letters.count
+            return letters.count
+        }
+        let start = sinks.queues.runtime.read().wall
+        guard !blocked.contains(id), let problems = try run(letters, through: rule) else {
+            blocked.insert(id)
+            return skip(letters.count, "an action of the rule \(id) has no room; replay again when it has drained")
+        }
+        let done = zip(letters, problems).filter { $1 == nil }.map(\.0)
+        try sinks.remove(replayed: done, at: start)
+        replayed += done.count
+        for case let problem? in problems { _ = skip(1, problem) }
+        return problems.count
+    }
+
+    /// - Returns: nil if the rule's actions had no room in time.
+    private func run(_ letters: [DeadLetter], through rule: InstalledRule) throws(SinkFailure) -> [String?]? {
+        let clock = sinks.queues.runtime
+        let deadline = clock.now + Self.maxWait
+        while clock.now < deadline, let shard = node.shards.first {
+            let call = ShardCall<Step>(on: shard) { Self.run(letters, through: rule, on: $0, $1) }
+            switch (try? call.wait(milliseconds: 10_000)) ?? .unknown {
+            case .committed(let problems): return problems
+            case .postponed: clock.sleep(milliseconds: 10)
+            case .unknown:
+                throw SinkFailure(
+                    "the replay stopped after \(replayed) dead letters of rules, because their rows were not stored; "
+                        + "see sluice ctl alarms list, then replay again")
+            }
+        }
+        return nil
+    }
+
+    private static func run(
+        _ letters: [DeadLetter], through rule: InstalledRule, on shard: Shard,
+        _ finish: @escaping @Sendable (Step) -> Void
+    ) {
+        let stage = shard.rules
+        let producer = "replay:\(rule.id)"
+        var room = rule.directWorkers.map(\.roomForReplay).min() ?? .max
+        guard room > 0, shard.persistence?.canPublishDelayed != false,
+            !rule.directWorkers.contains(where: \.isCongested), rule.state?.holdsPublishers != true,
+            !shard.producers.holds(producer, stage, shard.handlers.flow)
+        else { return finish(.postponed) }
+        var problems: [String?] = []
+        for letter in letters where room > 0 {
+            problems.append(stage.replayer.replay(letter, through: rule))
+            room -= letter.frame.count
+        }
+        let derived = shard.pipeline.publishDeferred()
+        shard.producers.note(derived, of: producer, stage)
+        stage.pending.awaitCommit(replicated: rule.directWorkers.contains(where: \.requiresReplication))
+        stage.handOver()
+        guard !derived.storage.contains(.refused) else { return finish(.unknown) }
+        guard let persistence = shard.persistence else { return finish(.committed(problems)) }
+        persistence.whenCommitted { [problems] in finish($0 ? .committed(problems) : .unknown) }
+    }
+
+    private mutating func skip(_ count: Int, _ reason: String) -> Int {
+        skipped[reason, default: 0] += count
+        return count
+    }
+}

@@ -1,0 +1,95 @@
+import Dispatcher
+import RuleEngine
+
+/// Gives one row of a rule to the rule's actions. Confined to its shard.
+final class ActionRunner {
+    private let writer: RowWriter
+    private let context: EvaluationContext
+    private let republisher: Republisher
+    private let failures: RuleFailures
+    private let repeats: RepeatedMessages
+
+    init(writer: RowWriter, republisher: Republisher, failures: RuleFailures, repeats: RepeatedMessages) {
+        self.writer = writer
+        self.republisher = republisher
+        self.failures = failures
+        self.repeats = repeats
+        context = writer.context
+    }
+
+    /// - Parameter number: the row's position among those that the statement has selected.
+    @inline(__always)
+    func run(_ runner: RuleRunner, row: Value, number: Int, event: any EventColumns, message: MessageView?) {
+        for index in 0..<runner.actions.count {
+            run(action: index, of: runner, row: row, number: number, event: event, message: message)
+        }
+    }
+
+    @inline(__always)
+    func run(
+        action index: Int, of runner: RuleRunner, row: Value, number: Int, event: any EventColumns,
+        message: MessageView?
+    ) {
+        let place = RowPosition(action: index, row: number)
+        if case .guarded(let guarded) = runner.actions[index] {
+            guard isWanted(row, at: place, by: guarded, runner, event: event) else { return }
+            perform(guarded.action, runner, row: row, at: place, event: event, message: message)
+        } else {
+            perform(runner.actions[index], runner, row: row, at: place, event: event, message: message)
+        }
+    }
+
+    @inline(__always)
+    private func perform(
+        _ action: RuleRunner.Action, _ runner: RuleRunner, row: Value, at place: RowPosition, event: any EventColumns,
+        message: MessageView?
+    ) {
+        switch action {
+        case .sink(let appender, let use):
+            if repeats.hasJournaled, hasRowAlready(appender, of: message) { return }
+            writer.append(row, to: appender, use, of: runner.rule)
+            if context.actionFailure != nil { templateFailed(at: place, runner, event: event) }
+        case .republish(let action):
+            do throws(EvaluationError) {
+                try republisher.publish(row, by: action, runner, event: event, message: message)
+                runner.counters.republished[place.action].success.add(1)
+            } catch {
+                failures.rowFailed(error, in: .republish, at: place, runner, event: event)
+            }
+        case .missing: failures.rowFailed(Self.missingAction, in: .action, at: place, runner, event: event)
+        // The status counts its rows.
+        case .disabled: writer.tracer.note(runner.rule, action: place.action, .skipped, "the action was disabled")
+        case .guarded: assertionFailure("Conditions do not nest.")
+        }
+    }
+
+    private static let missingAction = EvaluationError.rejected(
+        name: "action_unavailable", reason: "the action could not run on this node")
+
+    /// Whether an earlier run has stored the sink's row. A message's deliveries are new events.
+    @inline(never)
+    private func hasRowAlready(_ appender: SinkAppender, of message: MessageView?) -> Bool {
+        writer.kind != .delivery && repeats.sinks(having: message)?.isDisjoint(with: appender.storedNames) == false
+    }
+
+    @inline(never)
+    private func templateFailed(at place: RowPosition, _ runner: RuleRunner, event: any EventColumns) {
+        guard let error = context.actionFailure.take() else { return }
+        failures.rowFailed(error, in: .template, at: place, runner, event: event)
+    }
+
+    @inline(never)
+    private func isWanted(
+        _ row: Value, at place: RowPosition, by guarded: GuardedAction, _ runner: RuleRunner, event: any EventColumns
+    ) -> Bool {
+        do throws(EvaluationError) {
+            let holds = try guarded.condition.holds(for: row, event: event, in: context)
+            guard !holds else { return true }
+            guarded.counters.skipped.add(1)
+            writer.tracer.note(runner.rule, action: place.action, .skipped, "its condition was not met")
+        } catch {
+            failures.rowFailed(error, in: .condition, at: place, runner, event: event)
+        }
+        return false
+    }
+}

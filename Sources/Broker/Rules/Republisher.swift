@@ -1,0 +1,102 @@
+import Buffers
+import Dispatcher
+import Logging
+import RuleEngine
+
+/// Turns rows into messages, and logs those that it could not. Confined to its shard. [EMQX rule-sql: republish]
+final class Republisher {
+    /// A rule's failed republishes since its last log line.
+    private struct Failures {
+        var nextReport: Int64 = 0
+        var count = 0
+        /// Of the first one. The others mostly have the same.
+        var reason = ""
+    }
+
+    /// Milliseconds between two log lines for one rule.
+    private static let reportInterval: Int64 = 60_000
+
+    private let writer: RowWriter
+    private let deferred: DeferredMessages
+    private let repeats: RepeatedMessages
+    private let presence: SenderPresence
+    private let shard: ShardContext
+    /// By rule.
+    private var failures: [String: Failures] = [:]
+
+    init(
+        writer: RowWriter, deferred: DeferredMessages, repeats: RepeatedMessages, presence: SenderPresence,
+        shard: ShardContext
+    ) {
+        self.writer = writer
+        self.deferred = deferred
+        self.repeats = repeats
+        self.presence = presence
+        self.shard = shard
+    }
+
+    /// A message that this same rule has published is not published again. That is a success, as in EMQX.
+    func publish(
+        _ row: Value, by action: RepublishAction, _ runner: RuleRunner, event: any EventColumns, message: MessageView?
+    ) throws(EvaluationError) {
+        do throws(EvaluationError) {
+            let hops = (message?.traits.hops ?? 0) &+ 1
+            try checkLimits(hops: hops, runner.rule)
+            var origin = RepublishEvent()
+            origin.flags = try event.value(of: .flags, in: writer.context)
+            origin.publishProperties = try event.value(of: .pubProps, in: writer.context)
+            // A message from the disk or another node has the rule's id as its client id.
+            if hops > 1 { origin.republishedBy = message?.publisher.map { $0.ruleID ?? $0.clientID } }
+            guard let made = try action.message(row: row, event: origin, context: writer.templates(for: runner.rule))
+            else { return noteFailure(of: runner, "the message came from this rule") }
+            if let problem = made.problem(maxTopicLevels: shard.settings.maxTopicLevels) {
+                throw .badArgument(function: "republish", reason: problem)
+            }
+            enqueue(made.message(by: runner.publisher, hops: hops, on: shard), of: message, runner.rule)
+        } catch {
+            noteFailure(of: runner, error.explanation)
+            throw error
+        }
+    }
+
+    private func checkLimits(hops: UInt8, _ rule: InstalledRule) throws(EvaluationError) {
+        guard hops <= rule.maxHops else {
+            throw .badArgument(function: "republish", reason: "the message has passed through \(hops - 1) rules")
+        }
+        guard hops == 1 || deferred.hasRoomForChained else {
+            throw .badArgument(
+                function: "republish",
+                reason: "republished messages have already triggered \(deferred.chainedCount) others")
+        }
+    }
+
+    private func enqueue(_ child: Message, of parent: MessageView?, _ rule: InstalledRule) {
+        let id = child.header.id
+        if repeats.hasJournaled, writer.kind != .delivery { repeats.note(id, storedIn: repeats.sinks(having: parent)) }
+        if writer.record.isExactlyOnce { repeats.noteExactlyOnce(id) }
+        presence.note(republished: id, of: parent, clientID: writer.record.clientID)
+        withExtendedLifetime(child) { writer.tracer.note(rule, republished: child.view, of: parent?.id) }
+        deferred.append(child, isChained: parent?.traits.hops ?? 0 > 0)
+    }
+
+    private func noteFailure(of runner: RuleRunner, _ reason: @autoclosure () -> String) {
+        var known = failures[runner.rule.id] ?? Failures()
+        if known.count == 0 { known.reason = reason() }
+        known.count += 1
+        failures[runner.rule.id] = known
+    }
+
+    /// Logs one line for each rule whose republishes have failed since its last line.
+    func reportFailures(now: Int64) {
+        for (id, failed) in failures where now >= failed.nextReport {
+            guard failed.count > 0 else {
+                failures[id] = nil
+                continue
+            }
+            shard.logger.warning(
+                "Messages were not republished.",
+                metadata: ["rule.id": "\(id)", "rule.republishes": "\(failed.count)", "error": "\(failed.reason)"])
+            failures[id] = Failures(nextReport: now + Self.reportInterval)
+        }
+    }
+}

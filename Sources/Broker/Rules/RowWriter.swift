@@ -1,0 +1,74 @@
+import Dispatcher
+import RuleEngine
+
+/// What an event is to the broker.
+enum EventKind {
+    /// A message of a client, a source or a rule.
+    case message
+    /// A result of a rule's state.
+    case result
+    /// A message was sent to one subscriber, or acknowledged or dropped there.
+    case delivery
+    /// Any other of `$events/…`.
+    case notice
+}
+
+/// Gives rows to sinks, as rows of the event under evaluation, and traces them. Confined to its shard.
+final class RowWriter {
+    /// What sinks are told of the event.
+    private(set) var record = RowEvent(timestamp: 0)
+    private(set) var kind = EventKind.notice
+    let tracer: MessageTracer
+    let context: EvaluationContext
+
+    private let pending: PendingRows
+    private let templates: TemplateContext
+    /// The archives that record the rows' outcomes although they do not take the event: all of them during a replay.
+    private var replayArchives: UInt64 = 0
+
+    init(pending: PendingRows, tracer: MessageTracer, context: EvaluationContext) {
+        self.pending = pending
+        self.tracer = tracer
+        self.context = context
+        templates = TemplateContext(arena: context.arena)
+    }
+
+    /// The archives that record what becomes of the event's rows.
+    @inline(__always)
+    var archives: UInt64 { tracer.archives | replayArchives }
+
+    @inline(__always)
+    func begin(_ record: RowEvent, kind: EventKind) {
+        self.record = record
+        self.kind = kind
+        context.arena.reset()
+    }
+
+    func replaying<Result>(_ body: () -> Result) -> Result {
+        replayArchives = tracer.hasArchives ? .max : 0
+        defer { replayArchives = 0 }
+        return body()
+    }
+
+    /// If the sink cannot render the row, the context's `actionFailure` says why.
+    @inline(__always)
+    func append(_ row: Value, to appender: SinkAppender, _ use: RuleUse) {
+        record.archives = archives
+        record.deliveryID?.low &+= 1
+        if appender.append(row: row, use: use, event: record, context: context) { pending.add(appender) }
+    }
+
+    @inline(__always)
+    func append(_ row: Value, to appender: SinkAppender, _ use: RuleUse, of rule: InstalledRule, detail: String = "") {
+        append(row, to: appender, use)
+        tracer.note(rule, appended: appender, failure: context.actionFailure, detail: detail)
+    }
+
+    func templates(for rule: InstalledRule) -> TemplateContext {
+        templates.eventMilliseconds = context.nowNanoseconds / 1_000_000
+        templates.ruleID = rule.id
+        templates.undefinedAs = rule.undefinedAs
+        templates.payloadEncoding = rule.payloadEncoding
+        return templates
+    }
+}

@@ -1,0 +1,184 @@
+import Buffers
+import Dispatcher
+import RowQueue
+import RuleEngine
+import RuleState
+
+/// Evaluates rules for one event, counts the outcomes, and passes the rows on. Confined to its shard.
+final class RuleEvaluator {
+    let context: EvaluationContext
+    /// The columns of all events that are about a message.
+    let event = MessageEvent()
+
+    private let rows = RowList()
+    private let writer: RowWriter
+    private let tracer: MessageTracer
+    private let actions: ActionRunner
+    private let failures: RuleFailures
+    private let pending: PendingRows
+    private let repeats: RepeatedMessages
+    private let presence: SenderPresence
+
+    init(
+        writer: RowWriter, actions: ActionRunner, failures: RuleFailures, pending: PendingRows,
+        repeats: RepeatedMessages, presence: SenderPresence
+    ) {
+        self.writer = writer
+        self.actions = actions
+        self.failures = failures
+        self.pending = pending
+        self.repeats = repeats
+        self.presence = presence
+        context = writer.context
+        tracer = writer.tracer
+    }
+
+    @inline(__always)
+    func run(_ set: RuleSetRunner, published message: MessageView) {
+        event.kind = .messagePublish
+        event.receiver = nil
+        run(set, kind: .message, about: message)
+    }
+
+    /// The caller has set the other columns of ``event``.
+    @inline(__always)
+    func run(_ set: RuleSetRunner, kind: EventKind, about message: MessageView) {
+        event.message = message
+        let client = event.receiver ?? message.publisher
+        run(
+            set, event: event, kind: kind, message: message,
+            clientID: client?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
+    }
+
+    func run(
+        _ set: RuleSetRunner, event: any EventColumns, kind: EventKind, message: MessageView?, clientID: Bytes,
+        topic: Bytes
+    ) {
+        var record = RowEvent(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
+        if let message {
+            record.messageID = SourceMessageID(message.id)
+            record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
+            record.isExactlyOnce = kind != .delivery && repeats.isExactlyOnce(message.id)
+        }
+        writer.begin(record, kind: kind)
+        let tracedID = set.archives && kind == .message ? message?.id : nil
+        if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
+        var position = 0
+        set.group.evaluate(event, in: context, rows: rows) { _, outcome in
+            set.withMember(position) { finish($0, outcome, event: event, message: message) }
+            position += 1
+        }
+        if let tracedID { tracer.end(tracedID, at: record.timestamp) }
+    }
+
+    /// Evaluates one rule for the event that the writer has begun.
+    func run(_ runner: RuleRunner, event: any EventColumns, message: MessageView) {
+        rows.removeAll()
+        finish(runner, runner.rule.compiled.evaluate(event, in: context, rows: rows), event: event, message: message)
+    }
+
+    /// Runs the actions for a result of a rule's state, or `on_error` for a rejection.
+    func act(
+        on result: StateResult, _ runner: RuleRunner, as record: RowEvent, event: ResultEvent, message: MessageView
+    ) {
+        writer.begin(record, kind: .result)
+        event.result = result
+        do throws(EvaluationError) {
+            if let error = result.error { throw error }
+            let row = try result.row(in: context.arena)
+            runner.counters.rows.add(1)
+            actions.run(runner, row: row, number: 0, event: event, message: message)
+            if failures.hasFailedRows {
+                failures.endRows(of: runner, .result(row), event: event, message: message)
+            }
+        } catch {
+            failures.stateRejected(error, runner, event: event, message: message)
+        }
+    }
+
+    @inline(__always)
+    private func finish(_ runner: RuleRunner, _ outcome: Outcome, event: any EventColumns, message: MessageView?) {
+        switch outcome {
+        case .noResult:
+            runner.counters.noResult.add(1)
+            tracer.note(runner.rule, .noResult)
+        case .passed(let count):
+            if let inputs = runner.inputs { return enqueue(runner, inputs, event: event, message: message) }
+            if let gate = runner.gate { return pass(runner, gate, count, event: event, message: message) }
+            runner.counters.rows.add(count)
+            for index in 0..<count {
+                actions.run(runner, row: rows[index], number: index, event: event, message: message)
+            }
+            countPassed(runner, rows: count, event: event, message: message)
+        case .failed(let error): failures.statementFailed(error, runner, event: event, message: message)
+        }
+    }
+
+    /// An event whose row an action cannot take within the bounds of an evaluation counts as failed.
+    @inline(__always)
+    private func countPassed(_ runner: RuleRunner, rows: Int, event: any EventColumns, message: MessageView?) {
+        if failures.hasFailedRows, failures.endRows(of: runner, .selected(count: rows), event: event, message: message)
+        {
+            runner.counters.exceptions.add(1)
+        } else {
+            runner.counters.passed.add(1)
+        }
+        tracer.note(runner.rule, .passed)
+    }
+
+    /// A stateful rule's actions run later, for the results of its state.
+    @inline(never)
+    private func enqueue(_ runner: RuleRunner, _ inputs: InputWriter, event: any EventColumns, message: MessageView?) {
+        guard inputs.channel.rule.takesMatch(&context.random) else { return countSampled(runner, rows: rows.count) }
+        do throws(EvaluationError) {
+            try pending.stateInputs.add(
+                rows, of: event, writer.record, message: message, to: inputs, in: context,
+                templates: writer.templates(for: runner.rule))
+            countPassed(runner, rows: rows.count, event: event, message: message)
+        } catch { failures.statementFailed(error, runner, event: event, message: message) }
+    }
+
+    private func countSampled(_ runner: RuleRunner, rows: Int) {
+        runner.counters.noResult.add(1)
+        runner.counters.gate?.matches.add(1)
+        runner.counters.gate?.add(.sampled, rows: rows)
+        tracer.note(runner.rule, .heldBack, GateVerdict.sampled.option)
+    }
+
+    /// Passes on the rows that the rule does not hold back. An error in any row's keys fails the event before a row goes on.
+    @inline(never)
+    private func pass(
+        _ runner: RuleRunner, _ gate: RunnerGate, _ count: Int, event: any EventColumns, message: MessageView?
+    ) {
+        guard gate.gate.settings.takesSample(&context.random) else { return countSampled(runner, rows: count) }
+        let record = writer.record
+        let since = pending.hasPeers ? presence.since(of: message, clientID: record.clientID) : .min
+        do throws(EvaluationError) {
+            let templates = writer.templates(for: runner.rule)
+            let keys = try context.arena.allocate(GateKeys.self, count: count)
+            for index in 0..<count {
+                keys[index] = try gate.gate.keys(
+                    row: rows[index], topic: record.topic, clientID: record.clientID, context: templates)
+            }
+            var passed = 0
+            var lastVerdict = GateVerdict.passes
+            for index in 0..<count {
+                let verdict = gate.gate.admit(keys[index], now: context.uptimeNanoseconds, presentSince: since)
+                guard verdict == .passes else {
+                    gate.counters.add(verdict, rows: 1)
+                    lastVerdict = verdict
+                    continue
+                }
+                passed += 1
+                runner.counters.rows.add(1)
+                actions.run(runner, row: rows[index], number: index, event: event, message: message)
+            }
+            guard passed == 0 else { return countPassed(runner, rows: count, event: event, message: message) }
+            runner.counters.noResult.add(1)
+            gate.counters.matches.add(1)
+            tracer.note(runner.rule, .heldBack, lastVerdict.option)
+        } catch {
+            failures.statementFailed(error, runner, event: event, message: message)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+import Buffers
+import Dispatcher
+import RowQueue
+import RuleEngine
+
+/// Gives archived messages and rules' dead letters to rules. Subscribers do not see them. Confined to its shard.
+final class RuleReplayer {
+    private let sets: ShardRules
+    private let window: EvaluationWindow
+    private let evaluator: RuleEvaluator
+    private let actions: ActionRunner
+    private let failures: RuleFailures
+    private let writer: RowWriter
+    private let context: EvaluationContext
+    private let rows = RowList()
+
+    init(
+        sets: ShardRules, window: EvaluationWindow, evaluator: RuleEvaluator, actions: ActionRunner,
+        failures: RuleFailures, writer: RowWriter
+    ) {
+        self.sets = sets
+        self.window = window
+        self.evaluator = evaluator
+        self.actions = actions
+        self.failures = failures
+        self.writer = writer
+        context = writer.context
+    }
+
+    // MARK: Archived messages
+
+    func replay(_ message: MessageView, through rules: [InstalledRule]) {
+        guard let set = sets.runner(for: rules, topic: message.topic) else { return }
+        window.evaluateBacklog()
+        writer.replaying { evaluator.run(set, published: message) }
+    }
+
+    /// The sink keeps a row that it cannot render.
+    func replay(_ message: MessageView, selectedBy rule: CompiledRule, to sink: SinkHandle) {
+        window.evaluateBacklog()
+        let event = evaluator.event
+        event.kind = .messagePublish
+        event.message = message
+        event.receiver = nil
+        var record = RowEvent(
+            timestamp: context.nowNanoseconds / 1_000_000,
+            clientID: message.publisher?.clientIDValue.bytes ?? Bytes(start: nil, count: 0), topic: message.topic)
+        record.messageID = SourceMessageID(message.id)
+        writer.begin(record, kind: .message)
+        rows.removeAll()
+        guard case .passed(1...) = rule.evaluate(event, in: context, rows: rows) else { return }
+        writer.replaying { writer.append(rows[0], to: sets.appender(of: sink), sink.replayUse) }
+        context.actionFailure = nil
+    }
+
+    // MARK: Dead letters
+
+    /// Evaluates a dead letter of the rule again. If one action had failed, only that action gets rows.
+    /// - Returns: why the dead letter has to stay; nil if it can be removed once the rows are committed.
+    func replay(_ letter: DeadLetter, through rule: InstalledRule) -> String? {
+        window.evaluateBacklog()
+        let arena = Arena(chunkSize: 2048)
+        defer { withExtendedLifetime(arena) {} }
+        return letter.withFrame { frame in
+            guard let event = FailedEvent(frame, now: context.nowNanoseconds / 1_000_000, in: arena) else {
+                return "the dead letter is damaged, or a later version has written it"
+            }
+            defer { withExtendedLifetime(event) {} }
+            return writer.replaying { replay(event, through: rule) }
+        }
+    }
+
+    private func replay(_ event: FailedEvent, through rule: InstalledRule) -> String? {
+        if let failed = event.rows, case .result(let row) = failed.source {
+            writer.begin(event.record, kind: .result)
+            return replay([(0, row)], of: event, failed, .result(row), through: rule)
+        }
+        guard event.kind == .message else {
+            return "the state of the rule \(rule.id) failed on these values, and cannot take them again; "
+                + "read them with dlq show, then purge them"
+        }
+        guard event.source.map(rule.compiled.sources.contains) ?? rule.takes(topic: event.message.topic) else {
+            return "the rule \(rule.id) no longer reads this topic; restore its FROM, or purge the dead letters"
+        }
+        writer.begin(event.record, kind: .message)
+        guard let failed = event.rows else {
+            let error = failures.replaying(rows: nil) {
+                evaluator.run(sets.runner(of: rule), event: event, message: event.message)
+            }
+            return error.map { stillFails(rule, $0) }
+        }
+        guard rule.state == nil else {
+            return "the rule \(rule.id) has become stateful, so it has no rows for a single message"
+        }
+        rows.removeAll()
+        switch rule.compiled.evaluate(event, in: context, rows: rows) {
+        case .failed(let error): return stillFails(rule, error)
+        case .noResult: return nil
+        case .passed(let count):
+            // If the statement selects other rows than it did, the action gets all of them rather than the wrong ones.
+            let numbers = if case .selected(count) = failed.source { failed.numbers } else { Array(0..<count) }
+            return replay(numbers.map { ($0, rows[$0]) }, of: event, failed, .selected(count: count), through: rule)
+        }
+    }
+
+    /// The rows have passed the rule's filters already, and the rule has counted them.
+    private func replay(
+        _ rows: [(number: Int, value: Value)], of event: FailedEvent, _ failed: FailedEvent.Rows,
+        _ source: FailedEvent.RowSource, through rule: InstalledRule
+    ) -> String? {
+        guard let action = ActionKey.index(of: failed.action, in: failed.among, among: rule.actionKeys) else {
+            return "the rule \(rule.id) no longer has the action \(failed.key.name), or several of its actions have "
+                + "changed; restore the action, or purge the dead letters"
+        }
+        if case .disabled = rule.actions[action] {
+            return "\(rule.actions[action].name) is disabled; enable it, then replay again"
+        }
+        let runner = RuleRunner(rule, isCounted: false, appender: sets.appender(of:))
+        let error = failures.replaying(rows: rows.count) {
+            for (number, row) in rows {
+                actions.run(action: action, of: runner, row: row, number: number, event: event, message: event.message)
+            }
+            failures.endRows(of: runner, source, event: event, message: event.message)
+        }
+        return error.map { stillFails(rule, $0) }
+    }
+
+    private func stillFails(_ rule: InstalledRule, _ error: EvaluationError) -> String {
+        "the rule \(rule.id) still fails with \(error.name); correct it, or purge the dead letters"
+    }
+}

@@ -1,0 +1,83 @@
+import Buffers
+import Dispatcher
+import RuleEngine
+
+/// One shard's runners for the active rules, and their sets by topic and by source. Confined to its shard.
+final class ShardRules {
+    private static let maxTopicSets = 4096
+
+    /// By the source's id.
+    private(set) var bySource: [String: RuleSetRunner] = [:]
+    /// Whether a sink has `on_full: block`.
+    private(set) var mayBlock = false
+    /// Rises with each rule set.
+    private(set) var installs = 0
+
+    private let ignoresSystemTopics: Bool
+    private let pending: PendingRows
+    private var runners: [ObjectIdentifier: RuleRunner] = [:]
+    /// This shard's end of each sink that its rules use.
+    private var appenders: [ObjectIdentifier: SinkAppender] = [:]
+    private var topicSets: [[ObjectIdentifier]: RuleSetRunner] = [:]
+    /// The sinks with `buffer.replicate: always`.
+    private var strictSinks: [SinkHandle] = []
+
+    init(ignoresSystemTopics: Bool, pending: PendingRows) {
+        self.ignoresSystemTopics = ignoresSystemTopics
+        self.pending = pending
+    }
+
+    /// The runners of unchanged rules stay, with their counters and their sinks' buffers.
+    func install(_ snapshot: RuleSnapshot) {
+        let current = Set(snapshot.rules.map { ObjectIdentifier($0) })
+        runners = runners.filter { current.contains($0.key) }
+        topicSets = [:]
+        bySource = snapshot.bySource.mapValues { makeSet($0) }
+        let sinks = snapshot.enabledSinks
+        mayBlock = sinks.contains(where: \.blocks)
+        let used = Set(sinks.map { ObjectIdentifier($0) })
+        appenders = appenders.filter { used.contains($0.key) }
+        strictSinks = snapshot.rules.filter(\.isEnabled).flatMap(\.directWorkers).filter(\.requiresReplication)
+        installs += 1
+    }
+
+    /// Whether rows that must be replicated have to wait for earlier ones, which are on their way into the shared log.
+    var delaysRows: Bool { strictSinks.contains(where: \.delaysRows) }
+
+    /// The runner of a topic's rules; nil when there are none. It is called when a route is read.
+    func runner(for rules: [InstalledRule], topic: Bytes) -> RuleSetRunner? {
+        let enabled = rules.filter(\.isEnabled)
+        guard !enabled.isEmpty, !(ignoresSystemTopics && topic.starts(with: "$SYS/".utf8)) else { return nil }
+        let key = enabled.map { ObjectIdentifier($0) }
+        if let known = topicSets[key] { return known }
+        // Clients choose the topics, and so the combinations of rules. A set that is not cached ends with its route, so
+        // its messages must not wait in the backlog.
+        let isCached = topicSets.count < Self.maxTopicSets
+        let made = makeSet(enabled, mayWait: isCached)
+        if isCached { topicSets[key] = made }
+        return made
+    }
+
+    func makeSet(_ rules: [InstalledRule], mayWait: Bool = true) -> RuleSetRunner {
+        // Archives first, so that the other rules' rows can say which archives have their message.
+        let rules = rules.filter(\.onlyArchives) + rules.filter { !$0.onlyArchives }
+        return RuleSetRunner(group: RuleGroup(rules.map(\.compiled)), runners: rules.map(runner), mayWait: mayWait)
+    }
+
+    func runner(of rule: InstalledRule) -> RuleRunner {
+        if let known = runners[ObjectIdentifier(rule)] { return known }
+        let made = RuleRunner(rule, appender: appender(of:))
+        runners[ObjectIdentifier(rule)] = made
+        if rule.state != nil { pending.expectStoredRows() }
+        return made
+    }
+
+    func appender(of sink: SinkHandle) -> SinkAppender {
+        if let known = appenders[ObjectIdentifier(sink)] { return known }
+        let made = sink.makeAppender()
+        appenders[ObjectIdentifier(sink)] = made
+        // A route may show a new rule before the shard has installed it.
+        if made.isStored { pending.expectStoredRows() }
+        return made
+    }
+}

@@ -1,0 +1,115 @@
+package import Buffers
+import Synchronization
+
+/// Takes the dead letters of rules. Each rule has its own queue in each log, so that it can evict only its own.
+/// ``DeadLetterQueue`` reads and trims these queues. Any thread. [ADR-0043]
+package final class RuleLetterStore: Sendable {
+    let logs: RowLogs
+    private let limit = Atomic(8 << 20)
+    private let overLimit = Atomic(0)
+    private let unstored = Atomic(0)
+    /// Set when the limits should be applied before the next regular check.
+    private let isChanged = Atomic(false)
+
+    init(_ logs: RowLogs) { self.logs = logs }
+
+    /// For one rule in one log; 0 if rules keep no dead letters.
+    package var maxBytes: Int {
+        get { limit.load(ordering: .relaxed) }
+        set { limit.store(newValue, ordering: .relaxed) }
+    }
+
+    package func makeID() -> UInt64 { logs.runtime.random() }
+
+    package func countUnstored(_ count: Int) {
+        unstored.add(count, ordering: .relaxed)
+        noteChange()
+    }
+
+    func countOverLimit() {
+        overLimit.add(1, ordering: .relaxed)
+        noteChange()
+    }
+
+    func noteChange() { if !isChanged.exchange(true, ordering: .relaxed) { logs.signal.wake() } }
+
+    var hasChanges: Bool { isChanged.load(ordering: .relaxed) }
+
+    /// - Returns: the dead letters that were not kept since the last call.
+    func takeLosses() -> (overLimit: Int, unstored: Int) {
+        isChanged.store(false, ordering: .relaxed)
+        return (overLimit.exchange(0, ordering: .relaxed), unstored.exchange(0, ordering: .relaxed))
+    }
+}
+
+/// Limits what one rule writes: its bound at once, and as much again in each minute. So a rule that fails on every message
+/// costs little, and rare failures are still kept while its queue is full. Any thread.
+package final class RuleLetterBudget: Sendable {
+    package enum Admission {
+        case accepted
+        /// It is counted as a loss.
+        case overLimit
+        /// The node is configured to keep none.
+        case disabled
+    }
+
+    private static let refillTime: Int64 = 60_000
+    /// About what a dead letter takes besides its payload.
+    private static let overhead = 768
+
+    package let store: RuleLetterStore
+    /// The bytes that were admitted and are not yet refilled, as of a time in monotonic milliseconds.
+    private let used = Mutex<(bytes: Int64, at: Int64)>((0, 0))
+
+    package init(_ store: RuleLetterStore) { self.store = store }
+
+    /// A message that is larger than the bound is admitted too, unless the budget is used up.
+    package func admit(bytes: Int) -> Admission {
+        let limit = Int64(store.maxBytes)
+        guard limit > 0, store.logs.local.isOpen else { return .disabled }
+        let now = store.logs.runtime.now
+        let isAccepted = used.withLock { used in
+            used.bytes = max(0, used.bytes - min(now - used.at, Self.refillTime) * limit / Self.refillTime)
+            used.at = now
+            guard used.bytes < limit else { return false }
+            used.bytes += min(Int64(bytes + Self.overhead), limit / 2)
+            return true
+        }
+        guard isAccepted else {
+            store.countOverLimit()
+            return .overLimit
+        }
+        return .accepted
+    }
+}
+
+/// The dead letters of rules that one shard has made in one tick. Confined to that shard.
+package final class RuleLetterBatch {
+    private let store: RuleLetterStore
+    private let local = RowLogBatch()
+    private let shared = RowLogBatch()
+    private var localCount = 0
+
+    package init(_ store: RuleLetterStore) { self.store = store }
+
+    /// The commands for the shared log, which the shard submits with its own.
+    package var sharedCommands: Bytes { shared.commands.bytes }
+
+    /// - Parameter mayReplicate: it goes to the shared log if that takes rows at present.
+    package func add(_ letter: DeadLetter, mayReplicate: Bool) {
+        let conditions = store.logs.shared.conditions
+        let isShared =
+            mayReplicate && conditions.contains(.replicated) && conditions.isDisjoint(with: [.refusing, .overfull])
+        letter.append(to: isShared ? shared : local, queue: ReservedQueue.letters(ofRule: letter.ruleID))
+        if !isShared { localCount += 1 }
+    }
+
+    /// Writes the others to the node's WAL. It does not wait for the disk, and counts those that the WAL refuses.
+    /// - Returns: the WAL's sequence number to wait for; nil if nothing was written.
+    package func storeLocal() -> UInt64? {
+        guard localCount > 0 else { return nil }
+        let sequence = store.logs.local.write(local)
+        if sequence == nil { store.countUnstored(localCount) } else { store.noteChange() }
+        return sequence
+    }
+}
