@@ -5,8 +5,8 @@ package import RowQueue
 /// made of it is committed. It blocks, so it is not for a shard's thread. [ADR-0043]
 package struct RuleLetterReplay {
     private enum Step: Sendable {
-        /// For each of the first dead letters, why it stays; nil if it was replayed.
-        case committed([String?])
+        /// For the first dead letters.
+        case committed([RuleReplayer.Outcome])
         case postponed
         case unknown
     }
@@ -55,25 +55,32 @@ package struct RuleLetterReplay {
             return letters.count
         }
         let start = sinks.queues.runtime.read().wall
-        guard !blocked.contains(id), let problems = try run(letters, through: rule) else {
+        guard !blocked.contains(id), let outcomes = try run(letters, through: rule) else {
             blocked.insert(id)
             return skip(letters.count, "an action of the rule \(id) has no room; replay again when it has drained")
         }
-        let done = zip(letters, problems).filter { $1 == nil }.map(\.0)
+        var done: [(letter: DeadLetter, steps: [UInt8])] = []
+        for (letter, outcome) in zip(letters, outcomes) {
+            switch outcome {
+            case .replayed(let steps): done.append((letter, steps))
+            case .stays(let reason): _ = skip(1, reason)
+            }
+        }
         try sinks.remove(replayed: done, at: start)
         replayed += done.count
-        for case let problem? in problems { _ = skip(1, problem) }
-        return problems.count
+        return outcomes.count
     }
 
     /// - Returns: nil if the rule's actions had no room in time.
-    private func run(_ letters: [DeadLetter], through rule: InstalledRule) throws(SinkFailure) -> [String?]? {
+    private func run(_ letters: [DeadLetter], through rule: InstalledRule) throws(SinkFailure) -> [RuleReplayer
+        .Outcome]?
+    {
         let clock = sinks.queues.runtime
         let deadline = clock.now + Self.maxWait
         while clock.now < deadline, let shard = node.shards.first {
             let call = ShardCall<Step>(on: shard) { Self.run(letters, through: rule, on: $0, $1) }
             switch (try? call.wait(milliseconds: 10_000)) ?? .unknown {
-            case .committed(let problems): return problems
+            case .committed(let outcomes): return outcomes
             case .postponed: clock.sleep(milliseconds: 10)
             case .unknown:
                 throw SinkFailure(
@@ -95,9 +102,9 @@ package struct RuleLetterReplay {
             !rule.directWorkers.contains(where: \.isCongested), rule.state?.holdsPublishers != true,
             !shard.producers.holds(producer, stage, shard.handlers.flow)
         else { return finish(.postponed) }
-        var problems: [String?] = []
+        var outcomes: [RuleReplayer.Outcome] = []
         for letter in letters where room > 0 {
-            problems.append(stage.replayer.replay(letter, through: rule))
+            outcomes.append(stage.replayer.replay(letter, through: rule))
             room -= letter.frame.count
         }
         let derived = shard.pipeline.publishDeferred()
@@ -105,8 +112,8 @@ package struct RuleLetterReplay {
         stage.pending.awaitCommit(replicated: rule.directWorkers.contains(where: \.requiresReplication))
         stage.handOver()
         guard !derived.storage.contains(.refused) else { return finish(.unknown) }
-        guard let persistence = shard.persistence else { return finish(.committed(problems)) }
-        persistence.whenCommitted { [problems] in finish($0 ? .committed(problems) : .unknown) }
+        guard let persistence = shard.persistence else { return finish(.committed(outcomes)) }
+        persistence.whenCommitted { [outcomes] in finish($0 ? .committed(outcomes) : .unknown) }
     }
 
     private mutating func skip(_ count: Int, _ reason: String) -> Int {

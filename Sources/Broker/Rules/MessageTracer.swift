@@ -40,6 +40,20 @@ final class MessageTracer {
                     parent: parent ?? .none, steps: steps.bytes, to: output)
             }
         }
+        reset()
+    }
+
+    /// Collects the steps of a dead letter's replay, for the archives that have its message.
+    /// - Returns: the steps, in the form of ``TraceRecord/appendStep(rule:action:_:attempts:status:detail:to:reference:)``.
+    func recordReplay(for archives: UInt64, _ body: () -> Void) -> [UInt8] {
+        if archives != 0 { begin(pending: archives) }
+        body()
+        defer { reset() }
+        return Array(steps.bytes)
+    }
+
+    @inline(__always)
+    private func reset() {
         takers.removeAll(keepingCapacity: true)
         steps.removeAll()
         archives = 0
@@ -64,16 +78,21 @@ final class MessageTracer {
     }
 
     /// The appender has just been given a row.
-    /// - Parameter failure: why it could not render it.
+    /// - Parameters:
+    ///   - id: the row's, unless the appender has chosen it.
+    ///   - failure: why it could not render it.
     @inline(__always)
-    func note(_ rule: InstalledRule, appended appender: SinkAppender, failure: EvaluationError?, detail: String = "") {
+    func note(
+        _ rule: InstalledRule, appended appender: SinkAppender, id: DeliveryID?, failure: EvaluationError?,
+        detail: String
+    ) {
         guard isListening else { return }
         if appender.archiveKey != 0, failure == nil {
             archives |= appender.archiveKey
             if !takers.contains(where: { $0 === appender }) { takers.append(appender) }
         } else if archives != 0 {
             add(rule, appender.sinkID, failure == nil ? .queued : .failed, failure?.name ?? detail) {
-                if failure == nil { appender.lastID.append(to: $0) }
+                if failure == nil { (id ?? appender.lastID).append(to: $0) }
             }
         }
     }

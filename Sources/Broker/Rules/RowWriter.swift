@@ -23,7 +23,7 @@ final class RowWriter {
 
     private let pending: PendingRows
     private let templates: TemplateContext
-    /// The archives that record the rows' outcomes although they do not take the event: all of them during a replay.
+    /// The archives that record the rows' outcomes although they do not take the event: all of them for an archived message.
     private var replayArchives: UInt64 = 0
 
     init(pending: PendingRows, tracer: MessageTracer, context: EvaluationContext) {
@@ -61,7 +61,7 @@ final class RowWriter {
     @inline(__always)
     func append(_ row: Value, to appender: SinkAppender, _ use: RuleUse, of rule: InstalledRule, detail: String = "") {
         append(row, to: appender, use)
-        tracer.note(rule, appended: appender, failure: context.actionFailure, detail: detail)
+        tracer.note(rule, appended: appender, id: record.deliveryID, failure: context.actionFailure, detail: detail)
     }
 
     func templates(for rule: InstalledRule) -> TemplateContext {

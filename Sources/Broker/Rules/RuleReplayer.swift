@@ -5,6 +5,12 @@ import RuleEngine
 
 /// Gives archived messages and rules' dead letters to rules. Subscribers do not see them. Confined to its shard.
 final class RuleReplayer {
+    enum Outcome: Sendable {
+        /// The dead letter can be removed once the rows are committed. The steps are for its message's trace.
+        case replayed(steps: [UInt8])
+        case stays(String)
+    }
+
     private let sets: ShardRules
     private let window: EvaluationWindow
     private let evaluator: RuleEvaluator
@@ -56,20 +62,25 @@ final class RuleReplayer {
     // MARK: Dead letters
 
     /// Evaluates a dead letter of the rule again. If one action had failed, only that action gets rows.
-    /// - Returns: why the dead letter has to stay; nil if it can be removed once the rows are committed.
-    func replay(_ letter: DeadLetter, through rule: InstalledRule) -> String? {
+    func replay(_ letter: DeadLetter, through rule: InstalledRule) -> Outcome {
         window.evaluateBacklog()
         let arena = Arena(chunkSize: 2048)
+        arena.admit(inputBytes: letter.frame.count)
         defer { withExtendedLifetime(arena) {} }
         return letter.withFrame { frame in
             guard let event = FailedEvent(frame, now: context.nowNanoseconds / 1_000_000, in: arena) else {
-                return "the dead letter is damaged, or a later version has written it"
+                return .stays("the dead letter is damaged, or a later version has written it")
             }
             defer { withExtendedLifetime(event) {} }
-            return writer.replaying { replay(event, through: rule) }
+            var problem: String?
+            let steps = writer.tracer.recordReplay(for: frame.trace?.archives ?? 0) {
+                problem = replay(event, through: rule)
+            }
+            return problem.map(Outcome.stays) ?? .replayed(steps: steps)
         }
     }
 
+    /// - Returns: why the dead letter has to stay.
     private func replay(_ event: FailedEvent, through rule: InstalledRule) -> String? {
         if let failed = event.rows, case .result(let row) = failed.source {
             writer.begin(event.record, kind: .result)
@@ -95,7 +106,9 @@ final class RuleReplayer {
         rows.removeAll()
         switch rule.compiled.evaluate(event, in: context, rows: rows) {
         case .failed(let error): return stillFails(rule, error)
-        case .noResult: return nil
+        case .noResult:
+            writer.tracer.note(rule, .noResult)
+            return nil
         case .passed(let count):
             // If the statement selects other rows than it did, the action gets all of them rather than the wrong ones.
             let numbers = if case .selected(count) = failed.source { failed.numbers } else { Array(0..<count) }

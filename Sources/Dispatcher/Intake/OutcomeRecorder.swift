@@ -7,6 +7,8 @@ struct OutcomeRecorder: Sendable {
         let outcome: TracedOutcome
         let rule: String
         let action: String
+        /// Encoded steps that follow the outcome in its record.
+        var following: [UInt8] = []
     }
 
     /// So that one record frame is a small part of an archive's buffer.
@@ -43,6 +45,16 @@ struct OutcomeRecorder: Sendable {
         if !entries.isEmpty { write(entries, at: time) }
     }
 
+    /// Records that rules have evaluated their dead letters again, and the steps that this took.
+    func record(replayed: [(letter: DeadLetter, steps: [UInt8])], at time: Int64) {
+        let entries = replayed.compactMap { letter, steps in
+            letter.withFrame { TracedOutcome($0, .replayed) }.map {
+                Entry(outcome: $0, rule: letter.ruleID, action: letter.sink, following: steps)
+            }
+        }
+        if !entries.isEmpty { write(entries, at: time) }
+    }
+
     private func write(_ entries: some Collection<Entry>, at time: Int64) {
         let (lines, step) = (OutputBuffer(capacity: 1024), OutputBuffer(capacity: 256))
         for archive in archives() {
@@ -66,6 +78,10 @@ struct OutcomeRecorder: Sendable {
                 rule: entry.rule, action: entry.action, outcome.result, attempts: outcome.attempts,
                 status: outcome.status ?? 0, detail: Bytes(detail), to: step
             ) { if let child = outcome.child { child.append(to: $0) } else { outcome.delivery.append(to: $0) } }
+        }
+        if !entry.following.isEmpty {
+            step.append(UInt8(ascii: ","))
+            step.append(entry.following)
         }
         TraceRecord.append(outcome.trace.messageID, at: time, generation: nil, steps: step.bytes, to: lines)
     }

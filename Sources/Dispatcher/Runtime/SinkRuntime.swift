@@ -206,9 +206,10 @@ package final class SinkRuntime: Sendable {
     }
 
     /// The same for dead letters that their rule has evaluated again at that time.
-    package func remove(replayed letters: [DeadLetter], at time: Int64) throws(SinkFailure) {
-        try queues.deadLetters.remove(letters)
-        outlets.recorder.record(letters, as: .replayed, "", at: time)
+    /// - Parameter replayed: each with the trace steps of that evaluation.
+    package func remove(replayed: [(letter: DeadLetter, steps: [UInt8])], at time: Int64) throws(SinkFailure) {
+        try queues.deadLetters.remove(replayed.map(\.letter))
+        outlets.recorder.record(replayed: replayed, at: time)
     }
 
     /// Delivers what the sinks have until the timeout, and ends them. Stored rows stay for the next start. Blocks.

@@ -54,6 +54,7 @@ def test_each_rule_s_and_action_s_result_outlasts_edits_and_a_restart(sluice, cl
         ("rule", "passes", "passed"),
         ("rule", "filters", "selected nothing"),
         ("rule", "fails", "failed"),
+        ("sink", "rule:fails", "dead letter"),
         ("rule", "holds", "held back"),
         ("sink", "http:passes~1", "delivered"),
         ("sink", "http:passes~2", "skipped"),

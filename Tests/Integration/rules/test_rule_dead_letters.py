@@ -73,9 +73,15 @@ def test_a_failed_message_survives_a_kill_and_is_replayed_for_its_rule_alone(slu
 
     def outcomes() -> list[tuple[str, str]]:
         found = trace(broker, letter["message_id"])["steps"]
-        return [(s["subject"], s["outcome"]) for s in found if s["stage"] == "sink" and s["rule"] == "broken"]
+        return [(s["subject"], s["outcome"]) for s in found if "broken" in s["subject"]]
 
-    expected = [("rule:broken", "dead letter"), ("rule:broken", "replayed"), ("http:broken~1", "delivered")]
+    expected = [
+        ("broken", "failed"),
+        ("broken", "passed"),
+        ("rule:broken", "dead letter"),
+        ("rule:broken", "replayed"),
+        ("http:broken~1", "delivered"),
+    ]
     wait_for(lambda: outcomes() == expected, what=outcomes)
 
 

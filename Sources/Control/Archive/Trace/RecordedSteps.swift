@@ -3,7 +3,7 @@ import RowQueue
 
 /// A line of an archive's trace files, as ``TraceRecord`` writes it.
 struct ArchivedRecord: Decodable {
-    struct Step: Decodable {
+    struct Step: Decodable, Hashable {
         let rule: String
         let action: String
         let result: String
@@ -13,12 +13,19 @@ struct ArchivedRecord: Decodable {
         let detail: String
     }
 
+    struct Content: Hashable {
+        let timestamp: Int64
+        let steps: [Step]
+    }
+
     let timestamp: Int64
     let event: String
     let generation: Int
     let parent: String
     let steps: [Step]
     let node: String
+
+    var content: Content { Content(timestamp: timestamp, steps: steps) }
 }
 
 /// Turns a message's records into the steps of its rules and actions. It does no I/O.
@@ -41,34 +48,29 @@ struct RecordedSteps {
         deadLetters: [MessageTrace.Step]
     ) {
         rules = records.first { $0.event == "rules" }
-        var outcomes = Self.outcomes(records, deadLetters)
+        let recorded = Self.steps(of: records, versions: versions)
+        let all = Self.merging(deadLetters, into: recorded.map(\.step))
+        let outcomes = all.filter { $0.outcome != TraceResult.queued.rawValue }
         let histories = Dictionary(grouping: outcomes, by: \.delivery)
-        for step in rules?.steps ?? [] {
-            guard let rules, let result = TraceResult(rawValue: step.result) else { continue }
-            if result == .omitted {
-                notes.append(
-                    "From the rule \(step.rule) on, there were too many rows, so only those with an outcome are listed."
-                )
-            } else if step.action.isEmpty {
-                steps.append(Self.rule(step, of: rules, version: versions[step.rule]))
-            } else if result == .deadLetter {
-                continue  // It is among the outcomes.
-            } else if result != .queued {
-                steps.append(Self.action(step, of: rules))
-            } else if histories[step.ref] == nil {
-                steps.append(Self.pending(Self.action(step, of: rules), queues))
-            }
+        notes = records.flatMap(\.steps).filter { $0.result == TraceResult.omitted.rawValue }.prefix(1).map {
+            "From the rule \($0.rule) on, there were too many rows, so only those with an outcome are listed."
         }
-        if let rules, notes.isEmpty {
-            // Only a replay makes rows that its rules have not queued.
-            let queued = Set(rules.steps.map(\.ref))
-            let replayed = Set(outcomes.filter(Self.isRuleReplay).compactMap(\.rule))
-            for (index, step) in outcomes.enumerated() where step.delivery.map(queued.contains) == false {
-                let source = replayed.contains(step.rule ?? "") ? "the rule's dead letter" : "the archive"
-                outcomes[index].detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of \(source)"
+        let first = Set(rules?.steps.map(\.ref) ?? [])
+        let replayed = Set(recorded.filter(\.isOfReplay).compactMap(\.step.delivery))
+        for var step in all {
+            guard step.outcome != TraceResult.queued.rawValue else {
+                if histories[step.delivery] == nil { steps.append(Self.pending(step, queues)) }
+                continue
             }
+            // Only a replay makes rows that the rules have not queued at first.
+            if let delivery = step.delivery, rules != nil, notes.isEmpty, !first.contains(delivery),
+                !Self.isRuleReplay(step)
+            {
+                let source = replayed.contains(delivery) ? "the rule's dead letter" : "the archive"
+                step.detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of \(source)"
+            }
+            steps.append(step)
         }
-        steps += outcomes
         for delivery in histories.keys.compactMap(\.self).sorted() {
             let replays = histories[delivery, default: []].filter { $0.outcome == TraceResult.replayed.rawValue }
             // The row was queued once more than it was replayed, and each time has one final outcome.
@@ -88,10 +90,14 @@ struct RecordedSteps {
         let change =
             version == nil
             ? "the rule has since been removed" : version != recorded.ref ? "its SQL has since changed" : ""
-        let detail = [recorded.detail, "generation \(record.generation)", change].filter { !$0.isEmpty }
+        // The record of a replay has no generation.
+        let generation = record.event == "rules" ? record.generation : nil
+        let detail = [recorded.detail, generation.map { "generation \($0)" } ?? "in a replay", change].filter {
+            !$0.isEmpty
+        }
         return Step(
             stage: .rule, time: record.timestamp, node: record.node, subject: recorded.rule, outcome: recorded.result,
-            detail: detail.joined(separator: ", "), generation: record.generation, changed: !change.isEmpty)
+            detail: detail.joined(separator: ", "), generation: generation, changed: !change.isEmpty)
     }
 
     private static func action(_ recorded: ArchivedRecord.Step, of record: ArchivedRecord) -> Step {
@@ -112,17 +118,28 @@ struct RecordedSteps {
         return step
     }
 
-    /// In the order of their times. Two archives, or a retried write, may have the same.
-    private static func outcomes(_ records: [ArchivedRecord], _ deadLetters: [Step]) -> [Step] {
-        var seen: Set<[String]> = []
-        var steps = records.flatMap { record in
-            record.steps.filter { record.event == "outcome" || $0.result == TraceResult.deadLetter.rawValue }.map {
-                action($0, of: record)
+    /// Those of the rules, then the outcomes in the order of their times. Two archives, or a retried write, may have the
+    /// same record.
+    private static func steps(of records: [ArchivedRecord], versions: [String: String]) -> [(
+        step: Step, isOfReplay: Bool
+    )] {
+        var seen: Set<ArchivedRecord.Content> = []
+        let outcomes = records.filter { $0.event == "outcome" && seen.insert($0.content).inserted }
+            // A replayed row may be delivered within the millisecond, before its replay is recorded.
+            .sorted { ($0.timestamp, isFinal($0) ? 1 : 0) < ($1.timestamp, isFinal($1) ? 1 : 0) }
+        return (records.filter { $0.event == "rules" }.prefix(1) + outcomes).flatMap { record in
+            let known = record.steps.filter { ![nil, .omitted].contains(TraceResult(rawValue: $0.result)) }
+            let steps = known.map {
+                $0.action.isEmpty ? rule($0, of: record, version: versions[$0.rule]) : action($0, of: record)
             }
+            return steps.map { ($0, steps.first.map(isRuleReplay) == true) }
         }
-        // A replayed row may be delivered within the millisecond, before its replay is recorded.
-        .sorted { ($0.time ?? 0, isFinal($0) ? 1 : 0) < ($1.time ?? 0, isFinal($1) ? 1 : 0) }
-        .filter { seen.insert(["\($0.time ?? 0)", $0.delivery ?? "", $0.subject, $0.outcome]).inserted }
+    }
+
+    /// Adds the numbers of the dead letters that are stored, and those that have no record.
+    private static func merging(_ deadLetters: [Step], into recorded: [Step]) -> [Step] {
+        var seen: Set<[String]> = []
+        var steps = recorded
         // Replicated dead letters are on every core.
         for letter in deadLetters where seen.insert([letter.delivery ?? letter.node, letter.detail]).inserted {
             let index = steps.lastIndex { $0.delivery == letter.delivery }
@@ -143,8 +160,9 @@ struct RecordedSteps {
     }
 
     /// Whether it is neither a replay nor the removal of an action, which is recorded with the replay.
-    private static func isFinal(_ step: Step) -> Bool {
-        step.outcome != TraceResult.replayed.rawValue && step.detail != DeadLetter.removedCause
+    private static func isFinal(_ record: ArchivedRecord) -> Bool {
+        record.steps.first.map { $0.result != TraceResult.replayed.rawValue && $0.detail != DeadLetter.removedCause }
+            ?? true
     }
 
     /// A row without an outcome is queued if its action still has rows of that age.
