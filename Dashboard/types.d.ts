@@ -135,8 +135,25 @@ interface FormKey {
 }
 type Forms = Record<string, FormKey[]>;
 
+type HealthState = "failing" | "degraded" | "paused" | "unknown" | "healthy" | "idle" | "disabled";
+interface Health {
+  state: HealthState;
+  reason: string;
+  message: string;
+  next: string | null;
+  dead_letters?: number;
+}
+interface HealthSummary {
+  rules: Record<string, number>;
+  actions: Record<string, number>;
+  listeners: Record<string, number>;
+  subscribers: Record<string, number>;
+  problems: { kind: "rule" | "action" | "listener"; id: string; health: Health }[];
+  missing_nodes: string[];
+}
 interface Rule {
   id: string;
+  health: Health;
   kind: string;
   object_name: string;
   description: string;
@@ -237,6 +254,7 @@ interface ArchiveTrial {
 
 interface Sink {
   id: string;
+  health: Health;
   type: string;
   name: string;
   webhook?: string | null;
@@ -390,6 +408,7 @@ interface Trace {
 
 interface MQTTClient {
   clientid: string;
+  health: Health;
   username: string | null;
   node: string;
   connected: boolean;
@@ -476,6 +495,7 @@ interface NodeLogin {
 }
 interface Listener {
   id: string;
+  health: Health;
   type: string;
   bind: string;
   status: ListenerStatus;

@@ -58,13 +58,18 @@ export function displayName(id) {
 }
 
 /** @param {string} id */
-export function ruleLink(id) {
-  const isShortForm = /_(WH|AR)_D$/.test(id);
-  return link(isShortForm ? href("actions", id, { tab: "settings" }) : href("rules", id), displayName(id));
+function ruleURL(id) {
+  return /_(WH|AR)_D$/.test(id) ? href("actions", id, { tab: "settings" }) : href("rules", id);
 }
 
 /** @param {string} id */
+export function ruleLink(id) {
+  return link(ruleURL(id), displayName(id));
+}
+
+/** @param {string} id a sink's, or `rule:<id>` for a rule's own dead letters */
 export function sinkLink(id, name = displayName(id)) {
+  if (id.startsWith("rule:")) return link(ruleURL(id.slice("rule:".length)), name);
   return link(href("actions", id), name);
 }
 

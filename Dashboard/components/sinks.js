@@ -1,21 +1,18 @@
 // A sink's state in words.
 
+import { h } from "../core/dom.js";
 import { duration, number } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { isBacklogKnown, status } from "../core/status.js";
-import { badge } from "./states.js";
+import { healthBadge } from "./health.js";
 
-/** @param {Sink} sink */
-export function sinkState({ enable, paused, status: state, queued, next_attempt_ms: next }) {
-  if (enable === false) return badge("neutral", t("Disabled"));
-  if (paused) return badge("warning", t("Paused"));
-  if (state === "stopped") return badge("bad", t("Cannot run"));
-  if (next != null && queued > 0) {
-    return badge("warning", t("Retry in {delay}", { delay: duration(Math.ceil(next / 1000) * 1000 || 1000) }));
-  }
-  if (state === "disconnected") return badge("bad", t("Failing"));
-  if (!isBacklogKnown()) return badge("neutral", t("Unknown"));
-  return badge("good", queued ? t("Delivering") : t("Up to date"));
+/**
+ * Its verdict, and when it tries again.
+ * @param {Sink} sink
+ */
+export function sinkState({ health, paused, queued, next_attempt_ms: next }) {
+  const delay = next != null && queued > 0 && !paused && duration(Math.ceil(next / 1000) * 1000 || 1000);
+  return [healthBadge(health), delay && [" ", h("small", { class: "muted" }, t("Retry in {delay}", { delay }))]];
 }
 
 /**

@@ -29,7 +29,7 @@ export function t(text, values = {}) {
 
 /**
  * The meaning of one of the node's codes, for a reader who may not read its English message.
- * @param {string} code an alarm's kind, a diagnostic's code, or a rule error's name
+ * @param {string} code an alarm's kind, a diagnostic's code, a rule error's name, or `health_` and a verdict's reason
  * @returns {string | undefined} undefined in English
  */
 export function meaningOf(code) {

@@ -8,10 +8,11 @@ import { shortFormSink } from "../core/objects.js";
 import { currentRoute, href } from "../core/router.js";
 import { isBacklogKnown } from "../core/status.js";
 import { actionType } from "../core/vocabulary.js";
+import { healthNotice } from "../components/health.js";
 import { figure, pageHeader, tabs } from "../components/layout.js";
 import { ruleLink } from "../components/links.js";
 import { backlogCount, sinkState } from "../components/sinks.js";
-import { badge, liveRegion, loadingState, notice } from "../components/states.js";
+import { badge, liveRegion, loadingState } from "../components/states.js";
 import { attemptLog } from "./action/attempts.js";
 import { controls } from "./action/controls.js";
 import { deadLetterGroups } from "./action/dead-letters.js";
@@ -43,7 +44,7 @@ function header(sink, current, refresh) {
         rules.length > 0 && h("span", {}, t("Rules"), " ", joined(rules.map(ruleLink), ", ")),
       ),
     }),
-    sink.enable !== false && sink.status_reason && notice("warning", h("span", { lang: "en" }, sink.status_reason)),
+    sink.health.next && healthNotice(sink.health),
     tabs(parts.map(([tab, label]) => [label, href("actions", sink.id, { tab }), tab === current])),
     current === "deliveries" && figures(sink),
   ];

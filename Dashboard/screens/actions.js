@@ -10,6 +10,7 @@ import { isBacklogKnown } from "../core/status.js";
 import { actionType } from "../core/vocabulary.js";
 import { enableSwitch } from "../components/changes.js";
 import { filterBar, searchInput, select } from "../components/form.js";
+import { healthFilter } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { failureCount, originLabel, ruleLink, sinkLink } from "../components/links.js";
@@ -52,7 +53,7 @@ export function render(page) {
       ],
     ],
     [t("Type"), (sink) => actionType(sink.type), "wide"],
-    [t("State"), sinkState],
+    [t("Health"), sinkState],
     [t("Queued"), (sink) => backlogCount(sink.queued), "number"],
     [t("Delivered"), (sink) => number(sink.success), "number wide"],
     [t("Dead letters"), deadLetters, "number wide"],
@@ -62,10 +63,12 @@ export function render(page) {
   const list = pagedTable(page, {
     label: t("Actions"),
     columns,
-    load: (query, signal) =>
-      get("sinks", { ...query, type: page.query.get("type"), search: page.query.get("search") }, signal),
+    load: (query, signal) => {
+      const [type, search, health] = ["type", "search", "health"].map((name) => page.query.get(name));
+      return get("sinks", { ...query, type, search, health }, signal);
+    },
     empty: () =>
-      page.query.has("search")
+      page.query.has("search") || page.query.has("health")
         ? emptyState("search", t("Nothing matches"), t("Search for a part of a name, a URL or a rule."))
         : emptyState(
             "webhooks",
@@ -89,7 +92,7 @@ export function render(page) {
     card(
       "",
       null,
-      filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule")), types),
+      filterBar(page, refresh, searchInput("search", t("Search by name, URL or rule")), types, healthFilter()),
       list.element,
     ),
     deadLetterGroups(page.signal),

@@ -8,6 +8,7 @@ import { href } from "../core/router.js";
 import { confirmBan, unbanButton } from "../components/bans.js";
 import { confirm } from "../components/dialog.js";
 import { button } from "../components/form.js";
+import { healthBadge, healthNotice } from "../components/health.js";
 import { card, figure, padded, pageHeader, properties } from "../components/layout.js";
 import { topicLink } from "../components/links.js";
 import { badge, liveRegion, missingNodes } from "../components/states.js";
@@ -115,13 +116,20 @@ export function render(page) {
       header,
       pageHeader(id, {
         parent: [t("Clients"), href("clients")],
-        summary: h("span", { class: "row" }, state, ban && [badge("bad", t("Banned")), ban.reason]),
+        summary: h(
+          "span",
+          { class: "row" },
+          state,
+          client && healthBadge(client.health),
+          ban && [badge("bad", t("Banned")), ban.reason],
+        ),
         actions: session.isAdministrator && [
           client && button(t("Kick"), () => confirmKick(id, refresh)),
           h("a", { class: "button", href: href("access", "", { tab: "check", clientid: id }) }, t("Check access")),
           ban ? unbanButton(ban, refresh) : button(t("Ban"), () => confirmBan(id, refresh)),
         ],
       }),
+      client?.health.next && healthNotice(client.health),
       client && counters(client),
     );
   const current = liveRegion(

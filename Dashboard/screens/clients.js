@@ -6,18 +6,20 @@ import { NONE, number, protocol, time } from "../core/format.js";
 import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { filterBar, searchInput, select } from "../components/form.js";
+import { healthBadge, healthFilter } from "../components/health.js";
 import { card, pageHeader } from "../components/layout.js";
 import { clientLink } from "../components/links.js";
 import { badge, emptyState, liveRegion, missingNodes } from "../components/states.js";
 import { pager, paging, table } from "../components/table.js";
 
-const FILTERS = ["like_clientid", "like_username", "ip_address", "conn_state", "minutes"];
+const FILTERS = ["like_clientid", "like_username", "ip_address", "conn_state", "health", "minutes"];
 
 /** @param {MQTTClient[]} clients */
 export function clientTable(clients) {
   return table(t("Clients"), clients, [
     [t("Client id"), (client) => h("strong", {}, clientLink(client.clientid))],
     [t("State"), (client) => (client.connected ? badge("good", t("Connected")) : badge("neutral", t("Offline")))],
+    [t("Health"), (client) => healthBadge(client.health)],
     [t("User"), (client) => h("span", { class: "clip" }, client.username ?? NONE), "wide"],
     [t("Address"), (client) => client.ip_address || NONE, "wide"],
     [t("Node"), (client) => client.node, "wide"],
@@ -89,6 +91,7 @@ export function render(page) {
         searchInput("like_username", t("User name")),
         searchInput("ip_address", t("IP address")),
         select(states, "", { name: "conn_state", "aria-label": t("State") }),
+        healthFilter(),
         select(periods, "", { name: "minutes", "aria-label": t("Connected since") }),
       ),
       list.element,

@@ -17,6 +17,7 @@ import { errorState, loadingState, messageOf, missingNodes, notice } from "../co
 import { members, verdict } from "./overview/health.js";
 import { nodeTable, showJoinCommand } from "./overview/nodes.js";
 import { topology } from "./overview/topology.js";
+import { healthCard } from "./overview/verdicts.js";
 
 /** Counters are sampled every 10 s. */
 const PER_SECOND = 0.1;
@@ -97,6 +98,10 @@ export function render({ root, signal }) {
   );
   /** @type {MonitorSample[]} */
   let samples = [];
+  /** @type {HealthSummary | null} */
+  let health = null;
+  /** @type {unknown} */
+  let healthError = null;
 
   function draw() {
     const { overview, error } = status;
@@ -105,10 +110,11 @@ export function render({ root, signal }) {
     const unexplained = overview.missing_nodes?.filter((name) => !nodes.some(({ node }) => node === name));
     patch(
       summary,
-      verdict(overview),
+      verdict(overview, health),
       h("div", { class: "figures" }, figures(overview, samples)),
       missingNodes(unexplained),
       alarmCard(overview.alarms),
+      !error && (health ? healthCard(health) : !!healthError && notice("warning", messageOf(healthError))),
     );
     patch(drawing, topology(nodes));
     const add = session.isAdministrator && button(t("Add a node"), () => showJoinCommand(overview));
@@ -124,6 +130,19 @@ export function render({ root, signal }) {
 
   replace(root, pageHeader(t("Overview")), summary, charts, details);
   onStatus(signal, draw);
+  poll(
+    signal,
+    5000,
+    async (run) => {
+      health = await get("health_summary", {}, run);
+      draw();
+    },
+    (error) => {
+      health = null;
+      healthError = error;
+      draw();
+    },
+  );
   poll(
     signal,
     10000,

@@ -17,6 +17,7 @@ import { previewView } from "../components/preview.js";
 import { bound } from "../components/schema-form.js";
 import { sqlEditor } from "../components/sql-editor.js";
 import { announce, emptyState, loadingState, messageOf, notice } from "../components/states.js";
+import { deadLetterGroups } from "./action/dead-letters.js";
 import { actionsEditor } from "./rule/actions.js";
 import { tryOnArchive } from "./rule/archive-trial.js";
 import { completions } from "./rule/completions.js";
@@ -215,7 +216,11 @@ export async function render({ root, id, query, signal }) {
           origin: stored.origin,
         }),
       ),
-    rule && [ruleHealth(rule, signal), rule.state_kind && stateCard(rule, signal)],
+    rule && [
+      ruleHealth(rule, signal),
+      deadLetterGroups(signal, `rule:${rule.id}`),
+      rule.state_kind && stateCard(rule, signal),
+    ],
     h(
       "div",
       { class: "columns" },

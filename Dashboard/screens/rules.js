@@ -9,10 +9,11 @@ import { href } from "../core/router.js";
 import { enableSwitch } from "../components/changes.js";
 import { shareBar } from "../components/chart.js";
 import { button, filterBar, searchInput } from "../components/form.js";
+import { healthBadge, healthFilter } from "../components/health.js";
 import { icon } from "../components/icon.js";
 import { card, pageHeader } from "../components/layout.js";
 import { failureCount, originLabel, ruleLink, sinkLink, topicList } from "../components/links.js";
-import { badge, emptyState, liveRegion, missingNodes } from "../components/states.js";
+import { emptyState, liveRegion, missingNodes } from "../components/states.js";
 import { pager, paging, table } from "../components/table.js";
 import { showHistory } from "./rule/history.js";
 
@@ -43,16 +44,19 @@ function ruleTable(rules, refresh) {
       t("Rule"),
       (rule) => [
         h("strong", {}, ruleLink(rule.id)),
-        rule.problems.length > 0 && [" ", badge("bad", t("Cannot run"))],
         rule.description && h("small", { class: "clip muted below" }, rule.description),
+        h("small", { class: "below wide" }, originLabel(rule.origin)),
       ],
     ],
-    [t("Topics"), (rule) => topicList(rule.from), "wide"],
-    [t("Actions"), actions, "wide"],
+    [t("Health"), (rule) => healthBadge(rule.health)],
+    [
+      `${t("Topics")} → ${t("Actions")}`,
+      (rule) => [topicList(rule.from), h("small", { class: "below" }, "→ ", actions(rule))],
+      "wide",
+    ],
     [t("Matched/s"), (rule) => number(rule.rate), "number wide"],
     [t("Passed / filtered out / error"), results, "wide"],
-    [t("Errors"), (rule) => failureCount(rule.metrics["failed.exception"], href("rules", rule.id)), "number"],
-    [t("Origin"), (rule) => originLabel(rule.origin), "wide"],
+    [t("Errors"), (rule) => failureCount(rule.metrics.errors, href("rules", rule.id)), "number"],
     [
       t("Enabled"),
       (rule) =>
@@ -70,7 +74,7 @@ export function render(page) {
     if (rules.data.length || paging(page).page > 1) {
       return [missingNodes(rules.meta.missing_nodes), ruleTable(rules.data, refresh), pager(page, rules, refresh)];
     }
-    return page.query.has("search")
+    return page.query.has("search") || page.query.has("health")
       ? emptyState("search", t("No rule matches"), t("Search for a part of an id, a description or a topic."))
       : emptyState(
           "rules",
@@ -81,7 +85,10 @@ export function render(page) {
   };
   const list = liveRegion(
     page.signal,
-    (signal) => get("rules", { ...paging(page), search: page.query.get("search"), metrics: true }, signal),
+    (signal) => {
+      const [search, health] = ["search", "health"].map((name) => page.query.get(name));
+      return get("rules", { ...paging(page), search, health, metrics: true }, signal);
+    },
     view,
   );
   const refresh = () => list.refresh();
@@ -91,7 +98,7 @@ export function render(page) {
     card(
       "",
       null,
-      filterBar(page, refresh, searchInput("search", t("Search by id, description or topic"))),
+      filterBar(page, refresh, searchInput("search", t("Search by id, description or topic")), healthFilter()),
       list.element,
     ),
   );

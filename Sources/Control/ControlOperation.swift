@@ -103,7 +103,7 @@ package enum ControlOperations {
         AccountOperations.all, SettingsOperations.all, ClusterOperations.all, EvacuationOperations.all,
         MetricOperations.all, ArchiveOperations.all, ReplayOperations.all, TraceOperations.all, OverviewOperations.all,
         SessionLogOperations.all, ArchiveFiles.all, ArchiveStatsOperations.all, ChainOperations.all,
-        RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all,
+        RetainerSettings.all, ProbeOperations.all, RuleStateOperations.all, AccessCheck.all, HealthOperations.all,
     ].flatMap { $0 }
 
     static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
@@ -138,3 +138,5 @@ package struct Nullable<Value: ControlMessage>: ControlMessage {
     package init(from decoder: any Decoder) throws { wrappedValue = try Value?(from: decoder) }
     package func encode(to encoder: any Encoder) throws { try wrappedValue.encode(to: encoder) }
 }
+
+extension Nullable: Equatable where Value: Equatable {}

@@ -17,6 +17,8 @@ package final class ControlPlane: Sendable {
     let cluster: ClusterNode?
     let discovery: ClusterDiscovery?
     let monitor: MetricSampler
+    let outcomes: OutcomeHistory
+    let subscribers: SubscriberCensus
     let audit: AuditLog
     let archive: LocalArchive
     /// Nil on a standalone node.
@@ -47,7 +49,10 @@ package final class ControlPlane: Sendable {
         dataDirectory = configuration.node.dataDirectory
         audit = AuditLog(dataDirectory: configuration.node.dataDirectory, node: node.name, logger: logger)
         authenticator = try APIAuthenticator(configuration.api, accounts: access.access.accounts, audit: audit)
-        monitor = MetricSampler(node: node, rules: rules.active, access: access.access)
+        let outcomes = OutcomeHistory(node: node, rules: rules.active)
+        self.outcomes = outcomes
+        subscribers = SubscriberCensus(node: node)
+        monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
         let archive = LocalArchive(node: node.name, rules: rules.active)
         self.archive = archive
         archiveCopier = cluster.map { ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger) }

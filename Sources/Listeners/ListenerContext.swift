@@ -50,6 +50,8 @@ package final class ListenerContext: Sendable {
     private let places: AddressPlaces?
     /// An operator has closed it: it takes no clients, also none whose connections have come already.
     package let isStopped = Atomic<Bool>(false)
+    /// Why the last attempt to open its socket again has failed. The acceptor writes it.
+    package let socketError = Mutex<String?>(nil)
     /// The connected clients that were accepted without a login.
     package let clientsWithoutLogin = Atomic<Int>(0)
     private let connections = Atomic<Int>(0)

@@ -10,7 +10,7 @@ from support.broker import free_port
 def test_keys_and_users_are_managed_and_audited(lone_node, open_tab):
     tab = open_tab(lone_node)
     tab.go("system")
-    expect(tab.row(f"mqtt://127.0.0.1:{lone_node.port}")).to_contain_text("Running")
+    expect(tab.row(f"mqtt://127.0.0.1:{lone_node.port}")).to_contain_text("Healthy")
     tab.link("Nodes").click()
     expect(tab.card("Settings")).to_contain_text("data_dir")
 

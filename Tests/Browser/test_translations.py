@@ -18,6 +18,16 @@ def test_translations_have_the_placeholders_of_their_texts():
         assert set(PLACEHOLDER.findall(translation)) == set(PLACEHOLDER.findall(text)), text
 
 
+def test_every_reason_of_a_health_verdict_is_in_the_manual_and_has_a_chinese_meaning():
+    source = (ROOT / "Sources/Control/Health/Verdicts/HealthReason.swift").read_text()
+    reasons = {text or name for name, text in re.findall(r'^    case (\w+)(?: = "(\w+)")?$', source, re.MULTILINE)}
+    assert "no_traffic" in reasons
+    assert set(re.findall(r"^  health_(\w+):", (FOLDER / "locales/zh-codes.js").read_text(), re.MULTILINE)) == reasons
+    section = (ROOT / "docs/guide/monitoring.md").read_text().split("### Reasons")[1].split("\n## ")[0]
+    cells = re.findall(r"^\| (`.*?) \|", section, re.MULTILINE)
+    assert {reason for cell in cells for reason in re.findall(r"`(\w+)`", cell)} == reasons
+
+
 def test_every_alarm_has_a_title_and_every_alarm_and_sql_code_a_chinese_meaning():
     rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/guide/alarms.md").read_text(), re.MULTILINE)
     kinds = {kind for row in rows for kind in re.findall(r"(?:^|, )`(\w+)", row)}

@@ -53,6 +53,16 @@ groups:
         annotations:
           summary: "Rule {{ $labels.id }} on {{ $labels.instance }} raises errors. Run: sluice ctl rules show"
 
+      - alert: SluiceHealthFailing
+        expr: >-
+          max by (id) (sluice_rule_health{state="failing"})
+          or max by (id) (sluice_action_health{state="failing"})
+          or max by (id) (sluice_listener_health{state="failing"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.id }} is failing. Run: sluice status"
+
       - alert: SluiceFileLimitNear
         expr: process_open_fds{job="sluice"} / process_max_fds > 0.9
         for: 5m

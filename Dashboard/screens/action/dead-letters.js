@@ -165,12 +165,13 @@ function groupView(group, namesSink, refresh) {
 
 /**
  * @param {AbortSignal} signal
- * @param {string} [sink] all sinks without it
+ * @param {string} [sink] all sinks without it; a rule's own, `rule:<id>`, are shown only if there are any
  */
 export function deadLetterGroups(signal, sink) {
   /** @param {{ data: DeadLetterGroup[], meta: { missing_nodes?: string[] } }} listing */
   const view = ({ data, meta }) => {
     const groups = merged(data);
+    if (!groups.length && sink?.startsWith("rule:")) return null;
     const all =
       session.isAdministrator &&
       groups.length > 1 &&

@@ -8,6 +8,17 @@ const MAX_AGE = 60000;
 /** The pause after a scan, as a multiple of its duration. */
 const PAUSE_FACTOR = 10;
 
+/**
+ * @param {string | undefined} sink
+ * @param {AbortSignal} signal
+ * @returns {Promise<number>} NaN if it is not known
+ */
+async function countOf(sink, signal) {
+  if (!sink) return status.overview?.dead_letters ?? NaN;
+  if (!sink.startsWith("rule:")) return (await get(`sinks/${encodeURIComponent(sink)}`, {}, signal)).dead_letters;
+  return (await get(`rules/${encodeURIComponent(sink.slice("rule:".length))}`, {}, signal)).health.dead_letters ?? 0;
+}
+
 /** @param {string} [sink] all sinks without it */
 export function groupSource(sink) {
   /** @type {Promise<Listing<DeadLetterGroup>> | null} */
@@ -50,8 +61,7 @@ export function groupSource(sink) {
      * @returns {Promise<{ data: DeadLetterGroup[], meta: { missing_nodes?: string[] } }>}
      */
     async load(signal) {
-      const counter = sink ? await get(`sinks/${encodeURIComponent(sink)}`, {}, signal) : status.overview;
-      const count = counter?.dead_letters ?? NaN;
+      const count = await countOf(sink, signal);
       if (count === 0) return { data: [], meta: { missing_nodes: status.overview?.missing_nodes } };
       if (!listing || isDue(count)) listing = scan(count);
       return listing;

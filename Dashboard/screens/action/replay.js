@@ -93,6 +93,8 @@ async function destinations(groups) {
   const { data } = await get("sinks", { limit: 10000 });
   const names = new Map(groups.map(({ sink, sink_name: name }) => [sink, name]));
   const line = (/** @type {[string, string]} */ [id, name]) => {
+    if (id.startsWith("rule:"))
+      return h("li", {}, h("strong", {}, name), " ", t("The rule evaluates these messages again."));
     const sink = data.find((other) => other.id === id);
     return h(
       "li",

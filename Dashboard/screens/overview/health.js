@@ -141,11 +141,12 @@ function assess(overview) {
 }
 
 /**
- * The state of the nodes; or if they all run, the worst alarm.
+ * The state of the nodes; or if they all run, the worst alarm, or else that something is failing.
  * @param {Overview} overview
+ * @param {HealthSummary | null} health
  * @returns {ReturnType<typeof assess>}
  */
-function headline(overview) {
+function headline(overview, health) {
   if (status.error) {
     return {
       tone: "bad",
@@ -157,14 +158,20 @@ function headline(overview) {
   }
   const nodes = assess(overview);
   const [worst] = alarmGroups(overview.alarms);
-  return nodes.tone === "good" && worst
-    ? { tone: worst.tone, title: worst.title, text: `${nodes.title}${t(": ")}${nodes.text}` }
-    : nodes;
+  if (nodes.tone !== "good") return nodes;
+  const text = `${nodes.title}${t(": ")}${nodes.text}`;
+  if (worst) return { tone: worst.tone, title: worst.title, text };
+  const kinds = health ? [health.rules, health.actions, health.listeners, health.subscribers] : [];
+  const isFailing = kinds.some(({ failing }) => failing > 0);
+  return isFailing ? { tone: "warning", title: t("Something is failing; see Health below"), text } : nodes;
 }
 
-/** @param {Overview} overview */
-export function verdict(overview) {
-  const { tone, title, text, next } = headline(overview);
+/**
+ * @param {Overview} overview
+ * @param {HealthSummary | null} health
+ */
+export function verdict(overview, health) {
+  const { tone, title, text, next } = headline(overview, health);
   return h(
     "div",
     { class: `verdict ${tone}`, role: "status" },

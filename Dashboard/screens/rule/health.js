@@ -1,12 +1,12 @@
-// A saved rule's counters, and what is wrong with it or its actions.
+// A saved rule's verdict, last error and counters.
 
 import { get } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { number, time } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
+import { healthNotice, healthStates } from "../../components/health.js";
 import { figure } from "../../components/layout.js";
 import { clientLink, sinkLink, topicLink } from "../../components/links.js";
-import { backlogCount, sinkState } from "../../components/sinks.js";
 import { liveRegion, nodeMessage, notice } from "../../components/states.js";
 
 /** @param {NonNullable<Rule["last_error"]>} error */
@@ -24,36 +24,19 @@ function lastError({ at, error, message, clientid, topic }) {
   );
 }
 
-/** @param {Sink} sink */
-function actionProblem(sink) {
-  const { enable, paused, status, problems, dead_letters: letters, next_attempt_ms: retry } = sink;
-  const isFailing = status === "disconnected" || (retry != null && sink.queued > 0) || problems.length > 0;
-  const counts = t("Queued: {queued}. Dead letters: {letters}.", {
-    queued: backlogCount(sink.queued),
-    letters: backlogCount(letters),
-  });
-  return (
-    (isFailing || paused || letters > 0 || (enable !== false && status === "stopped")) &&
-    notice("warning", h("div", { class: "row" }, sinkLink(sink.id, sink.name), sinkState(sink), counts))
-  );
-}
-
 /**
  * @param {Rule} saved
  * @param {AbortSignal} signal
  */
 export function ruleHealth(saved, signal) {
   const path = `rules/${encodeURIComponent(saved.id)}`;
-  /** @returns {Promise<[Rule, { metrics: Record<string, number> }, Listing<Sink>]>} */
-  const load = (/** @type {AbortSignal} */ run) =>
-    Promise.all([
-      get(path, {}, run),
-      get(`${path}/metrics`, {}, run),
-      get("sinks", { search: saved.id, limit: 1000 }, run),
-    ]);
-  return liveRegion(signal, load, ([rule, { metrics }, sinks]) => [
-    rule.problems.map((problem) => notice("bad", problem)),
-    sinks.data.filter(({ id }) => rule.sinks.includes(id)).map(actionProblem),
+  /** @returns {Promise<[Rule, { metrics: Record<string, number> }]>} */
+  const load = (/** @type {AbortSignal} */ run) => Promise.all([get(path, {}, run), get(`${path}/metrics`, {}, run)]);
+  return liveRegion(signal, load, ([rule, { metrics }]) => [
+    healthNotice(rule.health, [
+      h("strong", {}, healthStates()[rule.health.state][1]),
+      rule.sinks.map((id) => sinkLink(id)),
+    ]),
     rule.last_error && lastError(rule.last_error),
     h(
       "div",
@@ -61,7 +44,7 @@ export function ruleHealth(saved, signal) {
       figure(t("Matched"), number(metrics.matched), { note: `${number(metrics["matched.rate"])}/s` }),
       figure(t("Passed"), number(metrics.passed)),
       figure(t("Filtered out"), number(metrics["failed.no_result"])),
-      figure(t("Errors"), number(metrics["failed.exception"])),
+      figure(t("Errors"), number(metrics.errors)),
     ),
   ]).element;
 }

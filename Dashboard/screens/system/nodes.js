@@ -7,30 +7,30 @@ import { t } from "../../core/i18n.js";
 import { href, queryString } from "../../core/router.js";
 import { addressOf } from "../../components/addresses.js";
 import { codeBlock } from "../../components/code.js";
+import { healthBadge, healthNotice } from "../../components/health.js";
 import { card, padded, properties } from "../../components/layout.js";
 import { loginCell } from "../../components/logins.js";
-import { badge, liveRegion } from "../../components/states.js";
+import { liveRegion } from "../../components/states.js";
 import { table } from "../../components/table.js";
 import { members } from "../overview/health.js";
 import { entries } from "../overview/nodes.js";
 
-/** @param {Listener} listener */
-function state({ node_status: nodes }) {
-  const stopped = nodes.filter((each) => !each.status.running).map(({ node }) => node);
-  if (!stopped.length) return badge("good", t("Running"));
-  return badge(
-    "warning",
-    stopped.length < nodes.length ? t("Stopped on {nodes}", { nodes: stopped.join(", ") }) : t("Stopped"),
-  );
+/** @param {Listener[]} listeners */
+function problems(listeners) {
+  const notices = listeners
+    .filter(({ health }) => health.next)
+    .map(({ id, health }) => healthNotice(health, h("strong", {}, id)));
+  return notices.length > 0 && padded(notices);
 }
 
 /** @param {Page} page */
 export function listenerList({ signal }) {
   /** @param {Listener[]} listeners */
-  const view = (listeners) =>
+  const view = (listeners) => [
+    problems(listeners),
     table(t("Listeners"), listeners, [
       [t("Address"), (listener) => h("strong", { class: "mono" }, addressOf(listener).url)],
-      [t("State"), state],
+      [t("Health"), ({ health }) => healthBadge(health)],
       [t("Login"), loginCell, "grow"],
       [t("Listener"), ({ id }) => id, "wide"],
       ["bind", ({ bind }) => h("span", { class: "mono" }, bind), "wide"],
@@ -40,7 +40,8 @@ export function listenerList({ signal }) {
         ({ status: { max_connections: limit } }) => (typeof limit === "number" ? number(limit) : NONE),
         "number wide",
       ],
-    ]);
+    ]),
+  ];
   const footer = h("p", { class: "card-footer" }, t("Listeners are set in each node's sluice.yaml."));
   return card("", null, liveRegion(signal, (run) => get("listeners", {}, run), view).element, footer);
 }

@@ -23,6 +23,16 @@ package struct ClientAdministration: Sendable {
         try withSessions(of: clientIDs) { ClientStatus($1, shard: $0) }
     }
 
+    /// Visits the sessions that have a subscription, in batches and in no particular order.
+    package func forEachSubscriber(_ body: (SubscriberFacts) -> Void) throws(ShardTimeout) {
+        let ids = node.registry.clientIDs
+        for start in stride(from: 0, to: ids.count, by: Self.batchSize) {
+            let batch = Array(ids[start...].prefix(Self.batchSize))
+            let found = try withSessions(of: batch) { SubscriberFacts($1, shard: $0) }
+            for facts in found where facts.hasSubscriptions { body(facts) }
+        }
+    }
+
     /// Who the client is, as authentication has found it; nil if it has no session here.
     package func identity(of clientID: String) throws(ShardTimeout) -> ClientAccess? {
         try withSessions(of: [clientID]) { _, session in session.access }.first ?? nil

@@ -30,6 +30,7 @@ package struct ClientStatus: Sendable {
     package let attributes: [String: String]
     package let mountpoint: String
     package let shard: Int
+    package let subscriber: SubscriberFacts
     private let rawUsername: String?
     private let subscriptionTable: [ByteString: Subscription]
 
@@ -58,6 +59,7 @@ package struct ClientStatus: Sendable {
         attributes = session.access?.attributes.values ?? [:]
         mountpoint = session.mountpoint
         self.shard = shard.index
+        subscriber = SubscriberFacts(session, shard: shard)
     }
 
     /// Masked if it is a token.

@@ -11,6 +11,8 @@ package struct ListenerStatus: Sendable {
     package let address: String
     /// Whether it takes connections.
     package let isRunning: Bool
+    /// Why its socket could not be opened again.
+    package let socketError: String?
     package let current: Int
     /// `.max` for any number, as the next.
     package let max: Int
@@ -34,6 +36,7 @@ package struct ListenerStatus: Sendable {
         id = context.id
         self.isRunning = isRunning
         self.address = address
+        socketError = context.socketError.withLock { $0 }
         current = context.current
         max = context.maxConnections
         maxPerAddress = context.maxConnectionsPerAddress

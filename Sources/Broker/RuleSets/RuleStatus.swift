@@ -12,13 +12,24 @@ import RuleState
 /// for the sum over all nodes.
 package struct RuleStatus: Sendable {
     package struct Action: Sendable {
+        package enum Kind: Sendable, Equatable {
+            case sink(id: String)
+            case republish
+            /// It cannot run on this node.
+            case missing
+            case disabled
+        }
+
         package let name: String
+        package let kind: Kind
         package let success: Int
         package let failed: Int
         package let dropped: Int
         package let queued: Int
         /// Rows that its condition kept from it, or all for an action that is disabled; nil for any other.
         package let skipped: Int?
+        /// Rows for which its condition gave a result, and those for which it raised an error; nil without a condition.
+        package var condition: (decided: Int, failed: Int)?
     }
 
     package let id: String
@@ -41,6 +52,10 @@ package struct RuleStatus: Sendable {
     package let hasGate: Bool
     /// `window`, `lag`, `silent`, `sustained` or `filter`; nil for a rule without state in the session log.
     package let stateKind: String?
+    /// Why its state takes no inputs.
+    package let stateObstacle: String?
+    /// Changes with the rule, whose counters then start again.
+    package let contentHash: String
     /// What it remembers and holds rows back by, a line for each option.
     package let options: [String]
     /// What it remembers for that: keys, and how many were forgotten for others.
@@ -56,6 +71,8 @@ package struct RuleStatus: Sendable {
         topics = rule.writtenSQL == nil ? rule.compiled.topicNames : []
         hasGate = rule.hasFilters
         stateKind = rule.state?.rule.kind.rawValue
+        stateObstacle = rule.state?.obstacle?.rawValue
+        contentHash = rule.contentHash
         options = rule.state?.rule.lines ?? rule.gate?.settings.lines ?? []
         memory = rule.gate?.figures ?? []
         let outcomes = rule.actions.map { action -> SinkCounters? in
@@ -70,12 +87,15 @@ package struct RuleStatus: Sendable {
         }
         deadLetter = zip(rule.deadLetter, deadLetters) { letter, done in
             Action(
-                name: letter.name, success: done.success, failed: done.failed, dropped: done.dropped,
+                name: letter.name, kind: .sink(id: letter.worker.id), success: done.success, failed: done.failed,
+                dropped: done.dropped,
                 queued: max(0, totals.deadLetters - done.success - done.failed - done.dropped - done.transferred),
                 skipped: nil)
         }
     }
 
+    /// All failures: of the statement, of the state, and of rows in any action.
+    package var errors: Int { totals.exceptions + totals.rejected + actionsFailed }
     package var actionsTotal: Int { actions.reduce(0) { $0 + $1.success + $1.failed + $1.dropped + $1.queued } }
     package var actionsSuccess: Int { actions.reduce(0) { $0 + $1.success } }
     package var actionsFailed: Int { actions.reduce(0) { $0 + $1.failed } }
@@ -89,6 +109,13 @@ extension RuleStatus.Action {
         let guarded = index < totals.guarded.count ? totals.guarded[index] : (skipped: 0, failed: 0)
         let republished = index < totals.republished.count ? totals.republished[index] : (success: 0, failed: 0)
         name = action.name
+        kind =
+            switch action.unguarded {
+            case .sink(let worker, _, _): .sink(id: worker.id)
+            case .republish: .republish
+            case .missing: .missing
+            case .disabled, .guarded: .disabled
+            }
         success = outcome?.success ?? republished.success
         failed = (outcome?.failed ?? republished.failed) + guarded.failed
         dropped = outcome?.dropped ?? 0
@@ -96,6 +123,8 @@ extension RuleStatus.Action {
         let skipped = skipsAll ? totals.rows : guarded.skipped
         self.skipped = skipsAll || action.condition != nil ? skipped : nil
         queued = max(0, totals.rows - success - failed - dropped - skipped - (outcome?.transferred ?? 0))
+        let passed = outcome.map { $0.received + $0.transferred } ?? republished.success + republished.failed
+        if action.condition != nil { condition = (guarded.skipped + passed, guarded.failed) }
     }
 }
 

@@ -55,13 +55,15 @@ final class MetricSampler: Sendable {
     private let node: BrokerNode
     private let rules: ActiveRules
     private let access: AccessControl
+    private let outcomes: OutcomeHistory
     private let queue = DispatchQueue(label: "metric-sampler")
     private let state = Mutex(State())
 
-    init(node: BrokerNode, rules: ActiveRules, access: AccessControl) {
+    init(node: BrokerNode, rules: ActiveRules, access: AccessControl, outcomes: OutcomeHistory) {
         self.node = node
         self.rules = rules
         self.access = access
+        self.outcomes = outcomes
     }
 
     func start() { scheduleRead() }
@@ -86,6 +88,7 @@ final class MetricSampler: Sendable {
         queue.asyncAfter(deadline: .now() + .milliseconds(Int(due - now))) { [weak self] in
             guard let self, !state.withLock({ $0.isStopped }) else { return }
             read(at: Int(due))
+            outcomes.read()
             scheduleRead()
         }
     }

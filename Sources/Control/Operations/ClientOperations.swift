@@ -31,6 +31,8 @@ package struct ClientRecord: ControlMessage {
     package var shard: Int
     /// By EMQX's names. Packets, bytes and messages are those of the current connection; drops are the session's.
     package var traffic: [String: Int]
+    /// Nil from version 0.3.
+    package var health: Health?
 
     /// For ``Window/after``.
     package var cursor: [String] { [node, clientid] }
@@ -69,7 +71,7 @@ extension ClientRecord {
             disconnectedAt: client.disconnectedAt.map(Int.init),
             clientAttrs: client.attributes.isEmpty ? nil : client.attributes,
             mountpoint: client.mountpoint.isEmpty ? nil : client.mountpoint,
-            shard: client.shard, traffic: traffic)
+            shard: client.shard, traffic: traffic, health: .ofSubscriber(client.subscriber))
     }
 }
 

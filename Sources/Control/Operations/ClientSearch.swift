@@ -16,12 +16,13 @@ package struct ClientFilter: ControlMessage {
     package var createdUntil: Int?
     package var connectedSince: Int?
     package var connectedUntil: Int?
+    package var health: Health.State?
 
     package init(
         clientids: [String]? = nil, likeClientid: String? = nil, usernames: [String]? = nil,
         likeUsername: String? = nil, ipAddress: String? = nil, connected: Bool? = nil, cleanStart: Bool? = nil,
         protoVer: Int? = nil, createdSince: Int? = nil, createdUntil: Int? = nil, connectedSince: Int? = nil,
-        connectedUntil: Int? = nil
+        connectedUntil: Int? = nil, health: Health.State? = nil
     ) {
         self.clientids = clientids
         self.likeClientid = likeClientid
@@ -35,13 +36,14 @@ package struct ClientFilter: ControlMessage {
         self.createdUntil = createdUntil
         self.connectedSince = connectedSince
         self.connectedUntil = connectedUntil
+        self.health = health
     }
 
     /// Whether the client's id alone decides.
     fileprivate var needsNoSession: Bool {
         let conditions: [Any?] = [
             usernames, likeUsername, ipAddress, connected, cleanStart, protoVer, createdSince, createdUntil,
-            connectedSince, connectedUntil,
+            connectedSince, connectedUntil, health,
         ]
         return conditions.allSatisfy { $0 == nil }
     }
@@ -50,6 +52,7 @@ package struct ClientFilter: ControlMessage {
         func isWithin(_ time: Int64?, _ since: Int?, _ until: Int?) -> Bool {
             since == nil && until == nil || time.map { $0 >= since ?? .min && $0 <= until ?? .max } == true
         }
+        if let health, Health.reason(ofSubscriber: client.subscriber).state != health { return false }
         return usernames.map { client.username.map($0.contains) == true } ?? true
             && likeUsername.map { client.username?.hasSubstring($0) == true } ?? true
             && (ipAddress ?? client.peerHost) == client.peerHost

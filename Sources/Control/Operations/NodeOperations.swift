@@ -29,6 +29,8 @@ package enum NodeOperations {
         package var rulesGeneration: Int
         @Nullable package var rulesLastFailure: String?
         package var rulesPartial: Bool
+        /// Of the whole cluster, which the command line adds; nil in a node's own answer.
+        package var health: HealthSummary?
     }
 
     package struct Broker: ControlMessage {
@@ -60,6 +62,8 @@ package enum NodeOperations {
         package var refusedByAddress: Int
         /// Nil from version 0.3.
         package var login: LoginRecord?
+        /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
+        package var health: Health?
     }
 
     package enum ListenerAction: String, ControlMessage, CaseIterable { case start, stop, restart }

@@ -16,7 +16,7 @@ package struct RuleRecord: ControlMessage {
     package var problems: [String]
     /// One line per option that remembers or holds rows back.
     package var options: [String]
-    /// By EMQX's names.
+    /// By EMQX's names, and `errors`.
     package var metrics: [String: Int]
     package var rates: Rates
     package var actions: [Action]
@@ -28,6 +28,8 @@ package struct RuleRecord: ControlMessage {
     package var sinks: [String]?
     /// `window`, `lag`, `silent`, `sustained` or `filter`; nil for a rule without state in the session log.
     package var stateKind: String?
+    /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
+    package var health: Health?
 
     package struct Action: ControlMessage {
         package var name: String
@@ -63,7 +65,7 @@ package struct RuleRecord: ControlMessage {
         "held.on_change", "held.suppress", "held.throttle", "state.rejected", "rows", "actions.total",
         "actions.success",
         "actions.failed",
-        "actions.dropped", "actions.queued",
+        "actions.dropped", "actions.queued", "errors",
     ]
 }
 
@@ -82,7 +84,7 @@ extension RuleRecord {
             "failed.no_result": totals.noResult, "rows": totals.rows, "actions.total": rule.actionsTotal,
             "actions.success": rule.actionsSuccess, "actions.failed": rule.actionsFailed,
             "actions.dropped": rule.actionsDropped,
-            "actions.queued": rule.actionsQueued,
+            "actions.queued": rule.actionsQueued, "errors": rule.errors,
         ]
         if rule.hasGate {
             metrics.merge([

@@ -33,6 +33,8 @@ package struct SinkRecord: ControlMessage {
     package var sender: String?
     /// What keeps queued rows from being sent sooner: `order`, `receiver`, `rate_limit`, `breaker` or `pause`.
     package var limitedBy: String?
+    /// The verdict over all nodes, which the command line adds; nil in a node's own answer.
+    package var health: Health?
 
     package struct Use: ControlMessage {
         package var id: String

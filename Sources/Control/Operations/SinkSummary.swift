@@ -43,6 +43,8 @@ package struct SinkSummary: ControlMessage {
     @Nullable package var p50Ms: Double? = nil
     @Nullable package var p99Ms: Double? = nil
     package var deadLetters: Int
+    /// Nil in a node's ``Part``.
+    package var health: Health? = nil
 
     /// All conditions must hold.
     package struct Query: ControlMessage {

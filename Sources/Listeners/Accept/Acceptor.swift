@@ -147,8 +147,13 @@ package final class Acceptor: @unchecked Sendable {  // `listeners` and `lastNum
                 listeners[position].socket?.close()
                 listeners[position].socket = nil
             } else {
-                do throws(TransportError) { listeners[position].socket = try listeners[position].open() } catch {
+                do throws(TransportError) {
+                    listeners[position].socket = try listeners[position].open()
+                    listeners[position].context.socketError.withLock { $0 = nil }
+                } catch {
                     isComplete = false
+                    let text = "\(error)"
+                    listeners[position].context.socketError.withLock { $0 = text }
                     lines.log(
                         .error, "Cannot reopen a listener; retrying every second.",
                         metadata: ["listener.id": "\(listeners[position].context.id)", "error": "\(error)"])

@@ -116,6 +116,19 @@ final class APIRequest {
             details: ["missing_nodes": .array(missingNodes.map(JSONValue.string))])
     }
 
+    /// Looks up an id's verdict. It covers all nodes, whichever node the request names.
+    func health(of kind: HealthQuery.Kind, id: String? = nil) throws(ControlError) -> (String) -> Health {
+        let verdicts = try run(HealthOperations.verdicts, HealthQuery(kind, id: id)).byID(kind)
+        return { verdicts[$0] ?? .notReported }
+    }
+
+    /// The state by which a list is filtered.
+    func healthFilter() throws(ControlError) -> Health.State? {
+        try value("health", "one of " + Health.State.allCases.map(\.rawValue).joined(separator: ", ")) {
+            Health.State(rawValue: $0)
+        }
+    }
+
     func noteMissing(_ nodes: [String]) { missing.formUnion(nodes) }
 }
 

@@ -40,6 +40,15 @@ enum PrometheusPage: String, CaseIterable {
             if self == .own, let log = report.sessionLog { writer.addSessionLog(log, of: report.node) }
         }
         writer.commonLabels = []
+        if self == .own {
+            writer.addHealth(try plane.run(HealthOperations.verdicts, HealthQuery(), as: .local("prometheus")))
+            // A shard that does not answer leaves the gauge out, and the rest of the page in place.
+            let counts = try plane.gather(
+                HealthOperations.subscribers, Empty(), as: .local("prometheus"), on: [plane.nodeName])
+            for (state, count) in counts.values.joined().sorted(by: { $0.key < $1.key }) {
+                writer.add("subscribers.health", .gauge, count, [("state", state)])
+            }
+        }
         if mode != .node { writer.add("scrape.missing_nodes", .gauge, reports.missingNodes.count) }
         return .text(writer.page.text, type: PrometheusText.contentType)
     }
@@ -146,7 +155,9 @@ private struct MetricWriter {
         for rule in report.rules {
             add("rule.enable", rule.enable, [("id", rule.id)])
             addCounters(
-                "rule", hasOwnNames ? rule.metrics : rule.emqxMetrics.filter { $0.key != "actions.dropped" },
+                "rule",
+                hasOwnNames
+                    ? rule.metrics : rule.emqxMetrics.filter { $0.key != "actions.dropped" && $0.key != "errors" },
                 id: rule.id)
         }
         add("actions.count", .gauge, report.sinks.count)
@@ -184,6 +195,15 @@ private struct MetricWriter {
         add("dead_letters.bytes", .gauge, report.deadLetters["bytes"] ?? 0)
         for reason in ["expired", "over_limit", "over_rule_limit", "unstored"] {
             add("dead_letters.dropped", .counter, report.deadLetters[reason] ?? 0, [("reason", reason)])
+        }
+    }
+
+    mutating func addHealth(_ report: HealthReport) {
+        for entry in report.verdicts {
+            let health = entry.health
+            add(
+                "\(entry.kind.rawValue).health", true,
+                [("id", entry.id), ("state", health.state.rawValue), ("reason", health.reason)])
         }
     }
 

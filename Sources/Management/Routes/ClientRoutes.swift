@@ -17,7 +17,7 @@ enum ClientRoutes {
         .init("clean_start", .boolean),
         .init("proto_ver", .integer), "like_clientid", "like_username", "gte_created_at", "lte_created_at",
         "gte_connected_at",
-        "lte_connected_at", "fields",
+        "lte_connected_at", "fields", "health",
     ]
 
     private static let clients: [Route] = [
@@ -27,7 +27,7 @@ enum ClientRoutes {
             if filter.likeClientid != nil || filter.likeUsername != nil { window.countLimit = 0 }
             let page = try request.run(Clients.list, .init(filter: filter, window: window))
             request.noteMissing(page.missingNodes)
-            return request.listing(page.data.map { json($0, request) }, count: page.count, window)
+            return request.listing(try page.data.map { try json($0, request) }, count: page.count, window)
         },
         .get("/clients_v2", "List clients by cursor", query: filters + ["cursor", .init("limit", .integer)]) {
             request -> Listing<JSONValue> in
@@ -36,10 +36,10 @@ enum ClientRoutes {
             let page = try request.run(Clients.list, .init(filter: filter(request), window: window))
             request.noteMissing(page.missingNodes)
             return try request.listing(
-                page.data.map { json($0, request) }, next: page.count > window.limit ? page.data.last?.cursor : nil)
+                page.data.map { try json($0, request) }, next: page.count > window.limit ? page.data.last?.cursor : nil)
         },
         .get("/clients/{clientid}", "Show a client") {
-            json(try $0.runAtClient(Clients.show, Target(id: $0["clientid"])), $0)
+            try json($0.runAtClient(Clients.show, Target(id: $0["clientid"])), $0)
         },
         .change(.delete, "/clients/{clientid}", "End a client's connection and session") {
             try $0.run(Clients.kick, Target(id: $0["clientid"]))
@@ -120,11 +120,11 @@ enum ClientRoutes {
             cleanStart: request.boolean("clean_start"), protoVer: request.integer("proto_ver", in: 3...5),
             createdSince: time("gte_created_at"),
             createdUntil: time("lte_created_at"), connectedSince: time("gte_connected_at"),
-            connectedUntil: time("lte_connected_at"))
+            connectedUntil: time("lte_connected_at"), health: request.healthFilter())
     }
 
     /// EMQX's members, or those that `fields` names.
-    private static func json(_ client: ClientRecord, _ request: APIRequest) -> JSONValue {
+    private static func json(_ client: ClientRecord, _ request: APIRequest) throws -> JSONValue {
         func time(_ milliseconds: Int?) -> JSONValue {
             JSONValue(text: milliseconds.map { Timestamp.rfc3339(milliseconds: Int64($0)) })
         }
@@ -148,6 +148,7 @@ enum ClientRoutes {
             "client_attrs": .object((client.clientAttrs ?? [:]).mapValues(JSONValue.string)),
             "mountpoint": JSONValue(text: client.mountpoint),
         ]
+        members["health"] = try JSONValue(record: client.health ?? .notReported)
         members["disconnected_at"] = client.disconnectedAt.map(time)
         for (name, value) in [numbers, client.traffic].joined() { members[name] = .integer(value) }
         guard let fields = request.strings("fields")?.flatMap({ $0.split(separator: ",") }), !fields.contains("all")

@@ -55,9 +55,11 @@ enum DeliveryRoutes {
     private static let sinks: [Route] = [
         .get(
             "/sinks", "List the sinks with their state across all nodes, by name",
-            query: ["search", "type"] + Route.Parameter.paging
-        ) {
-            try $0.page(of: summaries(.init(type: $0.string("type"), search: $0.string("search")), $0))
+            query: ["search", "type", "health"] + Route.Parameter.paging
+        ) { request -> Listing<SinkSummary> in
+            let state = try request.healthFilter()
+            let sinks = try summaries(.init(type: request.string("type"), search: request.string("search")), request)
+            return try request.page(of: sinks.filter { state == nil || $0.health?.state == state })
         },
         .get("/sinks/{id}", "Show a sink with its state across all nodes") {
             try summaries(.init(id: $0["id"]), $0)[0]
@@ -120,7 +122,10 @@ enum DeliveryRoutes {
     ]
 
     private static func summaries(_ query: SinkSummary.Query, _ request: APIRequest) throws -> [SinkSummary] {
-        SinkSummary.merging(try request.gather(SinkOperations.summaries, query).flatMap(\.value))
+        var sinks = SinkSummary.merging(try request.gather(SinkOperations.summaries, query).flatMap(\.value))
+        let health = try request.health(of: .action, id: sinks.count == 1 ? sinks[0].id : nil)
+        for index in sinks.indices { sinks[index].health = health(sinks[index].id) }
+        return sinks
     }
 
     /// EMQX before 5.3 calls the type `http` `webhook`.

@@ -33,6 +33,7 @@ enum ListenerRoutes {
         var running: Bool
         var status: ListenerState
         var login: Login
+        var health: Health
         var nodeStatus: [NodeListener]
     }
     struct ListenerType: ControlMessage {
@@ -79,6 +80,7 @@ enum ListenerRoutes {
         let found = try request.gather(NodeOperations.listeners, Empty()).flatMap { answer in
             answer.value.map { (node: answer.node, listener: $0) }
         }
+        let health = try request.health(of: .listener)
         return Dictionary(grouping: found, by: \.listener.id).sorted { $0.key < $1.key }.map { id, entries in
             let nodes = entries.map {
                 NodeListener(
@@ -92,7 +94,7 @@ enum ListenerRoutes {
                 id: id, type: String(id.prefix { $0 != ":" }), name: String(id.drop { $0 != ":" }.dropFirst()),
                 bind: entries[0].listener.listenOn,
                 running: total.running, status: total, login: Login(nodes, missing: request.missingNodes ?? []),
-                nodeStatus: nodes)
+                health: health(id), nodeStatus: nodes)
         }
     }
 }

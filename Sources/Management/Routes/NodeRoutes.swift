@@ -29,6 +29,9 @@ enum NodeRoutes {
 
     private static let status: [Route] = [
         statusRoute.with(\.path, "/status"), statusRoute,
+        .get("/health_summary", "Count the rules, actions, listeners and subscribers in each state of health") {
+            try $0.run(HealthOperations.summary, Empty())
+        },
         .raw(.get, "/load_rebalance/availability_check", "200 if the node accepts clients, otherwise 503", .anyone) {
             ProbePages.readiness($0.plane)
         }.with(\.contentType, "text/plain"),

@@ -15,7 +15,7 @@ enum ObjectRoutes {
     /// Members of responses that clients send back.
     static let derived = [
         "id", "type", "name", "origin", "status", "status_reason", "node_status", "rules", "actions", "sources",
-        "revision",
+        "revision", "health",
     ]
 
     static let all =
@@ -108,7 +108,9 @@ enum ObjectRoutes {
         let sources = objects.contains { $0.kind == .connector } ? try SourceRoutes.records(request) : []
         let nodes = try request.gather(SinkOperations.list, .init(probes: true))
         let actions = objects.first?.kind == .connector ? try request.run(Objects.list, .init(kinds: [.action])) : []
-        return objects.map { object in
+        let hasSinks = objects.contains { $0.kind == .action || $0.kind == .webhook }
+        let health = hasSinks ? try request.health(of: .action) : nil
+        return try objects.map { object in
             let isEnabled = object.definition["enable"]?.boolean ?? true
             let users = actions.filter { $0.type == object.type && $0.definition["connector"]?.string == object.name }
             func belongs(_ sink: SinkRecord) -> Bool {
@@ -133,6 +135,8 @@ enum ObjectRoutes {
             ])
             result["status_reason"] = (failing?.statusReason ?? sinks.joined().compactMap(\.statusReason).first).map(
                 JSONValue.string)
+            let sinkID = object.kind == .webhook ? "http:\(object.id)~1" : object.id
+            result["health"] = try health.map { try JSONValue(record: $0(sinkID)) }
             if object.kind == .webhook { result["revision"] = object.revision.map(JSONValue.string) }
             if object.kind != .webhook { result["type"] = .string(object.type) }
             if object.kind == .connector {

@@ -18,7 +18,7 @@ enum RuleRoutes {
     /// Members of responses that clients send back.
     private static let derived = [
         "id", "from", "origin", "problems", "created_at", "last_modified_at", "kind", "object_name", "sinks",
-        "revision", "metrics", "rate", "last_error", "state_kind",
+        "revision", "metrics", "rate", "last_error", "state_kind", "health",
     ]
 
     static let all = rules.map(\.countingAffectedRows) + trials + editing.map { $0.with(\.isStrict, true) }
@@ -28,7 +28,7 @@ enum RuleRoutes {
             "/rules", "List the rules",
             query: [
                 .init("enable", .boolean), "from", "like_id", "like_from", "match_from", "like_description",
-                .init("action", .array), .init("source", .array), "search",
+                .init("action", .array), .init("source", .array), "search", "health",
                 .init("metrics", .boolean),
             ]
                 + Route.Parameter.paging, handler: list),
@@ -123,14 +123,18 @@ enum RuleRoutes {
             $0.hasPrefix("webhook:") ? "http" + $0.dropFirst("webhook".count) : $0
         }
         let sources = request.strings("source")?.map { "$bridges/\($0)" }
-        let rules = try request.run(RuleOperations.list, Empty()).rules.filter { rule in
+        let (state, health) = (try request.healthFilter(), try request.health(of: .rule))
+        let all = try request.run(RuleOperations.list, Empty()).rules
+        let rules = all.filter { state == nil || health($0.id).state == state }.filter { rule in
             (isEnabled ?? rule.enable) == rule.enable && actions?.contains(where: (rule.sinks ?? []).contains) != false
                 && sources?.contains(where: rule.from.contains) != false
                 && conditions.allSatisfy { name, holds in request.string(name).map { holds(rule, $0) } ?? true }
         }
         let window = try request.window()
         let page = Array(rules.dropFirst(window.offset).prefix(window.limit))
-        var items = try described(page, request)
+        var items = try zip(described(page, request), page).map { item, rule in
+            item.adding(["health": try JSONValue(record: health(rule.id))])
+        }
         if try request.boolean("metrics") == true {
             let answers = try request.gather(RuleOperations.counters, .init(ids: page.map(\.id)))
             let counters = Dictionary(grouping: answers.flatMap(\.value), by: \.id)
@@ -150,7 +154,8 @@ enum RuleRoutes {
         let rule = try request.run(RuleOperations.show, Target(id: request["id"]))
         let errors = try request.gather(RuleOperations.show, Target(id: rule.id)).compactMap(\.value.lastError)
         let newest = try errors.max { $0.at < $1.at }.map { try JSONValue(record: $0) }
-        return try described([rule], request)[0].adding(["last_error": newest ?? .null])
+        let health = try JSONValue(record: request.health(of: .rule, id: rule.id)(rule.id))
+        return try described([rule], request)[0].adding(["last_error": newest ?? .null, "health": health])
     }
 
     private static func described(_ rules: [RuleRecord], _ request: APIRequest) throws -> [JSONValue] {

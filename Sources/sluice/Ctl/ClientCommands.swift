@@ -22,7 +22,10 @@ struct ClientCommands: ParsableCommand {
         @Argument(help: "The client's id.") var clientID: String
 
         func run(on node: NodeSession) throws {
-            try node.show(ClientOperations.show, Target(id: clientID)) { line($0, withNode: false) + "\n" }
+            try node.show(ClientOperations.show, Target(id: clientID)) { client in
+                let needsAttention = client.health?.state.needsAttention == true
+                return line(client, withNode: false) + "\n" + (needsAttention ? client.health.section : "")
+            }
         }
     }
 
@@ -44,7 +47,7 @@ struct ClientCommands: ParsableCommand {
             ("delivered_msgs", client.deliveredMsgs), ("enqueued_msgs", client.enqueuedMsgs),
             ("dropped_msgs", client.mqueueDropped),
             ("connected", client.connected), ("created_at", client.createdAt), ("connected_at", client.connectedAt),
-            ("node", withNode ? client.node : nil),
+            ("node", withNode ? client.node : nil), ("health", client.health.word),
         ]
         return
             "Client(\(client.clientid.escaped)\(fields.compactMap { name, value in value.map { ", \(name)=\($0)" } }.joined()))"

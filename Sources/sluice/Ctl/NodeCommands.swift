@@ -11,7 +11,15 @@ struct StatusCommand: NodeCommand {
     @Flag(help: "Exit with 0 only if the node accepts clients.") var ready = false
 
     func run(on node: NodeSession) throws {
-        try node.show(NodeOperations.status, .init(ready: ready)) { status in
+        var summary: HealthSummary?
+        // A readiness probe must not wait for other nodes.
+        func judged(_ status: NodeOperations.Status) throws -> NodeOperations.Status {
+            if !ready, summary == nil { summary = try node.client.runIfKnown(HealthOperations.summary, Empty()) }
+            var status = status
+            status.health = summary
+            return status
+        }
+        try node.show(NodeOperations.status, .init(ready: ready), completing: judged) { status in
             var text = "Node '\(status.node)' \(status.version) is started\n"
             if let failure = status.rulesLastFailure {
                 text +=
@@ -22,7 +30,7 @@ struct StatusCommand: NodeCommand {
                 text +=
                     "Active alarms: \(status.alarms.joined(separator: ", ")). For details: sluice ctl alarms activated\n"
             }
-            return text
+            return text + (status.health?.text ?? "")
         }
     }
 }
@@ -78,7 +86,11 @@ struct ListenerCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(NodeOperations.listeners, Empty()) { listeners in
+            let health = HealthLookup(.listener, on: node)
+            func judged(_ listeners: [NodeOperations.Listener]) throws -> [NodeOperations.Listener] {
+                try listeners.map { try health.adding(to: $0) }
+            }
+            try node.show(NodeOperations.listeners, Empty(), completing: judged) { listeners in
                 listeners.map { listener in
                     let limits = [listener.maxConns, listener.maxConnsPerAddress].map { $0.string ?? $0.text }
                     return "\(listener.id)\n"
@@ -95,6 +107,7 @@ struct ListenerCommands: ParsableCommand {
                                 ),
                                 ("clients_without_login", listener.login?.clientsWithoutLogin.description ?? "unknown"),
                             ])
+                        + listener.health.fields(width: 21)
                 }.joined()
             }
         }

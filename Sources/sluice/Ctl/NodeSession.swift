@@ -12,25 +12,28 @@ struct NodeSession {
     /// `--all-nodes`.
     let isClusterWide: Bool
 
-    /// - Parameter json: what `--json` prints instead of the response itself.
+    /// - Parameters:
+    ///   - completing: adds to a node's response before it is printed.
+    ///   - json: what `--json` prints instead of the response itself.
     func show<Request, Response>(
         _ operation: ControlOperation<Request, Response>, _ request: Request,
-        json: (Response) throws -> any Encodable = { $0 },
+        completing: (Response) throws -> Response = { $0 }, json: (Response) throws -> any Encodable = { $0 },
         text: (Response) throws -> String
     ) throws {
         guard isClusterWide else {
-            let response = try client.run(operation, request)
+            let response = try completing(client.run(operation, request))
             return try print(json(response), text: text(response))
         }
         let gathered = try client.gather(operation, request).requiringAnswer()
         var (items, lines): ([JSONValue], String) = ([], "")
         for answer in gathered.answers {
-            let value = JSONValue(try ControlJSON.encode(json(answer.value))) ?? .null
+            let response = try completing(answer.value)
+            let value = JSONValue(try ControlJSON.encode(json(response))) ?? .null
             for var item in value.items ?? [value] {
                 item["node"] = .string(answer.node)
                 items.append(item)
             }
-            lines += "== \(answer.node)\n" + (try text(answer.value))
+            lines += "== \(answer.node)\n" + (try text(response))
         }
         try print(items, text: lines)
         try reportMissing(

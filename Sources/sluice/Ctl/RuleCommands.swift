@@ -13,10 +13,16 @@ struct RuleCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(RuleOperations.list, Empty(), json: \.rules) { listing in
+            let health = HealthLookup(.rule, on: node)
+            func judged(_ listing: RuleOperations.Listing) throws -> RuleOperations.Listing {
+                var listing = listing
+                listing.rules = try listing.rules.map { try health.adding(to: $0) }
+                return listing
+            }
+            try node.show(RuleOperations.list, Empty(), completing: judged, json: \.rules) { listing in
                 let shown = ShortForm.naming(among: listing.rules.map(\.id))
                 let rules = listing.rules.map {
-                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)}"
+                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description), health=\($0.health.word)}"
                 }
                 return
                     (rules
@@ -33,7 +39,11 @@ struct RuleCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
         @Argument(help: "The rule's id, or the name of a webhook or an archive.") var id: String
 
-        func run(on node: NodeSession) throws { try node.show(RuleOperations.show, Target(id: id), text: \.details) }
+        func run(on node: NodeSession) throws {
+            let health = HealthLookup(.rule, on: node)
+            try node.show(
+                RuleOperations.show, Target(id: id), completing: { try health.adding(to: $0) }, text: \.details)
+        }
     }
 
     struct State: NodeCommand {
@@ -140,8 +150,9 @@ extension RuleRecord {
         let memory = remembers.sorted { $0.key < $1.key }.map {
             "\($0.key.padded(to: 24)): \($0.value.keys) keys, \($0.value.forgotten) forgotten"
         }
-        return sections.map(section).joined() + "Actions:\n" + actions.lines(Self.lines)
-            + (deadLetters.map { "Dead letters:\n\(Self.lines($0))\n" } ?? "") + section("Remembers", memory)
+        let letters = deadLetters.map { "Dead letters:\n\(Self.lines($0))\n" } ?? ""
+        let head = sections.map(section).joined() + "Actions:\n" + actions.lines(Self.lines)
+        return head + letters + section("Remembers", memory) + health.section
     }
 
     private static func lines(_ action: Action) -> String {

@@ -17,7 +17,9 @@ struct SinkCommands: ParsableCommand {
         @OptionGroup var target: ClusterTarget
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.list, .init(includesDisabled: true)) { sinks in
+            let health = HealthLookup(.action, on: node)
+            func judged(_ sinks: [SinkRecord]) throws -> [SinkRecord] { try sinks.map { try health.adding(to: $0) } }
+            try node.show(SinkOperations.list, .init(includesDisabled: true), completing: judged) { sinks in
                 let shown = ShortForm.naming(among: sinks.map(\.id))
                 return sinks.lines(or: "No sinks.") { $0.line(as: shown($0.id)) }
             }
@@ -30,7 +32,10 @@ struct SinkCommands: ParsableCommand {
         @Argument(help: idHelp) var id: String
 
         func run(on node: NodeSession) throws {
-            try node.show(SinkOperations.show, Target(id: id)) { $0.details(askedAs: id) }
+            let health = HealthLookup(.action, on: node)
+            try node.show(
+                SinkOperations.show, Target(id: id), completing: { try health.adding(to: $0) },
+                text: { $0.details(askedAs: id) })
         }
     }
 
@@ -107,7 +112,7 @@ extension SinkRecord {
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + (sender.map { ["sender=\($0)"] } ?? [])
         return
-            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", "))}"
+            "Sink{id=\(id), status=\(words.joined(separator: " ")), \(counters.joined(separator: ", ")), health=\(health.word)}"
     }
 
     private static let limits = [
@@ -132,7 +137,7 @@ extension SinkRecord {
         if requests != nil { text += "Concurrency limit:\n  \(concurrencyLimit)\n" }
         if let lastError { text += "Last error:\n  \(lastError)\n" }
         if let lastRefusal { text += "Last refusal:\n" + lastRefusal.details }
-        return text
+        return text + health.section
     }
 }
 

@@ -62,7 +62,7 @@ def test_objects_on_a_lone_node_deliver_survive_a_kill_and_are_deleted_in_order(
     rule = api.get("rules/forward")
     node.terminate()
     node.start()
-    assert api.get("rules/forward") == rule
+    assert api.get("rules/forward") | {"health": None} == rule | {"health": None}
     api.put("rules/forward", {"sql": SQL.replace(" n FROM", " number FROM")})
     node.kill()
     node.start()

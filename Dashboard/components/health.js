@@ -1,0 +1,48 @@
+// The node's health verdicts. The dashboard only shows them.
+
+import { h } from "../core/dom.js";
+import { t } from "../core/i18n.js";
+import { select } from "./form.js";
+import { badge, nodeMessage, notice } from "./states.js";
+
+/** @returns {Record<HealthState, [Tone, string]>} the worst first */
+export function healthStates() {
+  return {
+    failing: ["bad", t("Failing")],
+    degraded: ["warning", t("Degraded")],
+    paused: ["warning", t("Paused")],
+    unknown: ["neutral", t("Unknown")],
+    healthy: ["good", t("Healthy")],
+    idle: ["neutral", t("Idle")],
+    disabled: ["neutral", t("Disabled")],
+  };
+}
+
+/** @param {Health} health */
+export function healthBadge({ state, reason, message }) {
+  const [tone, label] = healthStates()[state];
+  return h("span", { title: message, "data-health": state, "data-reason": reason }, badge(tone, label));
+}
+
+/**
+ * The cause and the next step.
+ * @param {Health} health
+ */
+export function healthText({ reason, message, next }) {
+  return nodeMessage(`health_${reason}`, next ? `${message}\nNext: ${next}` : message);
+}
+
+/**
+ * For the page of one object.
+ * @param {Health} health
+ * @param {Child} [heading]
+ */
+export function healthNotice(health, heading) {
+  return notice(healthStates()[health.state][0], heading && h("div", { class: "row" }, heading), healthText(health));
+}
+
+/** For a list's `filterBar`. */
+export function healthFilter() {
+  const states = Object.entries(healthStates()).map(([state, [, label]]) => [state, label]);
+  return select([["", t("Any health")], ...states], "", { name: "health", "aria-label": t("Health") });
+}

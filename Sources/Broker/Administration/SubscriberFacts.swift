@@ -1,0 +1,30 @@
+/// How well a session keeps up with its messages. Making it takes constant time and no allocation.
+package struct SubscriberFacts: Sendable {
+    package var isConnected = true
+    package var hasSubscriptions = true
+    /// Messages that were written to the current connection.
+    package var sent = 0
+    package var inflight = 0
+    package var maxInflight = Int.max
+    package var queued = 0
+    /// Of the queued messages that are in memory.
+    package var queuedBytes = 0
+    package var limits: QueueLimits
+    /// Why it has recently dropped a message.
+    package var loss: LossCause?
+
+    package init(limits: QueueLimits) { self.limits = limits }
+
+    init(_ session: Session, shard: Shard) {
+        limits = shard.context.settings.queueLimits
+        isConnected = session.connection != nil
+        hasSubscriptions = !session.subscriptions.isEmpty
+        inflight = session.inflight.count
+        queued = session.queue.count + (session.registration?.queuedCount ?? 0)
+        queuedBytes = session.queue.bytes
+        loss = session.statistics.recentLoss(now: shard.context.wall)
+        guard let writer = session.writer else { return }
+        maxInflight = writer.limits.receiveMaximum
+        for qos in 0..<3 { sent += writer.traffic.messages[qos] }
+    }
+}

@@ -1,0 +1,127 @@
+import Access
+import Broker
+import Dispatcher
+import RowQueue
+
+/// What one node knows about its rules, actions and listeners.
+struct HealthFacts: ControlMessage {
+    /// Ids are values, since ``ViewerRedaction`` would mask the members of a key such as `body`.
+    struct Object<Facts: ControlMessage>: ControlMessage {
+        var id: String
+        var facts: Facts
+    }
+
+    var rules: [Object<RuleFacts>] = []
+    var actions: [Object<ActionFacts>] = []
+    var listeners: [Object<ListenerFacts>] = []
+}
+
+extension HealthFacts {
+    /// Blocks for a tick of each shard. The facts of a rule come with those of its actions.
+    init(_ query: HealthQuery, _ plane: ControlPlane, _ caller: Caller) {
+        self.init()
+        let active = plane.rules.active
+        let statuses = query.kind == .listener ? [] : plane.rules.ruleStatuses
+        let history = plane.outcomes.read()
+        for listener in plane.node.listeners where query.includes(.listener, listener.id) {
+            let facts = ListenerFacts(listener, refusals: history[.refusals(listener: listener.id)])
+            listeners.append(Object(id: listener.id, facts: facts))
+        }
+        guard query.kind != .listener else { return }
+
+        // The verdict says that they cannot be counted; the store logs why.
+        let deadLetters = try? active.runtime.queues.deadLetters.countsBySink()
+        let sources = active.sourceStatuses.filter { $0.status == "disconnected" }
+        let ruleName = ShortForm.naming(among: statuses.map(\.id))
+        for rule in statuses where query.includes(.rule, rule.id) {
+            var facts = RuleFacts(rule, history)
+            facts.name = ruleName(rule.id)
+            if rule.stateKind != nil, facts.stateProblem == nil {
+                facts.stateProblem = active.stateStatus(of: rule.id, key: nil, limit: 0)?.problem
+            }
+            facts.sourceProblem = sources.first { $0.rules.contains(rule.id) }.map { $0.reason ?? $0.id }
+            facts.deadLetters = deadLetters?[DeadLetter.sink(ofRule: rule.id)] ?? 0
+            rules.append(Object(id: rule.id, facts: facts))
+        }
+        for (id, reason) in plane.rules.missingRules where query.includes(.rule, id) {
+            var facts = RuleFacts()
+            facts.loadFailure = reason
+            rules.append(Object(id: id, facts: facts))
+        }
+
+        // This waits for an installation, so a new action's sink is among the statuses.
+        let descriptions = active.sinkDescriptions
+        let sinkName = ShortForm.naming(among: descriptions.map(\.id))
+        let sinks = active.sinkStatuses.filter { !$0.isDraining }
+        let running = Dictionary(sinks.map { ($0.id, $0) }) { first, _ in first }
+        let isBacklogKnown = deadLetters != nil && SinkBacklog.reporters(plane.node, sinks) != nil
+        let (used, idleRows) = (Set(rules.flatMap(\.facts.sinks)), active.runtime.queues.idleRows)
+        for sink in descriptions where used.contains(sink.id) || query.includes(.action, sink.id) {
+            var facts = ActionFacts()
+            facts.name = sinkName(sink.id)
+            facts.isEnabled = sink.isEnabled && !sink.isInDisabledRule
+            facts.isRunning = false
+            facts.queued = idleRows[sink.id] ?? 0
+            if let status = running[sink.id] { facts.add(status, history, caller) }
+            facts.isBacklogKnown = isBacklogKnown
+            facts.deadLetters = deadLetters?[sink.id] ?? 0
+            actions.append(Object(id: sink.id, facts: facts))
+        }
+    }
+}
+
+extension RuleFacts {
+    fileprivate init(_ rule: RuleStatus, _ history: OutcomeHistory.Reading) {
+        self.init()
+        isEnabled = rule.isEnabled
+        problems = rule.problems
+        stateProblem = rule.stateObstacle
+        hasRows = rule.totals.rows > 0
+        hasOnlyDisabledActions = !rule.actions.isEmpty && rule.actions.allSatisfy { $0.kind == .disabled }
+        for action in rule.actions {
+            switch action.kind {
+            case .sink(let id): sinks.append(id)
+            case .missing: missingActions.append(action.name)
+            case .republish, .disabled: break
+            }
+        }
+        let failure = rule.totals.lastFailure
+        steps = rule.stepCounts.map { step in
+            Step(
+                step.kind, action: step.action, outcomes: history[.step(rule: rule.id, step.kind, action: step.action)],
+                error: failure?.part.rawValue == step.kind.rawValue ? failure?.error.name : nil)
+        }
+    }
+}
+
+extension ActionFacts {
+    fileprivate mutating func add(_ sink: SinkStatus, _ history: OutcomeHistory.Reading, _ caller: Caller) {
+        isRunning = true
+        isPaused = sink.isPaused
+        outage = sink.state.reason
+        problems = Dictionary(sink.problems.map { ($0.kind, $0.message) }) { first, _ in first }
+        rows = history[.rows(sink: sink.id)]
+        overflows = history[.overflows(sink: sink.id)]
+        // The last error may quote a row.
+        lastError = caller.seesPayloads ? sink.lastError : sink.deliveries?.lastRefusal?.verdict.reason
+        queued = SinkBacklog([sink]).rows
+        isRetrying = sink.nextAttempt != nil && sink.lastError != nil && queued > 0
+        if sink.oldestAge ?? .zero > Self.maxLag { laggingBy = sink.limiter?.rawValue }
+    }
+}
+
+extension ListenerFacts {
+    fileprivate init(_ listener: ListenerStatus, refusals: Outcomes) {
+        self.init()
+        isStopped = !listener.isRunning
+        socketError = listener.socketError
+        closedBy = listener.login?.state == .closed ? listener.login?.reason.text : nil
+        connections = listener.current
+        maxConnections = listener.max == .max ? nil : listener.max
+        self.refusals = refusals
+        certificateExpiresAt = listener.certificateExpiresAt.map { Int($0) }
+        certificate = listener.certificateProblem.map {
+            Certificate(isInvalid: $0.isInvalid, problem: $0.description, remedy: $0.remedy)
+        }
+    }
+}

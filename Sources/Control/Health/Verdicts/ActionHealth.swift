@@ -1,0 +1,142 @@
+/// What one node knows about an action.
+package struct ActionFacts: ControlMessage {
+    /// What commands call it, if that is not its id.
+    package var name: String?
+    /// False if it or its rule is disabled.
+    package var isEnabled = true
+    package var isRunning = true
+    /// By an operator.
+    package var isPaused = false
+    /// Why its receiver takes no rows.
+    package var outage: String?
+    /// By the kinds of its alarms, their messages.
+    package var problems: [String: String] = [:]
+    /// Delivered rows, and those that failed or expired.
+    package var rows = Outcomes()
+    /// Rows that a full buffer has dropped, as failures.
+    package var overflows = Outcomes()
+    package var lastError: String?
+    package var queued = 0
+    package var isRetrying = false
+    /// What has kept the oldest row queued for longer than ``maxLag``.
+    package var laggingBy: String?
+    /// False while nobody counts the replicated rows, or the dead letters cannot be read.
+    package var isBacklogKnown = true
+    package var deadLetters = 0
+
+    static let maxLag = Duration.seconds(60)
+
+    package init() {}
+}
+
+extension Health {
+    package static func ofAction(_ id: String, _ cluster: ClusterFacts<ActionFacts>) -> Health {
+        let name = cluster.all.first?.name ?? id
+        return ActionVerdict(name: name, cluster: cluster).verdict.lacking(cluster.missingNodes)
+            .mentioning(deadLetters: cluster.all.reduce(0) { $0 + $1.deadLetters }, of: name)
+    }
+}
+
+private struct ActionVerdict {
+    let name: String
+    let cluster: ClusterFacts<ActionFacts>
+
+    private var show: String { "sluice ctl sinks show '\(name)'" }
+    private var queued: Int { cluster.all.reduce(0) { $0 + $1.queued } }
+    private var backlog: String { queued == 0 ? "" : queued == 1 ? " 1 row is queued." : " \(queued) rows are queued." }
+
+    /// The error of the node that has failed last.
+    private var cause: String {
+        let latest = cluster.all.max { $0.rows.failureBefore ?? 0 < $1.rows.failureBefore ?? 0 }
+        return (latest?.lastError.map { ": \($0)" } ?? "") + "."
+    }
+
+    var verdict: Health {
+        guard cluster.all.contains(where: \.isEnabled) else {
+            return Health(.disabled, "The action or its rule is disabled." + backlog)
+        }
+        let trend = Trend(cluster.all.map(\.rows))
+        let onNodes = Health.worst(on: cluster, problem)
+        guard !cluster.all.contains(where: \.isPaused) else {
+            // A pause explains old failures and a backlog, but not rows that are being dropped.
+            var verdict =
+                Health.worst(on: cluster, fullBuffer) ?? Health(.paused, "An operator has paused it." + backlog)
+            verdict.next = "Resume it: sluice ctl sinks resume '\(name)'"
+            return verdict
+        }
+        return Health.worst([onNodes, problem(trend), unknownBacklog].compactMap { $0 }) ?? evidence(trend)
+    }
+
+    private func problem(_ node: ActionFacts) -> Health? {
+        guard node.isEnabled else { return nil }
+        guard node.isRunning else {
+            return Health(
+                .cannotStart, "The action could not start, so its rows fail.",
+                next: "Read the cause in the alarm rules_incomplete: sluice ctl alarms activated --all-nodes")
+        }
+        if let full = fullBuffer(node) { return full }
+        if let outage = node.outage {
+            return Health(
+                .deliveriesFailing, "Deliveries are failing: \(outage).",
+                next: "Fix the receiver or the action's settings: \(show)")
+        }
+        if let refusals = node.problems["rows_refused"] {
+            return Health(.deliveriesFailing, refusals.asSentence, next: "Read the last refusal: \(show)")
+        }
+        if let blocked = node.problems.filter({ $0.key != "rows_lost" }).min(by: { $0.key < $1.key }) {
+            return Health(.rowsBlocked, blocked.value.asSentence, next: "Check the failing requests: \(show)")
+        }
+        if node.isRetrying {
+            return Health(
+                .retrying, "Rows are waiting for a retry" + (node.lastError.map { ": \($0)." } ?? "."),
+                next: "If this lasts, check the receiver: \(show)")
+        }
+        return node.laggingBy.map {
+            Health(
+                .fallingBehind, "Rows have been queued for more than a minute; the limit is: \($0).",
+                next: "Raise that limit, or send batches: \(show)")
+        }
+    }
+
+    private func fullBuffer(_ node: ActionFacts) -> Health? {
+        let isDropping = node.overflows.recentFailures > 0 && node.queued > 0
+        guard isDropping || node.problems["publishers_held"] != nil else { return nil }
+        return Health(
+            .bufferFull,
+            "The buffer is full, so " + (isDropping ? "rows are dropped" : "publishers are paused")
+                + (node.outage.map { ": \($0)." } ?? "."),
+            next: "Fix or speed up the receiver, or raise buffer.max_bytes: \(show)")
+    }
+
+    private func problem(_ trend: Trend) -> Health? {
+        var lost = cluster.all.reduce(0) { $0 + $1.overflows.recentFailures }
+        switch trend {
+        case .failing:
+            return Health(
+                .deliveriesFailing, "The latest rows have all failed" + cause,
+                next: "Fix the receiver or the action's settings: \(show)")
+        case .mixed(let failures): lost += failures
+        case .untried, .succeeding, .unconfirmed: break
+        }
+        guard lost > 0 else { return nil }
+        return Health(
+            .rowsLost, "\(lost) recent \(lost == 1 ? "row was" : "rows were") not delivered" + cause,
+            next: "Check the failed and dropped rows: \(show)")
+    }
+
+    private var unknownBacklog: Health? {
+        guard cluster.all.contains(where: { !$0.isBacklogKnown }) else { return nil }
+        return Health(
+            .backlogUnknown, "Its queued rows or dead letters cannot be counted.",
+            next: "Check the core nodes and their disks: sluice ctl cluster status")
+    }
+
+    private func evidence(_ trend: Trend) -> Health {
+        switch trend {
+        case .succeeding: Health(.working, "The latest rows were delivered.")
+        case .untried: Health(.noTraffic, "No row has been delivered since it was started or edited." + backlog)
+        case .unconfirmed, .mixed, .failing:
+            Health(.unconfirmed, "A row failed earlier, and no later delivery shows that the action works." + backlog)
+        }
+    }
+}

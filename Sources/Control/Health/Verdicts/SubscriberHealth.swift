@@ -1,0 +1,43 @@
+package import Broker
+
+extension Health {
+    /// A session is on one node, so that node's facts are all there are.
+    package static func ofSubscriber(_ facts: SubscriberFacts) -> Health {
+        let reason = Self.reason(ofSubscriber: facts)
+        if let loss = facts.loss {
+            let what = reason == .droppingMessages ? "It is dropping messages" : "It has recently dropped messages"
+            return Health(reason, "\(what): \(loss.explanation).", next: loss.remedy.asSentence)
+        }
+        switch reason {
+        case .queueNearlyFull:
+            let client = facts.isConnected ? "Make the client read and acknowledge faster" : "Reconnect the client"
+            return Health(
+                .queueNearlyFull, "Its queue is at 80% or more of its limit, with \(facts.queued) messages.",
+                next: client + ", or raise mqtt.max_mqueue_len and mqtt.max_mqueue_bytes.")
+        case .inflightFull:
+            return Health(
+                .inflightFull,
+                "Its in-flight window of \(facts.maxInflight) is full, and further messages wait for acknowledgements.",
+                next: "Make the client acknowledge sooner, or raise mqtt.max_inflight and its Receive Maximum.")
+        case .offline: return Health(.offline, "The client is offline.")
+        case .working: return Health(.working, "It receives its messages.")
+        default:
+            let what = facts.hasSubscriptions ? "has received no message on this connection" : "has no subscription"
+            return Health(reason, "The client \(what).")
+        }
+    }
+
+    /// The decision without its text, for counting many sessions.
+    static func reason(ofSubscriber facts: SubscriberFacts) -> HealthReason {
+        let limits = facts.limits
+        let isNearlyFull =
+            facts.queued > 0
+            && (facts.queued >= limits.messages - limits.messages / 5
+                || facts.queuedBytes >= limits.bytes - limits.bytes / 5)
+        if facts.loss != nil { return isNearlyFull ? .droppingMessages : .messagesDropped }
+        if isNearlyFull { return .queueNearlyFull }
+        guard facts.isConnected else { return .offline }
+        if facts.queued > 0, facts.inflight >= facts.maxInflight { return .inflightFull }
+        return facts.hasSubscriptions && facts.sent > facts.inflight ? .working : .noTraffic
+    }
+}

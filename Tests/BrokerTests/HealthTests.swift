@@ -1,0 +1,112 @@
+import Control
+import Testing
+
+/// The verdicts over time and over several nodes, which a real node would need minutes for.
+struct HealthTests {
+    /// One node's counters on a manual clock.
+    private struct Node {
+        var tracker = OutcomeTracker()
+        var successes = 0
+        var failures = 0
+
+        mutating func at(_ second: Int, successes: Int = 0, failures: Int = 0) {
+            self.successes += successes
+            self.failures += failures
+            tracker.read(
+                successes: self.successes, failures: self.failures, quietPeriod: 60_000, wall: second * 1000,
+                now: second * 1000)
+        }
+
+        var action: ActionFacts {
+            var facts = ActionFacts()
+            facts.rows = tracker.outcomes
+            return facts
+        }
+    }
+
+    private func reason(_ nodes: Node...) -> String {
+        let facts = Dictionary(uniqueKeysWithValues: nodes.enumerated().map { ("n\($0)", $1.action) })
+        return Health.ofAction("http:a", ClusterFacts(facts)).reason
+    }
+
+    @Test func `only a success ends a run of failures`() {
+        var node = Node()
+        #expect(reason(node) == "no_traffic")
+        node.at(1, successes: 1)
+        #expect(reason(node) == "working")
+        node.at(2, failures: 3)
+        node.at(1000)
+        #expect(reason(node) == "deliveries_failing")
+        node.at(1001, successes: 1)
+        #expect(reason(node) == "working")
+    }
+
+    @Test func `one failure among successes degrades for the quiet period`() {
+        var node = Node()
+        node.at(1, successes: 9, failures: 1)
+        node.at(60, successes: 9)
+        #expect(reason(node) == "rows_lost")
+        node.at(61)
+        #expect(reason(node) == "working")
+    }
+
+    @Test func `a success that may precede the failure is no evidence`() {
+        var node = Node()
+        node.at(1, successes: 1, failures: 5)
+        node.at(100)
+        #expect(reason(node) == "unconfirmed")
+    }
+
+    @Test func `counters that start again forget the outcomes`() {
+        var node = Node()
+        node.at(1, failures: 5)
+        node.failures = 0
+        node.at(2)
+        #expect(reason(node) == "no_traffic")
+    }
+
+    @Test func `the latest outcomes of any node decide`() {
+        var first = Node()
+        var second = Node()
+        first.at(1, failures: 3)
+        first.at(100)
+        second.at(100)
+        #expect(reason(first, second) == "deliveries_failing")
+        second.at(105, successes: 1)
+        #expect(reason(first, second) == "working")
+        first.at(110)
+        first.at(115, failures: 3)
+        #expect(reason(first, second) == "deliveries_failing")
+    }
+
+    @Test func `a missing node hides no known problem and allows no good verdict`() {
+        var node = Node()
+        node.at(1, successes: 1)
+        var facts = node.action
+        facts.deadLetters = 2
+        let good = Health.ofAction("http:a", ClusterFacts(["n1": facts], missingNodes: ["n2"]))
+        #expect(good.state == .unknown && good.missingNodes == ["n2"] && good.deadLetters == 2)
+        facts.outage = "connection refused"
+        let bad = Health.ofAction("http:a", ClusterFacts(["n1": facts], missingNodes: ["n2"]))
+        #expect(bad.state == .failing && bad.nodes == ["n1"])
+
+        var rule = RuleFacts()
+        rule.sinks = ["http:a"]
+        rule.deadLetters = 1
+        let verdict = Health.ofRule("r", ClusterFacts(["n1": rule], missingNodes: ["n2"]), actions: ["http:a": bad])
+        #expect(
+            verdict.message == "The action http:a is failing. Deliveries are failing: connection refused. "
+                + "This affects n1. n2 did not report. 1 dead letter is waiting. Its actions have 2 dead letters.")
+    }
+
+    @Test func `a paused action fails once it drops rows`() {
+        var facts = ActionFacts()
+        facts.isPaused = true
+        facts.queued = 10
+        #expect(Health.ofAction("http:a", ClusterFacts(["n1": facts])).state == .paused)
+        var drops = Node()
+        drops.at(1, failures: 1)
+        facts.overflows = drops.tracker.outcomes
+        #expect(Health.ofAction("http:a", ClusterFacts(["n1": facts])).reason == "buffer_full")
+    }
+}
