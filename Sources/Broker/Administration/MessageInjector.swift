@@ -40,7 +40,7 @@ package struct MessageInjector: Sendable {
     /// Bounds of the work in one tick.
     private static let batchMessages = 256
     private static let batchBytes = 1 << 20
-    /// How long a call waits for back-pressure to ease.
+    /// How long a call waits for its next message to be admitted.
     private static let congestionTimeout = Duration.seconds(5)
 
     private let node: BrokerNode
@@ -88,7 +88,7 @@ package struct MessageInjector: Sendable {
 
     private func publish(_ messages: [Prepared], _ publisher: Publisher, _ stopsAtFailure: Bool) -> [Outcome] {
         var outcomes: [Outcome] = []
-        let deadline = ContinuousClock.now + Self.congestionTimeout
+        var deadline = ContinuousClock.now + Self.congestionTimeout
         // Always the first shard, so that consecutive calls keep their order.
         while outcomes.count < messages.count, let shard = node.shards.first {
             var bytes = 0
@@ -103,7 +103,10 @@ package struct MessageInjector: Sendable {
                 let done = try call.wait(milliseconds: 10_000)
                 outcomes += done
                 if stopsAtFailure, done.contains(where: \.isFailure) { break }
-                guard done.count < batch.count else { continue }
+                if !done.isEmpty {
+                    deadline = ContinuousClock.now + Self.congestionTimeout
+                    continue
+                }
             } catch {
                 outcomes += batch.map { _ in .failed("the message was not confirmed in time") }
                 break
@@ -114,35 +117,66 @@ package struct MessageInjector: Sendable {
         return outcomes + repeatElement(.notSent, count: messages.count - outcomes.count)
     }
 
-    /// Stops at the first message that back-pressure holds back.
+    /// Publishes the leading messages that are admitted.
     private static func publish(
         _ batch: ArraySlice<Prepared>, _ publisher: Publisher, _ stopsAtFailure: Bool, on shard: Shard,
         _ finish: @escaping @Sendable ([Outcome]) -> Void
     ) {
-        guard !shard.context.isDraining, shard.persistence?.acceptsClients ?? true, !shard.handlers.flow.isAnyBehind()
-        else { return finish([]) }
-        var outcomes: [Outcome] = []
-        for message in batch {
-            guard let outcome = publish(message, publisher, on: shard) else { break }
-            outcomes.append(outcome)
-            if stopsAtFailure, outcome.isFailure { break }
+        guard let first = batch.first else { return finish([]) }
+        shard.admission.request({ test(first.draft, publisher, on: shard).obstacle }) { isAdmitted in
+            guard isAdmitted, !shard.context.isDraining, shard.persistence?.acceptsClients ?? true else {
+                return finish([])
+            }
+            shard.pipeline.publishEvents()
+            var outcomes: [Outcome] = []
+            var effects: StorageEffect = []
+            var bytes = 0
+            for message in batch {
+                let (obstacle, producer) = test(message.draft, publisher, on: shard)
+                guard obstacle == nil else { break }
+                let outcome = publish(message, publisher, as: producer, &effects, on: shard)
+                outcomes.append(outcome)
+                bytes += message.draft.payload.count + PublishAdmission.rowOverhead
+                if stopsAtFailure && outcome.isFailure || effects.contains(.queued) { break }
+                guard bytes >= shard.admission.maxStepBytes else { continue }
+                shard.admission.endStep()
+                bytes = 0
+            }
+            let isAwaited = effects.contains(.queued) || batch.prefix(outcomes.count).contains { $0.draft.qos > 0 }
+            guard let persistence = shard.persistence, isAwaited else { return finish(outcomes) }
+            persistence.whenCommitted(effects) { [outcomes] isStored in
+                finish(isStored ? outcomes : outcomes.map { _ in notStored })
+            }
         }
-        guard let persistence = shard.persistence, batch.contains(where: { $0.draft.qos > 0 }) else {
-            return finish(outcomes)
+    }
+
+    /// The admission test, for the topic that remains after `rewrite` rules and `$delayed`. Callers are not told apart, so
+    /// the producer is the topic's rules.
+    private static func test(_ draft: Draft, _ publisher: Publisher, on shard: Shard)
+        -> (obstacle: PublishAdmission.Obstacle?, producer: PublishAdmission.Producer?)
+    {
+        var demand = PublishAdmission.Demand()
+        withBytes(draft.topic) { given in
+            shard.topics.resolve(given, publisher: publisher) { resolution in
+                guard case .topic(let topic, let dueAt) = resolution else { return }
+                let route = dueAt == nil ? shard.routes.route(for: topic).takeUnretainedValue() : nil
+                demand = shard.admission.demand(of: route, topic: topic, qos: draft.qos, isRetained: draft.isRetained)
+            }
         }
-        persistence.whenCommitted { [outcomes] isStored in
-            finish(isStored ? outcomes : outcomes.map { _ in notStored })
-        }
+        if draft.bypassesRules { demand.rules = nil }
+        let producer = PublishAdmission.Producer(demand.rules)
+        return (shard.admission.obstacle(to: demand, of: producer), producer)
     }
 
     private static let notStored = Outcome.failed("the message cannot be stored")
 
-    private static func publish(_ prepared: Prepared, _ publisher: Publisher, on shard: Shard) -> Outcome? {
+    private static func publish(
+        _ prepared: Prepared, _ publisher: Publisher, as producer: PublishAdmission.Producer?,
+        _ effects: inout StorageEffect, on shard: Shard
+    ) -> Outcome {
         let draft = prepared.draft
         let route = withBytes(draft.topic) { shard.routes.route(for: $0).takeUnretainedValue() }
-        guard draft.bypassesRules || !shard.rules.isCongested(route.rules) else { return nil }
         let congestion = shard.context.congestion
-        if congestion.isBroadcastBehind, withBytes(draft.topic, congestion.broadcastSessions) > 0 { return nil }
         if draft.qos > 0, congestion.mayRefuseMessages,
             shard.persistence?.refuses(
                 on: route, qos: draft.qos, isRetained: draft.isRetained, hasPayload: !draft.payload.isEmpty,
@@ -159,7 +193,8 @@ package struct MessageInjector: Sendable {
         let retained =
             draft.bypassesRules && draft.isRetained
             ? withExtendedLifetime(message) { shard.retained.retain(message.view) } : []
-        let outcome = shard.pipeline.publish(message)
+        let outcome = shard.pipeline.publish(message, chargedTo: producer)
+        effects.formUnion(outcome.storage)
         switch outcome.rejection {
         case .invalidTopic: return .invalid("the special topic is invalid")
         case .delayedStoreFull: return .failed("the delayed message store is full")

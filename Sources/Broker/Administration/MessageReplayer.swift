@@ -23,6 +23,10 @@ package struct MessageReplayer: Sendable {
         case sink(SinkHandle)
         /// Every rule, except those that archive or have state.
         case allRules
+
+        fileprivate var producer: PublishAdmission.Producer {
+            if case .rule(let id) = self { .replay(ruleID: id) } else { .replay(ruleID: nil) }
+        }
     }
 
     private static let everything = CompiledRule.compile(sql: "SELECT * FROM \"#\"", id: "replay").rule
@@ -37,6 +41,22 @@ package struct MessageReplayer: Sendable {
             return rules(target).flatMap(\.workers).map(\.roomForReplay).min() ?? .max
         }
         return worker.roomForReplay
+    }
+
+    /// Whether the next messages may be replayed. Blocks until it is the replay's turn, or for some seconds.
+    package func isAdmitted(_ target: Target) -> Bool {
+        guard let shard = node.shards.first else { return true }
+        let republishes = rules(target).flatMap(\.actions).contains {
+            if case .republish = $0.unguarded { true } else { false }
+        }
+        guard republishes else { return true }
+        let call = ShardCall<Bool>(on: shard) { shard, finish in
+            let admission = shard.admission
+            admission.request(
+                { admission.obstacle(to: admission.demand(), of: target.producer) }, answer: finish)
+        }
+        // The caller asks again.
+        return (try? call.wait()) ?? false
     }
 
     /// Whether the target is an enabled rule without state, or a sink, that does not write to an archive.
@@ -55,6 +75,7 @@ package struct MessageReplayer: Sendable {
         try ShardCall(
             on: shard,
             returning: { shard in
+                shard.pipeline.publishEvents()
                 for original in messages {
                     let message = Self.message(original, on: shard)
                     withExtendedLifetime(message) {
@@ -65,6 +86,7 @@ package struct MessageReplayer: Sendable {
                             message.view, through: rules.filter { $0.takes(topic: message.view.topic) })
                     }
                 }
+                shard.admission.charge(shard.pipeline.publishDeferred().obstacle, to: target.producer)
                 shard.rules.handOver()
             }
         ).wait(milliseconds: 10_000)

@@ -78,7 +78,12 @@ package struct RuleLetterReplay {
         let clock = sinks.queues.runtime
         let deadline = clock.now + Self.maxWait
         while clock.now < deadline, let shard = node.shards.first {
-            let call = ShardCall<Step>(on: shard) { Self.run(letters, through: rule, on: $0, $1) }
+            let call = ShardCall<Step>(on: shard) { shard, finish in
+                let demand = { shard.admission.demand(sinks: rule.directWorkers) }
+                shard.admission.request({ shard.admission.obstacle(to: demand(), of: .replay(ruleID: rule.id)) }) {
+                    if $0 { Self.run(letters, through: rule, on: shard, finish) } else { finish(.postponed) }
+                }
+            }
             switch (try? call.wait(milliseconds: 10_000)) ?? .unknown {
             case .committed(let outcomes): return outcomes
             case .postponed: clock.sleep(milliseconds: 10)
@@ -96,24 +101,21 @@ package struct RuleLetterReplay {
         _ finish: @escaping @Sendable (Step) -> Void
     ) {
         let stage = shard.rules
-        let producer = "replay:\(rule.id)"
         var room = rule.directWorkers.map(\.roomForReplay).min() ?? .max
-        guard room > 0, shard.persistence?.canPublishDelayed != false,
-            !rule.directWorkers.contains(where: \.isCongested), rule.state?.holdsPublishers != true,
-            !shard.producers.holds(producer, stage, shard.handlers.flow)
-        else { return finish(.postponed) }
+        guard room > 0 else { return finish(.postponed) }
+        shard.pipeline.publishEvents()
         var outcomes: [RuleReplayer.Outcome] = []
         for letter in letters where room > 0 {
             outcomes.append(stage.replayer.replay(letter, through: rule))
             room -= letter.frame.count
         }
         let derived = shard.pipeline.publishDeferred()
-        shard.producers.note(derived, of: producer, stage)
+        shard.admission.charge(derived.obstacle, to: .replay(ruleID: rule.id))
         stage.pending.awaitCommit(replicated: rule.directWorkers.contains(where: \.requiresReplication))
         stage.handOver()
         guard !derived.storage.contains(.refused) else { return finish(.unknown) }
         guard let persistence = shard.persistence else { return finish(.committed(outcomes)) }
-        persistence.whenCommitted { [outcomes] in finish($0 ? .committed(outcomes) : .unknown) }
+        persistence.whenCommitted(derived.storage) { [outcomes] in finish($0 ? .committed(outcomes) : .unknown) }
     }
 
     private mutating func skip(_ count: Int, _ reason: String) -> Int {

@@ -34,35 +34,37 @@ enum ConnectionState: UInt8 {
 
 /// Why a connection's transport is not read.
 struct PauseReasons: OptionSet {
-    let rawValue: UInt8
+    let rawValue: UInt16
 
     /// An authorizer is asked about the current packet.
     static let authorization = PauseReasons(rawValue: 1 << 0)
     /// Other nodes are asked for exclusive filters.
     static let exclusiveClaim = PauseReasons(rawValue: 1 << 1)
-    /// The current message is for a link or a WAL that has no room.
+    /// The current message is for a link, a WAL or a session log that has no room.
     static let noRoom = PauseReasons(rawValue: 1 << 2)
     /// The client exceeds a rate limit.
     static let rateLimit = PauseReasons(rawValue: 1 << 3)
-    /// A shard, link or WAL cannot keep up with its messages.
+    /// A shard or link cannot keep up with its messages.
     static let congestion = PauseReasons(rawValue: 1 << 4)
     /// A sink of its messages' rules cannot keep up.
     static let fullSink = PauseReasons(rawValue: 1 << 5)
     /// The client does not read its responses.
     static let backlog = PauseReasons(rawValue: 1 << 6)
-    /// The current message is for many persistent sessions, and the session log is busy with earlier ones.
+    /// Its last packet has caused a broadcast, and the session log is busy with those.
     static let broadcast = PauseReasons(rawValue: 1 << 7)
+    /// The acknowledgement of its last message waits for queued broadcasts.
+    static let queuedBroadcast = PauseReasons(rawValue: 1 << 8)
 
     /// The current packet is parsed again when reading resumes.
     @inline(__always)
-    static var repeatsPacket: PauseReasons {
-        PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue | broadcast.rawValue)
-    }
+    static var repeatsPacket: PauseReasons { PauseReasons(rawValue: authorization.rawValue | noRoom.rawValue) }
 
     /// Bytes that have been received are not parsed either. For the other reasons, they still are.
     @inline(__always)
     static var stopsParsing: PauseReasons {
-        PauseReasons(rawValue: repeatsPacket.rawValue | exclusiveClaim.rawValue | rateLimit.rawValue)
+        PauseReasons(
+            rawValue: repeatsPacket.rawValue | exclusiveClaim.rawValue | rateLimit.rawValue | broadcast.rawValue
+                | queuedBroadcast.rawValue)
     }
 
     @inline(__always)

@@ -2,76 +2,85 @@ import Buffers
 import Listeners
 import MQTTCodec
 
-/// Pauses publishers whose messages cannot be taken fast enough, and clients that exceed a rate limit, and resumes them.
-/// Confined to its shard.
+/// Pauses the clients that ``PublishAdmission`` does not admit or that exceed a rate limit, and resumes them. Confined to its
+/// shard.
 final class FlowControl {
     private let context: ShardContext
     private let congestion: Congestion
-    private let rules: RuleStage
-    private let outboxes: Outboxes
+    private let admission: PublishAdmission
+    private let pipeline: PublishPipeline
     private let scheduler: TaskScheduler
-    private let forwarding: (any NodeForwarding)?
-    /// Paused until the shards, links and WAL have caught up.
-    private var paused: [Connection] = []
-    /// Paused until the sinks of these rules have room, or the rules change.
-    private var pausedBySinks: [(rules: RuleSetRunner, installs: Int, connections: [Connection])] = []
-    private var pausedByBroadcasts: [Connection] = []
     private var throttled: [Connection] = []
     /// Monotonic milliseconds at which the first throttled client may resume.
     private var throttledUntil: Int64 = 0
 
-    init(
-        rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, forwarding: (any NodeForwarding)?,
-        context: ShardContext
-    ) {
+    init(admission: PublishAdmission, pipeline: PublishPipeline, scheduler: TaskScheduler, context: ShardContext) {
         self.context = context
         congestion = context.congestion
-        self.rules = rules
-        self.outboxes = outboxes
+        self.admission = admission
+        self.pipeline = pipeline
         self.scheduler = scheduler
-        self.forwarding = forwarding
     }
 
-    /// Pauses a publisher after its current message.
-    /// - Parameter set: the rules that see its message. A sink may stay full for days, so it pauses only their publishers.
-    func pause(_ connection: Connection, feeding set: RuleSetRunner?) {
-        guard let set, rules.isCongested(set) else { return pause(connection, for: .congestion) }
-        guard !connection.pauseReasons.contains(.fullSink) else { return }
-        if let index = pausedBySinks.firstIndex(where: { $0.rules === set }) {
-            pausedBySinks[index].connections.append(connection)
-        } else {
-            pausedBySinks.append((set, rules.sets.installs, [connection]))
-        }
-        connection.pause(for: .fullSink)
-    }
-
-    /// Pauses a publisher before its current message.
-    func awaitRoom(_ connection: Connection) { pause(connection, for: [.congestion, .noRoom]) }
-
-    /// Whether a message is certain to reach neither an overfull link nor a WAL that lags.
-    /// - Parameter route: nil for a delayed message.
-    func hasRoom(for packet: PublishView, on route: Route?) -> Bool {
-        guard let route else { return !congestion.isLogBehind }
-        // A retained or republished message may go anywhere, and may be stored at any QoS.
-        guard !packet.isRetained, route.rules?.mayWait != false else { return false }
-        // A group may choose any member.
-        let isForGroup = !route.groups.isEmpty
-        guard (isForGroup ? .max : route.remoteNodes) & congestion.overfullNodes == 0 else { return false }
-        return !congestion.isLogBehind || packet.qos == .atMostOnce
-            || route.storedQoS == nil && !congestion.lacksFilters && route.rules?.isStored != true && !isForGroup
-    }
-
-    /// Pauses a publisher before a message that may be queued for many persistent sessions.
-    /// - Returns: false if the message is not one.
+    /// Pauses a publisher before a message that would be lost or would stall the session log. Sinks, shards and links that
+    /// are not overfull have room for what has been read, so they pause it after the message.
+    /// - Parameters:
+    ///   - route: nil for a delayed message.
+    ///   - beginsFlow: its effects should share one commit with a QoS 2 flow.
+    /// - Returns: false if it is paused.
     @inline(never)
-    func pauseIfBroadcast(_ connection: Connection, _ packet: PublishView, topic: Bytes, route: Route) -> Bool {
-        let isStored = route.hasStoredSubscribers(qos: packet.qos.rawValue, context.settings)
-        guard isStored && congestion.broadcastSessions(on: topic) > 0 || route.rules?.mayWait == true else {
-            return false
+    func admit(_ packet: PublishView, topic: Bytes, route: Route?, beginsFlow: Bool, from connection: Connection)
+        -> Bool
+    {
+        var demand = admission.demand(of: route, topic: topic, qos: packet.qos.rawValue, isRetained: packet.isRetained)
+        // Other clients' messages have caused broadcasts by these rules, which this one's may not.
+        if beginsFlow || congestion.isBroadcastQueueLong, admission.charge(of: .init(demand.rules)) == .broadcasts {
+            demand.isBroadcast = true
         }
-        pausedByBroadcasts.append(connection)
-        connection.pause(for: .broadcast)
-        return true
+        demand.rules = nil
+        demand.shards = 0
+        demand.nodes &= congestion.overfullNodes
+        guard let obstacle = admission.obstacle(to: demand) else { return true }
+        pause(connection, for: .noRoom, until: obstacle)
+        return false
+    }
+
+    /// Pauses a publisher after its current message, whose route is congested.
+    @inline(never)
+    func pause(_ connection: Connection, on route: Route, isRetained: Bool) {
+        if let obstacle = admission.obstacle(to: admission.demand(of: route, isRetained: isRetained)) {
+            pause(connection, until: obstacle)
+        }
+    }
+
+    /// Pauses a client after its current packet.
+    func pause(_ connection: Connection, until obstacle: PublishAdmission.Obstacle) {
+        switch obstacle {
+        case .rules, .sink: pause(connection, for: .fullSink, until: obstacle)
+        case .broadcasts: pause(connection, for: .broadcast, until: obstacle)
+        case .unwritableStorage, .log, .link, .shard: pause(connection, for: .congestion, until: obstacle)
+        }
+    }
+
+    /// Pauses a client for a moment, after which its current packet is parsed again.
+    func retry(_ connection: Connection) {
+        connection.pause(for: .noRoom)
+        scheduler.postpone { [unowned self] in resume(connection, from: .noRoom) }
+    }
+
+    /// Handles a packet other than PUBLISH, and charges the client for the broadcasts that rules derive from its events.
+    @inline(__always)
+    func chargeEvents(to connection: Connection, _ handle: () throws(ProtocolViolation) -> Void)
+        throws(ProtocolViolation)
+    {
+        guard congestion.broadcasts != nil, connection.state == .connected else { return try handle() }
+        pipeline.publishEvents()
+        guard connection.state == .connected else { return }
+        try handle()
+        // A packet that is parsed again has its events then.
+        guard pipeline.hasDeferred, connection.parsesPackets else { return }
+        let demand = PublishAdmission.Demand(isBroadcast: pipeline.publishDeferred().storage.contains(.broadcast))
+        if let obstacle = admission.obstacle(to: demand) { pause(connection, until: obstacle) }
     }
 
     /// Pauses a client until its rate limit allows more.
@@ -83,51 +92,19 @@ final class FlowControl {
         throttled.append(connection)
     }
 
-    /// Whether a shard, a link or the WAL still cannot keep up.
-    func isAnyBehind() -> Bool {
-        outboxes.updateCongestion()
-        forwarding?.updateCongestion()
-        return congestion.shards != 0 || congestion.nodes != 0 || congestion.isLogBehind
-    }
-
-    /// Resumes the clients that may continue. The last step of a tick.
+    /// Resumes the clients whose rate limit allows more. At the end of a tick.
     @inline(__always)
-    func endTick() {
-        if hasPaused { resumePaused() }
-        if !pausedByBroadcasts.isEmpty { resumeBroadcasters() }
-        if !throttled.isEmpty { resumeThrottled() }
-    }
+    func endTick() { if !throttled.isEmpty { resumeThrottled() } }
 
-    func removeAll() { (paused, pausedBySinks, pausedByBroadcasts, throttled) = ([], [], [], []) }
+    func removeAll() { throttled = [] }
 
-    private var hasPaused: Bool { !paused.isEmpty || !pausedBySinks.isEmpty }
-
-    private func pause(_ connection: Connection, for reasons: PauseReasons) {
-        guard !connection.pauseReasons.isSuperset(of: reasons) else { return }
-        if !connection.pauseReasons.contains(.congestion) { paused.append(connection) }
-        connection.pause(for: reasons)
-    }
-
-    private func resumePaused() {
-        if !isAnyBehind() {
-            for connection in exchange(&paused, with: []) { resume(connection, from: [.congestion, .noRoom]) }
+    private func pause(_ connection: Connection, for reason: PauseReasons, until obstacle: PublishAdmission.Obstacle) {
+        guard !connection.pauseReasons.contains(reason) else { return }
+        connection.pause(for: reason)
+        admission.wait(for: obstacle) {
+            connection.clearPause(reason)
+            connection.resumeIfPossible()
         }
-        while let index = pausedBySinks.firstIndex(where: {
-            $0.installs != rules.sets.installs || !rules.isCongested($0.rules)
-        }) {
-            for connection in pausedBySinks.remove(at: index).connections { resume(connection, from: .fullSink) }
-        }
-        // Nothing else may wake the shard.
-        if hasPaused { scheduler.wakeSoon() }
-    }
-
-    /// The log's confirmation wakes the shard. A publisher that pauses again goes to the end, so they take turns.
-    private func resumeBroadcasters() {
-        var waiting = exchange(&pausedByBroadcasts, with: [])[...]
-        while !congestion.isBroadcastBehind, let connection = waiting.popFirst() {
-            resume(connection, from: .broadcast)
-        }
-        pausedByBroadcasts.insert(contentsOf: waiting, at: 0)
     }
 
     private func resumeThrottled() {

@@ -43,6 +43,14 @@ final class PacketHandlers {
         if header.type == .connect, connection.state != .awaitingConnect {
             throw ProtocolViolation(.protocolError, clause: "MQTT-3.1.0-2", "A second CONNECT was received.")
         }
+        try flow.chargeEvents(to: connection) { () throws(ProtocolViolation) in
+            try decodeAndHandle(header, body: body, from: connection)
+        }
+    }
+
+    private func decodeAndHandle(_ header: FrameHeader, body: Bytes, from connection: Connection)
+        throws(ProtocolViolation)
+    {
         switch try Packet.decode(header: header, body: body, version: connection.version, from: .client) {
         case .connect(let packet):
             if packet.version == .v5 { try header.requireShortest() }

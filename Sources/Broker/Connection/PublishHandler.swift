@@ -9,6 +9,7 @@ final class PublishHandler {
     private let congestion: Congestion
     private let routes: RouteResolver
     private let pipeline: PublishPipeline
+    private let admission: PublishAdmission
     private let topics: SpecialTopics
     private let rules: RuleStage
     private let authorizer: Authorizer
@@ -16,13 +17,15 @@ final class PublishHandler {
     private let persistence: (any SessionPersistence)?
 
     init(
-        routes: RouteResolver, pipeline: PublishPipeline, topics: SpecialTopics, rules: RuleStage,
+        routes: RouteResolver, pipeline: PublishPipeline, admission: PublishAdmission, topics: SpecialTopics,
+        rules: RuleStage,
         authorizer: Authorizer, flow: FlowControl, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         congestion = context.congestion
         self.routes = routes
         self.pipeline = pipeline
+        self.admission = admission
         self.topics = topics
         self.rules = rules
         self.authorizer = authorizer
@@ -34,6 +37,7 @@ final class PublishHandler {
     @inline(__always)
     func handle(_ body: Bytes, flags: UInt8, from connection: Connection) throws(ProtocolViolation) {
         let packet = try PublishView.parse(body: body, flags: flags, version: connection.version, from: .client)
+        pipeline.publishEvents()
         guard let session = connection.unretainedSession else { return }
         // The closure cannot throw a typed error.
         let violation = session._withUnsafeGuaranteedRef { session -> ProtocolViolation? in
@@ -173,15 +177,13 @@ final class PublishHandler {
         var cached = routes.cached(topic, hash: hash)
         // A cached topic was validated when it was first seen.
         if cached == nil { try validate(topic, of: packet) }
-        if congestion.overfullNodes != 0 || congestion.isLogBehind {
+        if congestion.holdsMessages {
             cached = cached ?? routes.read(topic, hash: hash)
             let route = dueAt == nil ? cached?.takeUnretainedValue() : nil
-            guard flow.hasRoom(for: packet, on: route) else { return flow.awaitRoom(connection) }
-        }
-        if congestion.isBroadcastBehind, dueAt == nil {
-            let route = cached ?? routes.read(topic, hash: hash)
-            cached = route
-            if flow.pauseIfBroadcast(connection, packet, topic: topic, route: route.takeUnretainedValue()) { return }
+            let beginsFlow = packet.qos == .exactlyOnce && session.isPersistent
+            guard flow.admit(packet, topic: topic, route: route, beginsFlow: beginsFlow, from: connection) else {
+                return
+            }
         }
         if rules.watchesAccess {
             let isPlain = authorizing.baseAddress == topic.baseAddress && authorizing.count == topic.count
@@ -221,7 +223,10 @@ final class PublishHandler {
         context.counters.countReceived(qos: packet.qos.rawValue)
         if let dueAt { return delay(packet, message, publication, until: dueAt, session, connection) }
         let hadSubscribers = forward(message, &publication, hash: hash, cached: cached, connection)
-        if !publication.storage.isEmpty, !awaitStorage(packet, publication, session, connection) { return }
+        if !publication.storage.isEmpty {
+            guard awaitStorage(packet, publication, session, connection) else { return }
+            if publication.storage.contains(.queued) { return acknowledgeLater(packet, hadSubscribers, connection) }
+        }
         guard packet.qos != .atMostOnce else { return }
         let reason: ReasonCode = hadSubscribers || !connection.isV5 ? .success : .noMatchingSubscribers
         if packet.qos == .atLeastOnce {
@@ -264,16 +269,24 @@ final class PublishHandler {
         _ connection: Connection
     ) -> Bool {
         let hadSubscribers = (cached ?? routes.read(message.topic, hash: hash))._withUnsafeGuaranteedRef { route in
-            if pipeline.isCongested(route, message) { flow.pause(connection, feeding: route.rules) }
+            if admission.isCongested(route, message) {
+                flow.pause(connection, on: route, isRetained: message.traits.isRetained)
+            }
             return pipeline.dispatch(message, &publication, route: route)
         }
         if pipeline.hasDeferred {
             // The publisher waits for the messages that rules derive from its own.
-            let outcome = pipeline.publishDeferred()
+            let outcome = pipeline.publishDeferred(after: publication.storage)
             publication.storage.formUnion(outcome.storage)
-            if outcome.isCongested { flow.pause(connection, feeding: outcome.congestedRules) }
+            if let obstacle = outcome.obstacle { charge(obstacle, to: connection, topic: message.topic) }
         }
         return hadSubscribers
+    }
+
+    @inline(never)
+    private func charge(_ obstacle: PublishAdmission.Obstacle, to connection: Connection, topic: Bytes) {
+        flow.pause(connection, until: obstacle)
+        admission.charge(obstacle, to: .init(routes.route(for: topic).takeUnretainedValue().rules))
     }
 
     @inline(never)
@@ -304,9 +317,13 @@ final class PublishHandler {
 
     // MARK: QoS 2
 
-    /// - Returns: whether the message was accepted earlier; it has been acknowledged again then.
+    /// - Returns: whether the message was accepted earlier; it is acknowledged again then.
     private func acknowledgeDuplicate(_ packet: PublishView, _ session: Session, _ connection: Connection) -> Bool {
         guard session.awaitingRelease.contains(packet.packetIdentifier) else { return false }
+        if session.isFlowPending?.withLock({ $0 }) == true {
+            flow.retry(connection)
+            return true
+        }
         context.counters.identifiersInUse.add(1)
         if session.isPersistent { persistence?.hold(connection.writer) }
         connection.writer.acknowledge(.pubrec, packet.packetIdentifier, .success)
@@ -344,6 +361,24 @@ final class PublishHandler {
         }
         refuseUnstored(packet, session, connection)
         return false
+    }
+
+    /// Acknowledges a message when its queued broadcasts are committed. The client's next packets wait, so that the
+    /// acknowledgements stay in order. [MQTT-4.6.0-2] [MQTT-4.6.0-3]
+    @inline(never)
+    private func acknowledgeLater(_ packet: PublishView, _ hadSubscribers: Bool, _ connection: Connection) {
+        guard packet.qos != .atMostOnce else { return }
+        let type: PacketType = packet.qos == .atLeastOnce ? .puback : .pubrec
+        let reason: ReasonCode = hadSubscribers || !connection.isV5 ? .success : .noMatchingSubscribers
+        connection.pause(for: .queuedBroadcast)
+        persistence?.afterQueuedBroadcasts(
+            { [identifier = packet.packetIdentifier] in
+                guard !connection.state.hasEnded else { return }
+                connection.writer.hold(forSessionLog: true)
+                connection.writer.acknowledge(type, identifier, reason)
+                connection.clearPause(.queuedBroadcast)
+                connection.resumeInNextTick()
+            }, ifLost: { if !connection.state.hasEnded { connection.writer.abandonOutput() } })
     }
 
     /// While a disk is full or the session log is unavailable, a message that would be stored is refused before anybody gets it, so that it can be sent

@@ -1,17 +1,17 @@
 import Buffers
 import Topics
 
-/// The destinations that cannot keep up with one shard's publishers. Each destination's owner writes its field, and the
-/// publish path only tests them. Confined to its shard.
+/// The destinations that cannot keep up with one shard's publishers. Each destination's owner writes its field, and
+/// ``PublishAdmission`` tests them. Confined to its shard.
 final class Congestion {
     /// Shards whose mailbox is above its high-water mark.
     var shards: UInt64 = 0
     /// Nodes whose link is above its high-water mark, by slot.
     var nodes: UInt64 = 0
     /// Nodes whose link is at twice its mark. Their publishers pause before a message instead of after it.
-    var overfullNodes: UInt64 = 0
+    var overfullNodes: UInt64 = 0 { didSet { update() } }
     /// The WAL or the session log lags, so publishers of persisted messages wait.
-    var isLogBehind = false
+    var isLogBehind = false { didSet { update() } }
     /// One of them refused writes at the end of the last tick.
     var isStorageRefusing = false
     /// That, or a stateful rule takes no inputs.
@@ -21,7 +21,16 @@ final class Congestion {
     /// The filters of many persistent sessions, each with their number; nil if there is none.
     var broadcasts: TopicIndex<Int>?
     /// The session log is busy with this shard's messages for those filters, so their publishers wait.
-    var isBroadcastBehind = false
+    var isBroadcastBehind = false { didSet { update() } }
+    /// The queue of broadcasts is half full, so publishers whose rules have caused some wait before their messages.
+    var isBroadcastQueueLong = false
+    /// The message that is being published has the same cause as a queued broadcast, which it must not overtake.
+    var followsQueuedBroadcast = false
+    /// The one test before a client's message: whether some messages have to wait.
+    private(set) var holdsMessages = false
+
+    @inline(__always)
+    private func update() { holdsMessages = overfullNodes != 0 || isLogBehind || isBroadcastBehind }
 
     /// For how many sessions a message is queued by those filters.
     func broadcastSessions(on topic: Bytes) -> Int {

@@ -34,6 +34,13 @@ protocol SessionPersistence: OutputHolder, RowStore {
     func hold(_ writer: PacketWriter)
     /// Calls `body` when the shard's writes are committed, or their outcome is unknown.
     func whenCommitted(_ body: @escaping (_ isCommitted: Bool) -> Void)
+    /// Runs a task once the broadcasts that are queued so far are in the tick's batch; at once if there are none.
+    /// - Parameter ifLost: replaces the task if their outcome, or that of the tick's writes, becomes unknown.
+    func afterQueuedBroadcasts(_ task: @escaping () -> Void, ifLost: (() -> Void)?)
+    /// The node is stopping, so the queued broadcasts cannot wait for their turn.
+    func flushQueuedBroadcasts()
+    /// Whether messages are stored instead of refused, and no other node may have taken this one's work over.
+    var isWritable: Bool { get }
 
     // MARK: Sessions
 
@@ -84,7 +91,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
     /// ``endInboundFlow(_:of:)``. [MQTT-4.3.3-10]
     /// - Parameter message: gets its earlier id if it is resent and its rows survived a crash.
     func beginInboundFlow(_ identifier: UInt16, for message: inout MessageView, of session: Session)
-    /// Records the QoS 2 flow, and holds the acknowledgement until the message is committed.
+    /// Records the QoS 2 flow, and holds the acknowledgement until the message is committed. The acknowledgement of a
+    /// message with ``StorageEffect/queued`` is the caller's to hold.
     /// - Returns: false if the message was not stored and must be refused.
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
         -> Bool
@@ -101,8 +109,20 @@ protocol SessionPersistence: OutputHolder, RowStore {
     func replicate(retained message: MessageView?, topic: Bytes, _ stamp: RetainedStamp) -> StorageEffect
     func save(delayed: DelayedMessage) -> StorageEffect
     func deleteDelayed(_ id: MessageID)
-    /// Deletes a due message that `publish` publishes, so that both are committed together.
-    /// - Parameter publish: returns false if it drops the message.
-    func takeDelayed(_ id: MessageID, publish: () -> Bool)
-    var canPublishDelayed: Bool { get }
+    /// Deletes a due message that `publish` publishes, so that the deletion is not committed before its effects.
+    /// - Parameter publish: returns nil if it drops the message.
+    /// - Returns: false if there was no room for its effects, so that it is not deleted.
+    func takeDelayed(_ id: MessageID, publish: () -> StorageEffect?) -> Bool
+}
+
+extension SessionPersistence {
+    /// Runs a task in the batch that has the last of these effects.
+    func after(_ effects: StorageEffect, run task: @escaping () -> Void, ifLost: (() -> Void)? = nil) {
+        if effects.contains(.queued) { afterQueuedBroadcasts(task, ifLost: ifLost) } else { task() }
+    }
+
+    /// Calls `body` when these effects and the shard's writes are committed, or their outcome is unknown.
+    func whenCommitted(_ effects: StorageEffect, _ body: @escaping (_ isCommitted: Bool) -> Void) {
+        after(effects, run: { self.whenCommitted(body) }, ifLost: { body(false) })
+    }
 }

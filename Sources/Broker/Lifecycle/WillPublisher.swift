@@ -66,8 +66,9 @@ final class WillPublisher {
     /// - Parameter done: called after the will has been published or denied.
     private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping () -> Void) {
         func finish(isAllowed: Bool) {
-            if isAllowed { publish(will, of: session) } else { context.counters.willsDenied.add(1) }
-            done()
+            if !isAllowed { context.counters.willsDenied.add(1) }
+            let effects = isAllowed ? publish(will, of: session) : []
+            if let persistence { persistence.after(effects, run: done) } else { done() }
         }
         let view = will.message.view
         let mounted = topics.authorizedTopic(view.topic)
@@ -87,7 +88,7 @@ final class WillPublisher {
     }
 
     /// The will's time of receipt and its expiry count from its publication. [MQTT-3.1.3.2.4]
-    private func publish(_ will: Will, of session: Session) {
+    private func publish(_ will: Will, of session: Session) -> StorageEffect {
         withExtendedLifetime(will.message) {
             var view = will.message.view
             view.id = context.nextMessageID()
@@ -99,7 +100,7 @@ final class WillPublisher {
             } else if context.settings.messageExpiryInterval != .max {
                 view.traits.expiresAt = context.wall + context.settings.messageExpiryInterval
             }
-            pipeline.publish(Message.make(copying: view))
+            return pipeline.publish(Message.make(copying: view)).storage
         }
     }
 }

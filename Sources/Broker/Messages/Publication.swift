@@ -8,6 +8,12 @@ struct StorageEffect: OptionSet {
     static let refused = StorageEffect(rawValue: 2)
     /// Some of it is in the session log.
     static let logged = StorageEffect(rawValue: 4)
+    /// The refusal is for lack of room, so a later attempt may succeed.
+    static let noRoom = StorageEffect(rawValue: 8)
+    /// A message is for many persistent sessions.
+    static let broadcast = StorageEffect(rawValue: 16)
+    /// Some of it is in the shard's queue of broadcasts, and is committed with a later tick.
+    static let queued = StorageEffect(rawValue: 32)
 }
 
 /// The state of one message on its way through the publish pipeline. It lives on the publisher's stack.

@@ -184,6 +184,7 @@ package final class BrokerNode: @unchecked Sendable {
         core.links?.recordLastRetainedSync()
         forEachShard { shard in
             shard.context.beginDraining()
+            shard.persistence?.flushQueuedBroadcasts()
             for connection in shard.connections {
                 connection.close(reason: "server_shutdown", code: .serverShuttingDown)
             }

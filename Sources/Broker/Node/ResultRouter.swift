@@ -44,7 +44,16 @@ final class ResultRouter: StateHost {
         let shards = rules.shards
         guard !shards.isEmpty else { return done(.postponed) }
         // Always the same one, which keeps a rule's results in order.
-        shards[Int(stableHash(text: rule.id) % UInt64(shards.count))].execute { Self.run(results, rule, on: $0, done) }
+        shards[Int(stableHash(text: rule.id) % UInt64(shards.count))].execute { shard in
+            let admission = shard.admission
+            let leadership = results.leadership
+            let test = { admission.obstacle(to: admission.demand(sinks: rule.workers), of: .results(ruleID: rule.id)) }
+            admission.request(test) { isAdmitted in
+                // Another node may have become the leader while these waited for their turn.
+                guard isAdmitted, leadership == results.leadership else { return done(.postponed) }
+                Self.run(results, rule, on: shard, done)
+            }
+        }
     }
 
     func setMissing(_ isMissing: Bool, rule id: String) {
@@ -71,10 +80,7 @@ final class ResultRouter: StateHost {
         _ done: @escaping @Sendable (ResultBatch.Outcome) -> Void
     ) {
         let stage = shard.rules
-        let producer = "rule:\(rule.id)"
-        guard shard.persistence?.canPublishDelayed != false, !rule.workers.contains(where: \.isCongested),
-            !shard.producers.holds(producer, stage, shard.handlers.flow)
-        else { return done(.postponed) }
+        shard.pipeline.publishEvents()
         stage.window.evaluateBacklog()
         let runner = stage.sets.runner(of: rule)
         let event = ResultEvent()
@@ -99,11 +105,18 @@ final class ResultRouter: StateHost {
             stage.evaluator.act(on: result, runner, as: record, event: event, message: message)
         }
         stage.presence.endResults()
-        shard.producers.note(shard.pipeline.publishDeferred(), of: producer, stage)
+        let derived = shard.pipeline.publishDeferred()
+        shard.admission.charge(derived.obstacle, to: .results(ruleID: rule.id))
         stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.storeRows()
         guard let persistence = shard.persistence else { return results.remove { done($0 ? .committed : .unknown) } }
-        persistence.remove(results)
-        persistence.whenCommitted { done($0 ? .committed : .unknown) }
+        // The results stay, and are acted on again.
+        guard !derived.storage.contains(.noRoom) else { return done(.unknown) }
+        persistence.after(
+            derived.storage,
+            run: {
+                persistence.remove(results)
+                persistence.whenCommitted { done($0 ? .committed : .unknown) }
+            }, ifLost: { done(.unknown) })
     }
 }

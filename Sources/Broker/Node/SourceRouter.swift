@@ -6,9 +6,6 @@ import Sinks
 /// Takes the sources' messages to a shard, which runs their rules. Any thread. [ADR-0041]
 struct SourceRouter: SourceHost {
     private static let maxMessagesPerTick = 1024
-    private static let stepBytes = 16 << 10
-    /// About what a row has besides its payload.
-    private static let rowOverhead = 512
 
     let rules: RuleDistributor
     let alarms: AlarmTable
@@ -27,8 +24,16 @@ struct SourceRouter: SourceHost {
         let (shards, leadership) = (rules.shards, log.map(\.leadership) ?? 0)
         guard !shards.isEmpty else { return done(.postponed) }
         // Always the same one, which keeps a source's rows in order.
-        shards[Int(stableHash(text: messages.source.id) % UInt64(shards.count))].execute {
-            Self.run(messages, on: $0, leadership: leadership, done)
+        shards[Int(stableHash(text: messages.source.id) % UInt64(shards.count))].execute { shard in
+            let test = {
+                let set = shard.rules.sets.bySource[messages.source.id]
+                return shard.admission.obstacle(to: shard.admission.demand(of: set), of: .init(set))
+            }
+            shard.admission.request(test) { isAdmitted in
+                // Another node may have become the subscriber while these waited for their turn.
+                guard isAdmitted, leadership == log.map(\.leadership) ?? 0 else { return done(.postponed) }
+                Self.run(messages, on: shard, leadership: leadership, done)
+            }
         }
     }
 
@@ -45,35 +50,35 @@ struct SourceRouter: SourceHost {
         _ done: @escaping @Sendable (SourceOutcome) -> Void
     ) {
         let stage = shard.rules
-        let producer = "source:\(messages.source.id)"
-        guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages, !set.isCongested,
-            !stage.sets.delaysRows, shard.persistence?.canPublishDelayed != false,
-            !shard.producers.holds(producer, stage, shard.handlers.flow)
-        else { return done(.postponed) }
+        let admission = shard.admission
+        guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages else { return done(.postponed) }
+        shard.pipeline.publishEvents()
         let event = SourceEvent(messages)
         let end = min(messages.count, maxMessagesPerTick)
-        let step = stage.sets.mayBlock ? stepBytes : .max
         var count = 0
-        var derived: PublishPipeline.Outcome
-        // A buffer with `on_full: block` drops what overshoots it by far, so it is asked after each few messages.
+        var bytes = 0
+        var effects: StorageEffect = []
         repeat {
             stage.window.evaluateBacklog()
             stage.presence.beginResults(of: leadership, now: stage.context.uptimeNanoseconds)
-            var bytes = 0
-            while count < end, bytes < step {
-                bytes += run(messages[count], event, set, on: shard) + rowOverhead
+            while count < end, bytes < admission.maxStepBytes, !shard.pipeline.hasDeferred {
+                bytes += run(messages[count], event, set, on: shard) + PublishAdmission.rowOverhead
                 count += 1
             }
             stage.presence.endResults()
-            derived = shard.pipeline.publishDeferred()
+            let derived = shard.pipeline.publishDeferred(after: effects)
+            admission.charge(derived.obstacle, to: .init(set))
+            effects.formUnion(derived.storage)
             stage.pending.awaitCommit(replicated: set.requiresReplication)
-            stage.handOver()
-            stage.tick &+= 1
-            guard !derived.storage.contains(.refused) else { return done(.unknown) }
-        } while count < end && !set.isCongested && !derived.isCongested
-        shard.producers.note(derived, of: producer, stage)
+            guard !effects.contains(.refused) else { return done(.unknown) }
+            if bytes >= admission.maxStepBytes {
+                admission.endStep()
+                bytes = 0
+            }
+        } while count < end && admission.obstacle(to: admission.demand(of: set), of: .init(set)) == nil
+        stage.handOver()
         guard let persistence = shard.persistence else { return done(.committed(count)) }
-        persistence.whenCommitted { [count] in done($0 ? .committed(count) : .unknown) }
+        persistence.whenCommitted(effects) { [count] in done($0 ? .committed(count) : .unknown) }
     }
 
     /// - Returns: the payload's size.

@@ -31,6 +31,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     var local: LocalWrites?
 
     private var completions: [(Bool) -> Void] = []
+    /// A batch of this tick has left already, and completions may depend on it.
+    private var hasSubmitted = false
     /// This tick ends by applying its batches itself. [ADR-0020]
     private var hasInlineTurn = false
     /// The message of the QoS 2 flow that is being published, which borrows from its packet.
@@ -77,7 +79,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     var hasUncommittedWrites: Bool { writer.isDirty || local?.isDirty == true || !completions.isEmpty }
 
     func commitTick() {
-        let awaitsLog = holds.awaitsSessionLog || !writer.commands.isEmpty
+        let awaitsLog = holds.awaitsSessionLog || hasSubmitted || !writer.commands.isEmpty
         commitLocal()
         if writer.isDirty, core.hasSpareTime, !hasInlineTurn, !hasPeers {
             hasInlineTurn = true
@@ -99,6 +101,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     private func submit() {
         guard writer.isDirty else { return }
+        if !writer.commands.isEmpty { hasSubmitted = true }
         writer.submit(after: local?.sequence ?? 0)
         local?.journal.didSubmit(batch: writer.lastBatch)
     }
@@ -106,6 +109,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func finishTick() {
         if exchange(&hasInlineTurn, with: false) { node.service?.endInlineTurn() }
         holds.endTick()
+        hasSubmitted = false
         let state = state
         updateCongestion(state)
         node.noteDropListeners(core.rules.events.wantsDeliveryDropped)
@@ -131,6 +135,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
             local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.sets.delaysRows
             || state.delaysWrites
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
+        congestion.isBroadcastQueueLong = writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
         congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
@@ -143,6 +148,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         relay.timerTick()
         sharedBacklogs.timerTick()
         largeMessages.sweep()
+        if state.contains(.unavailable) { abandonQueuedBroadcasts() }
         if let broadcasts = writer.client.broadcasts { writer.broadcasts.adopt(broadcasts) }
         node.setMemoryLimit(context.settings.totalQueueBytes)
     }
@@ -156,6 +162,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         local.take()?.close()
         holds.removeAll()
         completions = []
+        writer.broadcasts.queue.removeAll()
         requests.removeAll()
         holder.removeAll()
         // It retains the shard's components, which retain this object.
@@ -188,6 +195,24 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     func whenCommitted(_ body: @escaping (Bool) -> Void) { completions.append(body) }
+
+    func afterQueuedBroadcasts(_ task: @escaping () -> Void, ifLost: (() -> Void)?) {
+        guard !writer.broadcasts.queue.isEmpty else { return task() }
+        let follower = BroadcastQueue.Follower(task, ifLost: ifLost)
+        writer.broadcasts.queue.append(.follower(follower))
+        if ifLost != nil { whenCommitted { if !$0 { follower.abandon() } } }
+    }
+
+    func flushQueuedBroadcasts() { writer.releaseBroadcasts() }
+
+    /// Tells the producers that the outcome is unknown. The commands stay queued, as unconfirmed batches do.
+    func abandonQueuedBroadcasts() { for follower in writer.broadcasts.queue.followers { follower.abandon() } }
+
+    var isWritable: Bool {
+        let state = state
+        return acceptsClients && state.contains(.served) && !state.refusesWrites && !state.contains(.overfull)
+            && local?.refuses != true && !writer.broadcasts.queue.isFull && !core.rules.sets.delaysRows
+    }
 
     func store(_ appender: SinkAppender, areAwaited: Bool) {
         if appender.replicate(into: commands, isAwaited: areAwaited) {
@@ -332,14 +357,34 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         guard packet.qos != .atMostOnce else { return true }
         guard !storage.contains(.refused) else { return false }
         if packet.qos == .exactlyOnce, session.isPersistent {
-            append(for: session) { .beginFlow(epoch: $0, identifier: packet.packetIdentifier) }
-            self.writer.followsWAL = true
+            if storage.contains(.queued) {
+                recordFlowLater(packet.packetIdentifier, of: session)
+            } else {
+                append(for: session) { .beginFlow(epoch: $0, identifier: packet.packetIdentifier) }
+                self.writer.followsWAL = true
+            }
             if let flow {
                 journal?.add(flow.message, earlier: flow.earlier, identifier: packet.packetIdentifier, of: session)
             }
         }
-        writer.hold(forSessionLog: storage.contains(.logged))
+        if !storage.contains(.queued) { writer.hold(forSessionLog: storage.contains(.logged)) }
         return true
+    }
+
+    /// A recorded flow makes a resent message a duplicate, so the record follows the message's queued broadcasts.
+    private func recordFlowLater(_ identifier: UInt16, of session: Session) {
+        guard let epoch = HeldSession.of(session)?.epoch else { return }
+        let isPending = Guarded(true)
+        session.isFlowPending = isPending
+        afterQueuedBroadcasts(
+            { [unowned self] in
+                // The flow may have timed out. A session that has moved to another shard cannot be asked.
+                if session.attachedShard != context.index || session.awaitingRelease.contains(identifier) {
+                    writer.append(.beginFlow(epoch: epoch, identifier: identifier))
+                    writer.followsWAL = true
+                }
+                whenCommitted { _ in isPending.withLock { $0 = false } }
+            }, ifLost: nil)
     }
 
     func endInboundFlow(_ identifier: UInt16, of session: Session) {
@@ -365,7 +410,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     func replicate(retained message: MessageView?, topic: Bytes, _ stamp: RetainedStamp) -> StorageEffect {
         guard hasPeers else { return [] }
-        guard !state.contains(.overfull) else { return writer.refuse() }
+        guard !state.contains(.overfull) else { return writer.refuse(isTemporary: true) }
         let encode = { [wall = context.wall] (buffer: OutputBuffer) in
             RetainedBatch.begin(buffer, wall: wall)
             if let message {
@@ -379,7 +424,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     func save(delayed: DelayedMessage) -> StorageEffect {
-        guard !state.refusesWrites, CommandWriter.fits(delayed.message.view) else { return writer.refuse() }
+        guard CommandWriter.fits(delayed.message.view) else { return writer.refuse(isTemporary: false) }
+        guard !state.refusesWrites else { return writer.refuse(isTemporary: true) }
         StoredMessageCodec.key(delayed.message.header.id).withUnsafeBytes { key in
             writer.append(encoding: { DelayedRecord.append(delayed, to: $0) }, { .delay(key: key, value: $0) })
         }
@@ -390,19 +436,18 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         StoredMessageCodec.key(id).withUnsafeBytes { writer.append(.undelay(key: $0)) }
     }
 
-    func takeDelayed(_ id: MessageID, publish: () -> Bool) {
+    func takeDelayed(_ id: MessageID, publish: () -> StorageEffect?) -> Bool {
         let earlier = node.journaled.delayed[id]
         core.rules.repeats.note(id, storedIn: earlier?.sinks)
         core.rules.noteExactlyOnce(id)
-        deleteDelayed(id)
-        writer.followsWAL = true
-        if publish() { journal?.add(delayed: id, earlier: earlier) }
-    }
-
-    /// Not while another node may have taken them over, and not while a full disk or link would lose them.
-    var canPublishDelayed: Bool {
-        acceptsClients && state.contains(.served) && !context.congestion.isStorageRefusing
-            && !context.congestion.isLogBehind
-            && !(core.handlers.flow.isAnyBehind() && context.congestion.overfullNodes != 0)
+        let effects = publish()
+        guard effects?.contains(.noRoom) != true else { return false }
+        let delete = { [unowned self] in
+            deleteDelayed(id)
+            writer.followsWAL = true
+        }
+        after(effects ?? [], run: delete)
+        if effects != nil { journal?.add(delayed: id, earlier: earlier) }
+        return true
     }
 }

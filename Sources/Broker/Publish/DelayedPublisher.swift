@@ -1,51 +1,104 @@
 import Access
 
-/// Publishes the node's delayed messages when they are due. Confined to its shard.
+/// Publishes the node's delayed messages when they are due, at the pace that ``PublishAdmission`` allows. Confined to its shard.
 final class DelayedPublisher {
-    /// What one tick publishes.
-    private static let batchLimits = (messages: 500, bytes: 4 << 20)
-
     private let context: ShardContext
     private let store: DelayedStore
     private let registry: ClientRegistry
     private let access: AccessControl?
+    private let routes: RouteResolver
     private let pipeline: PublishPipeline
+    private let admission: PublishAdmission
     private let drops: DropReporter
     private let scheduler: TaskScheduler
     private let persistence: (any SessionPersistence)?
+    private var held = HeldMessages()
 
     init(
-        store: DelayedStore, registry: ClientRegistry, access: AccessControl?, pipeline: PublishPipeline,
+        store: DelayedStore, registry: ClientRegistry, access: AccessControl?, routes: RouteResolver,
+        pipeline: PublishPipeline, admission: PublishAdmission,
         drops: DropReporter, scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.store = store
         self.registry = registry
         self.access = access
+        self.routes = routes
         self.pipeline = pipeline
+        self.admission = admission
         self.drops = drops
         self.scheduler = scheduler
         self.persistence = persistence
     }
 
+    /// What one tick publishes.
+    private var batchLimits: (messages: Int, bytes: Int) {
+        let step = admission.maxStepBytes
+        return (min(500, step / PublishAdmission.rowOverhead), min(4 << 20, step))
+    }
+
     /// Always use the same shard, so that the messages stay in order.
     func publishDue() {
-        guard persistence?.canPublishDelayed ?? true else { return }
-        let due = store.takeDue(now: context.wall, most: Self.batchLimits.messages, bytes: Self.batchLimits.bytes)
+        guard admission.obstacle(to: .init(isStored: true, needsWritableStorage: true)) == nil else { return }
+        let due = store.takeDue(now: context.wall, most: batchLimits.messages, bytes: batchLimits.bytes)
         guard !due.isEmpty else { return }
-        for message in due.lazy.map(\.message) {
-            if let persistence {
-                persistence.takeDelayed(message.header.id) { publish(message) }
-            } else {
-                publish(message)
-            }
+        pipeline.publishEvents()
+        for delayed in due {
+            let entry = HeldMessages.Entry(delayed.message)
+            guard !held.appendIfFollowing(entry), let obstacle = release(delayed) else { continue }
+            if let line = held.append(entry, waitingFor: obstacle) { wait(line) }
         }
+        admission.endStep()
         scheduler.resume { self.publishDue() }
     }
 
-    /// - Returns: false if the message is dropped.
+    private func wait(_ line: HeldMessages.Line) { admission.wait(for: line.obstacle) { self.resume(line) } }
+
+    private func resume(_ line: HeldMessages.Line) {
+        pipeline.publishEvents()
+        defer { admission.endStep() }
+        var left = batchLimits
+        while let entry = line.entries.first {
+            guard left.messages > 0, left.bytes > 0 else { return scheduler.resume { self.resume(line) } }
+            left.messages -= 1
+            // It may have been deleted meanwhile, or have gone to another node.
+            if let delayed = store.message(entry.id) {
+                if let obstacle = release(delayed) {
+                    line.obstacle = obstacle
+                    return wait(line)
+                }
+                left.bytes -= delayed.message.byteCount
+            }
+            held.removeFirst(of: line)
+        }
+    }
+
+    /// Publishes a due message and deletes it.
+    /// - Returns: what it has to wait for instead.
+    private func release(_ delayed: DelayedMessage) -> PublishAdmission.Obstacle? {
+        let message = delayed.message
+        let view = message.view
+        var demand = admission.demand(
+            of: routes.route(for: view.topic).takeUnretainedValue(), topic: view.topic, qos: view.traits.qos,
+            isRetained: view.traits.isRetained)
+        if view.traits.bypassesHooks { demand.rules = nil }
+        demand.isStored = true
+        demand.needsWritableStorage = true
+        let producer = PublishAdmission.Producer(demand.rules)
+        if let obstacle = admission.obstacle(to: demand, of: producer) { return obstacle }
+        guard store.remove(view.id) != nil else { return nil }
+        guard let persistence else {
+            publish(message, as: producer)
+            return nil
+        }
+        if persistence.takeDelayed(view.id, publish: { publish(message, as: producer) }) { return nil }
+        store.putBack(delayed)
+        return .unwritableStorage
+    }
+
+    /// - Returns: nil if the message is dropped.
     @discardableResult
-    private func publish(_ message: Message) -> Bool {
+    private func publish(_ message: Message, as producer: PublishAdmission.Producer?) -> StorageEffect? {
         // [MQTT-3.3.2-5]
         if message.traits.expiresAt <= context.wall {
             drops.dropped(message, reason: .expired)
@@ -53,10 +106,9 @@ final class DelayedPublisher {
             drops.dropped(message, reason: .banned)
         } else {
             // It was rewritten before the delay. A rule that delays its own result would never release it.
-            pipeline.publish(withCurrentSession(message), isRewritable: false)
-            return true
+            return pipeline.publish(withCurrentSession(message), isRewritable: false, chargedTo: producer).storage
         }
-        return false
+        return nil
     }
 
     /// The publisher may have another session by now, which No Local has to recognize. [MQTT-3.8.3-3]

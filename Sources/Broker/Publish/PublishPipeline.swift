@@ -10,12 +10,16 @@ final class PublishPipeline {
     /// The outcome of publishing messages of the broker itself.
     struct Outcome {
         var hadSubscribers = true
-        /// A message went to a destination that cannot keep up.
-        var isCongested = false
-        /// Those of such a message, if one of their sinks is that destination.
-        var congestedRules: RuleSetRunner?
+        /// What a derived message has met, and its producer has to wait for.
+        var obstacle: PublishAdmission.Obstacle?
         var storage: StorageEffect = []
         var rejection: SpecialTopics.Rejection?
+
+        mutating func add(derived: Outcome) {
+            if let met = derived.obstacle { obstacle = PublishAdmission.Obstacle.longer(obstacle, met) }
+            storage.formUnion(derived.storage)
+            rejection = rejection ?? derived.rejection
+        }
     }
 
     /// From this payload size, a QoS 0 message crosses shards by reference instead of as a copy.
@@ -25,6 +29,7 @@ final class PublishPipeline {
     private let congestion: Congestion
     private let routes: RouteResolver
     private let rules: RuleStage
+    private let admission: PublishAdmission
     private let deferred: DeferredMessages
     private let topics: SpecialTopics
     private let retained: RetainedPublisher
@@ -36,7 +41,8 @@ final class PublishPipeline {
     private let forwarding: (any NodeForwarding)?
 
     init(
-        routes: RouteResolver, rules: RuleStage, topics: SpecialTopics, retained: RetainedPublisher,
+        routes: RouteResolver, rules: RuleStage, admission: PublishAdmission, topics: SpecialTopics,
+        retained: RetainedPublisher,
         delivery: Delivery, groups: SharedGroupDispatcher, moves: MovingSessions, outboxes: Outboxes,
         persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?, context: ShardContext
     ) {
@@ -44,6 +50,7 @@ final class PublishPipeline {
         congestion = context.congestion
         self.routes = routes
         self.rules = rules
+        self.admission = admission
         deferred = rules.deferred
         self.topics = topics
         self.retained = retained
@@ -86,49 +93,66 @@ final class PublishPipeline {
         return true
     }
 
-    /// Whether a shard, sink or node on the route cannot keep up. A shared group may choose any shard or node, and a
-    /// retained message goes to all nodes.
-    @inline(__always)
-    func isCongested(_ route: Route, _ message: MessageView) -> Bool {
-        congestion.shards != 0 && (congestion.shards & route.remoteShards != 0 || !route.groups.isEmpty)
-            || rules.isCongested(route.rules)
-            || congestion.nodes != 0
-                && (congestion.nodes & route.remoteNodes != 0 || !route.groups.isEmpty || message.traits.isRetained)
-    }
-
     // MARK: Messages of the broker itself
 
     /// Publishes a will, a `$SYS` value, or a delayed or injected message.
-    /// - Parameter isRewritable: whether `rewrite` rules apply.
+    /// - Parameters:
+    ///   - isRewritable: whether `rewrite` rules apply.
+    ///   - producer: waits for what the derived messages meet.
     @discardableResult
-    func publish(_ message: Message, isRewritable: Bool = true) -> Outcome {
+    func publish(_ message: Message, isRewritable: Bool = true, chargedTo producer: PublishAdmission.Producer? = nil)
+        -> Outcome
+    {
         var outcome = publishOne(message, isRewritable: isRewritable)
-        if hasDeferred {
-            let following = publishDeferred()
-            outcome.storage.formUnion(following.storage)
-            outcome.rejection = outcome.rejection ?? following.rejection
-        }
+        // The test of its own route finds that again.
+        outcome.obstacle = nil
+        if hasDeferred { outcome.add(derived: publishDeferred(after: outcome.storage)) }
+        admission.charge(outcome.obstacle, to: producer)
         return outcome
     }
 
     @inline(__always)
     var hasDeferred: Bool { !deferred.isEmpty }
 
+    /// Publishes what events have produced so far, so that the next producer is not charged for it.
+    @inline(__always)
+    func publishEvents() { if hasDeferred { publishDeferred() } }
+
     /// Publishes what rules and client events have produced. The rules' hop limit bounds the loop.
-    @discardableResult
-    func publishDeferred() -> Outcome {
+    /// - Parameter earlier: the effects of the messages that they must not overtake.
+    @discardableResult @inline(never)
+    func publishDeferred(after earlier: StorageEffect = []) -> Outcome {
         var total = Outcome()
+        congestion.followsQueuedBroadcast = earlier.contains(.queued)
         deferred.drain { message in
             let outcome = publishOne(message, isRewritable: true)
-            total.isCongested = total.isCongested || outcome.isCongested
-            total.congestedRules = total.congestedRules ?? outcome.congestedRules
-            total.storage.formUnion(outcome.storage)
-            total.rejection = total.rejection ?? outcome.rejection
+            if outcome.storage.contains(.queued) { congestion.followsQueuedBroadcast = true }
+            total.add(derived: outcome)
         }
+        congestion.followsQueuedBroadcast = false
         return total
     }
 
     private func publishOne(_ message: Message, isRewritable: Bool) -> Outcome {
+        let outcome = resolveAndDispatch(message, isRewritable: isRewritable)
+        if outcome.storage.contains(.refused) { reportRefusal(of: message, outcome.storage) }
+        return outcome
+    }
+
+    /// Its producer may be a QoS 0 message, an event or a will, which nobody sends again.
+    @inline(never)
+    private func reportRefusal(of message: Message, _ storage: StorageEffect) {
+        let reason =
+            storage.contains(.noRoom)
+            ? "the session log or the disk is full or too far behind; run sluice ctl alarms activated"
+            : "the message is too large, or the disk has failed"
+        context.lines.warning(
+            "Cannot store a message that the broker has published.",
+            metadata: ["client.id": "\(message.view.publisher?.clientID ?? "")", "error": "\(reason)"])
+    }
+
+    @inline(__always)
+    private func resolveAndDispatch(_ message: Message, isRewritable: Bool) -> Outcome {
         var message = message
         if topics.applies(to: message.view.topic) {
             switch topics.prepare(message, isRewritable: isRewritable) {
@@ -141,9 +165,14 @@ final class PublishPipeline {
         var publication = Publication(message)
         return routes.route(for: view.topic)._withUnsafeGuaranteedRef { route in
             let hadSubscribers = dispatch(view, &publication, route: route)
-            return Outcome(
-                hadSubscribers: hadSubscribers, isCongested: isCongested(route, view),
-                congestedRules: rules.isCongested(route.rules) ? route.rules : nil, storage: publication.storage)
+            var outcome = Outcome(hadSubscribers: hadSubscribers, storage: publication.storage)
+            if admission.isCongested(route, view) || publication.storage.contains(.broadcast) {
+                var demand = admission.demand(of: route, isRetained: view.traits.isRetained)
+                if view.traits.bypassesHooks { demand.rules = nil }
+                demand.isBroadcast = publication.storage.contains(.broadcast)
+                outcome.obstacle = admission.obstacle(to: demand)
+            }
+            return outcome
         }
     }
 

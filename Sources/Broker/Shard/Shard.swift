@@ -28,7 +28,7 @@ final class Shard: @unchecked Sendable {
     let routes: RouteResolver
     let topics: SpecialTopics
     let retained: RetainedPublisher
-    var producers = ProducerHolds()
+    let admission: PublishAdmission
     let pipeline: PublishPipeline
     let delayed: DelayedPublisher
     let sessions: SessionTable
@@ -81,11 +81,16 @@ final class Shard: @unchecked Sendable {
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
             context: context)
+        admission = PublishAdmission(
+            rules: rules, outboxes: outboxes, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
+            context: context)
         pipeline = PublishPipeline(
-            routes: routes, rules: rules, topics: topics, retained: retained, delivery: delivery, groups: groups,
+            routes: routes, rules: rules, admission: admission, topics: topics, retained: retained, delivery: delivery,
+            groups: groups,
             moves: moves, outboxes: outboxes, persistence: persistence, forwarding: forwarding, context: context)
         delayed = DelayedPublisher(
-            store: node.delayed, registry: registry, access: access, pipeline: pipeline, drops: drops,
+            store: node.delayed, registry: registry, access: access, routes: routes, pipeline: pipeline,
+            admission: admission, drops: drops,
             scheduler: scheduler, persistence: persistence, context: context)
 
         let wills = WillPublisher(
@@ -100,8 +105,7 @@ final class Shard: @unchecked Sendable {
             outboxes: outboxes, scheduler: scheduler, persistence: persistence, context: context)
 
         let connections = ConnectionTable(context: context)
-        let flow = FlowControl(
-            rules: rules, outboxes: outboxes, scheduler: scheduler, forwarding: forwarding, context: context)
+        let flow = FlowControl(admission: admission, pipeline: pipeline, scheduler: scheduler, context: context)
         let ruleEvents = ClientRuleEvents(rules: rules.events, shard: context)
         let systemEvents = ClientSystemEvents(router: router, rules: rules, context: context)
         authorizer = Authorizer(
@@ -112,25 +116,26 @@ final class Shard: @unchecked Sendable {
             authorizer: authorizer, review: review, ruleEvents: ruleEvents, systemEvents: systemEvents,
             scheduler: scheduler, persistence: persistence, context: context)
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
-        let admission = Admission(
+        let clientAdmission = Admission(
             refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, review: review,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
             systemEvents: systemEvents, persistence: persistence, context: context)
         let authenticator = Authenticator(
-            access: access, registry: registry, admission: admission, authorizer: authorizer, review: review,
+            access: access, registry: registry, admission: clientAdmission, authorizer: authorizer, review: review,
             events: ruleEvents, scheduler: scheduler, persistence: persistence, context: context)
         let enhancedAuthenticator = EnhancedAuthenticator(
-            access: access, authenticator: authenticator, admission: admission, authorizer: authorizer,
+            access: access, authenticator: authenticator, admission: clientAdmission, authorizer: authorizer,
             events: ruleEvents, scheduler: scheduler, context: context)
         handlers = PacketHandlers(
             connects: ConnectHandler(
                 conditions: node.conditions, scheduler: scheduler, redirector: node.redirector,
                 authenticator: authenticator,
-                enhancedAuthenticator: enhancedAuthenticator, admission: admission, events: ruleEvents,
+                enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission, events: ruleEvents,
                 context: context),
-            authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: admission,
+            authenticator: authenticator, enhancedAuthenticator: enhancedAuthenticator, admission: clientAdmission,
             publishes: PublishHandler(
-                routes: routes, pipeline: pipeline, topics: topics, rules: rules, authorizer: authorizer, flow: flow,
+                routes: routes, pipeline: pipeline, admission: admission, topics: topics, rules: rules,
+                authorizer: authorizer, flow: flow,
                 persistence: persistence, context: context),
             acknowledgements: AcknowledgementHandler(
                 delivery: delivery, rules: rules.events, persistence: persistence, context: context),
@@ -242,6 +247,7 @@ final class Shard: @unchecked Sendable {
         sessions.expireDue()
         sessions.passOnSharedBacklogs()
         persistence?.timerTick()
+        admission.timerTick()
         ticksUntilSweep -= 1
         if ticksUntilSweep <= 0 {
             ticksUntilSweep = Self.sweepInterval
@@ -262,7 +268,7 @@ final class Shard: @unchecked Sendable {
         persistence?.releaseOutput()
         repeat {
             // Rules on client and delivery events have no PUBLISH for their messages to follow.
-            if pipeline.hasDeferred { pipeline.publishDeferred() }
+            pipeline.publishEvents()
             // The commit precedes the batches, so that the other shards' writes follow it in the WAL.
             if let persistence {
                 if rules.pending.storesRows { rules.storeRows() }
@@ -277,6 +283,7 @@ final class Shard: @unchecked Sendable {
         persistence?.finishTick()
         rules.endTick(now: context.now)
         handlers.flow.endTick()
+        admission.endTick()
     }
 
     /// The loop has ended. Releases what retains the components in cycles.
@@ -285,6 +292,7 @@ final class Shard: @unchecked Sendable {
         persistence?.close()
         output.removeAll()
         handlers.flow.removeAll()
+        admission.removeAll()
         scheduler.cancelPostponed()
         mailbox.discard()
         handlers.connections.discardAll()

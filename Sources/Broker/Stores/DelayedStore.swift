@@ -78,7 +78,17 @@ final class DelayedStore: Sendable {
         }
     }
 
-    /// Takes out what is due, in its order.
+    func message(_ id: MessageID) -> DelayedMessage? { state.withLock { $0.messages[id] } }
+
+    /// Undoes the removal of a due message. ``takeDue(now:most:bytes:)`` does not return it again.
+    func putBack(_ delayed: DelayedMessage) {
+        state.withLock { state in
+            guard state.messages.updateValue(delayed, forKey: delayed.message.header.id) == nil else { return }
+            state.bytes += delayed.message.byteCount
+        }
+    }
+
+    /// Returns each due message once, in order. It stays in the store until it is removed.
     /// - Parameters:
     ///   - most: bounds the work and the time under the lock.
     ///   - bytes: no more are taken behind so many.
@@ -88,7 +98,7 @@ final class DelayedStore: Sendable {
             var taken = 0
             while due.count < most, taken < bytes, let first = state.order.min, first.at <= now {
                 state.order.removeMin()
-                guard let delayed = state.take(first.id) else { continue }
+                guard let delayed = state.messages[first.id] else { continue }
                 due.append(delayed)
                 taken += delayed.message.byteCount
             }

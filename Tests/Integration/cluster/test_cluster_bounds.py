@@ -8,25 +8,11 @@ import pytest
 
 from support.cluster import alarms, cores, join
 from support.disk import injected
-from support.mqtt import PUBACK, SUBACK, SUBSCRIBE, Client, packet, text
+from support.mqtt import PUBACK, SUBACK, SUBSCRIBE, packet, text
 from support.replication import PERSISTENT, UNLIMITED, log_leader, wait_for_equal_stores
+from support.sessions import leave_sessions
 from support.sizes import size
 from support.waiting import wait_for
-
-
-def leave_sessions(nodes, topic, count):
-    names = [f"device-{number}" for number in range(count)]
-    for first in range(0, count, 200):
-        devices = [
-            Client(nodes[number % len(nodes)].port, names[number], connect=False)
-            for number in range(first, min(count, first + 200))
-        ]
-        for device in devices:
-            device.send(device.connect_packet(clean=False) + packet(SUBSCRIBE, 2, b"\0\1" + text(topic) + b"\1"))
-        for device in devices:
-            device.reply(SUBACK, 1)
-            device.disconnect()
-    return names
 
 
 def bytes_read(node):

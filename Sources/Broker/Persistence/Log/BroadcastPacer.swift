@@ -9,6 +9,8 @@ final class BroadcastPacer {
     /// Queue entries that a node's unconfirmed messages may make. A shard may always have one message.
     private static let maxEntries = 100_000
 
+    var queue: BroadcastQueue
+
     private let congestion: Congestion
     private let limit: Int
     private var broadcasts: [Broadcast] = []
@@ -20,25 +22,38 @@ final class BroadcastPacer {
     init(context: ShardContext) {
         congestion = context.congestion
         limit = Self.maxEntries / context.shardCount
+        queue = BroadcastQueue(shardCount: context.shardCount)
     }
 
-    var isBehind: Bool { total >= limit }
+    /// Whether the session log takes another broadcast.
+    var hasRoom: Bool { total < limit }
+    /// Whether producers have to wait.
+    var isBehind: Bool { !hasRoom || !queue.isEmpty }
+    /// Whether a broadcast has to be queued. The margin keeps the few broadcasts of an admitted message in one batch.
+    var mustQueue: Bool { total >= 2 * limit || !queue.isEmpty }
 
     func adopt(_ announced: [Broadcast]) {
-        guard exchange(&broadcasts, with: announced) != announced else { return }
-        congestion.broadcasts = announced.isEmpty ? nil : TopicIndex()
-        for broadcast in announced {
+        // A topic that is no broadcast any more would overtake its queued messages.
+        let filters = queue.isEmpty ? [] : Set(announced.map(\.filter))
+        let current = queue.isEmpty ? announced : announced + broadcasts.filter { !filters.contains($0.filter) }
+        guard exchange(&broadcasts, with: current) != current else { return }
+        congestion.broadcasts = current.isEmpty ? nil : TopicIndex()
+        for broadcast in current {
             withBytes(broadcast.filter) { congestion.broadcasts?.insert(broadcast.sessions, filter: $0) }
         }
     }
 
-    @inline(__always)
-    func countMessage(on topic: Bytes) {
-        guard congestion.broadcasts != nil else { return }
-        let entries = congestion.broadcastSessions(on: topic)
+    /// Counts the queue entries of a command in the tick's batch.
+    func count(entries: Int) {
         unsubmitted += entries
         total += entries
-        if isBehind { congestion.isBroadcastBehind = true }
+        if !hasRoom { congestion.isBroadcastBehind = true }
+    }
+
+    func enqueue(_ command: Command, entries: Int) {
+        queue.append(.command(OutputBuffer.encode { command.append(to: $0) }, entries: entries))
+        congestion.isBroadcastBehind = true
+        congestion.isBroadcastQueueLong = queue.isHalfFull
     }
 
     func didSubmit(batch: UInt64) {

@@ -89,15 +89,16 @@ final class CommandWriter {
     /// Whether a record of the store can hold the message, with its topic and its publisher's names.
     static func fits(_ message: MessageView) -> Bool { message.payload.count + message.properties.count <= 255 << 20 }
 
-    func refuse() -> StorageEffect {
+    /// - Parameter isTemporary: false if the message can never be stored.
+    func refuse(isTemporary: Bool) -> StorageEffect {
         context.counters.storageRefused.add(1)
-        return [.written, .refused]
+        let effect: StorageEffect = [.written, .refused]
+        return isTemporary ? effect.union(.noRoom) : effect
     }
 
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect {
-        guard !client.state.contains(.overfull), Self.fits(message), group == nil || mayCopy(message) else {
-            return refuse()
-        }
+        guard Self.fits(message), group == nil || mayCopy(message) else { return refuse(isTemporary: false) }
+        guard !client.state.contains(.overfull) else { return refuse(isTemporary: true) }
         scratch.removeAll()
         StoredMessageCodec.append(message, to: scratch)
         var publish = Publish(
@@ -105,17 +106,50 @@ final class CommandWriter {
             hasClient: message.traits.publisherID != 0,
             settings: context.settings)
         publish.epoch = flowEpoch
-        if let group {
-            (publish.choice, publish.turn) = choice(in: group, for: message)
-            group.name.withUnsafeBytes { name in
-                publish.group = name
-                append(.publish(publish))
-            }
-        } else {
-            append(.publish(publish))
-            broadcasts.countMessage(on: message.topic)
+        guard let group else { return append(publish, on: message.topic) }
+        (publish.choice, publish.turn) = choice(in: group, for: message)
+        return group.name.withUnsafeBytes { name in
+            publish.group = name
+            return append(publish, on: nil)
         }
+    }
+
+    /// - Parameter topic: nil for a shared group's message, which one session gets.
+    @inline(__always)
+    private func append(_ publish: Publish, on topic: Bytes?) -> StorageEffect {
+        guard context.congestion.broadcasts == nil else { return pace(publish, on: topic) }
+        append(.publish(publish))
         return [.written, .logged]
+    }
+
+    @inline(never)
+    private func pace(_ publish: Publish, on topic: Bytes?) -> StorageEffect {
+        let congestion = context.congestion
+        let entries = topic.map { congestion.broadcastSessions(on: $0) } ?? 0
+        var effect: StorageEffect = [.written, .logged]
+        if entries > 0 { effect.insert(.broadcast) }
+        guard congestion.followsQueuedBroadcast || entries > 0 && broadcasts.mustQueue && !context.isDraining else {
+            append(.publish(publish))
+            if entries > 0 { broadcasts.count(entries: entries) }
+            return effect
+        }
+        guard congestion.followsQueuedBroadcast || !broadcasts.queue.isFull else { return refuse(isTemporary: true) }
+        broadcasts.enqueue(.publish(publish), entries: entries)
+        return effect.union(.queued)
+    }
+
+    /// Moves queued broadcasts to the tick's batch while the session log has room, or all of them if the node is stopping.
+    /// Not while a message is being published.
+    func releaseBroadcasts() {
+        while let item = broadcasts.queue.next(hasRoom: broadcasts.hasRoom || context.isDraining) {
+            switch item {
+            case .command(let command, let entries):
+                if hasDeferred { appendAcknowledgements() }
+                command.withUnsafeBytes { commands.append($0) }
+                broadcasts.count(entries: entries)
+            case .follower(let follower): follower.run()
+            }
+        }
     }
 
     private func mayCopy(_ message: MessageView) -> Bool {

@@ -53,6 +53,7 @@ final class LocalWrites {
         do throws(StorageError) { try body(RetainedTables(batch: batch)) } catch {
             context.counters.storageRefused.add(1)
             effect.insert(.refused)
+            if refuses { effect.insert(.noRoom) }
         }
         return commit(writesNow: false) ? effect : effect.union(.refused)
     }

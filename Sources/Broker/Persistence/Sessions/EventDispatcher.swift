@@ -51,6 +51,7 @@ struct EventDispatcher {
         case .confirmed(let batch):
             side.holds.confirmedBatch = batch
             side.writer.broadcasts.confirm(through: batch)
+            side.writer.releaseBroadcasts()
         case .unrouted(let batch): side.holds.firstUnroutedBatch = batch
         case .members(let group, let members): shard.groups.setStoredMembers(members, of: group)
         case .relayed(let client, let note):
@@ -99,6 +100,7 @@ struct EventDispatcher {
             holder.fenced()
             side.drain.removeAll()
             side.holds.abandonUnconfirmed(through: side.writer.lastBatch)
+            side.abandonQueuedBroadcasts()
         }
     }
 }

@@ -51,9 +51,8 @@ final class QueueDrain {
     private func run() {
         while let item = items.first {
             // Like a publisher, this waits for a sink that is full. A full disk needs the room more.
-            if shard.rules.isCongested(shard.rules.events.sets[.deliveryDropped]),
-                !writer.client.state.contains(.diskFull)
-            {
+            let demand = PublishAdmission.Demand(rules: shard.rules.events.sets[.deliveryDropped])
+            if shard.admission.obstacle(to: demand) != nil, !writer.client.state.contains(.diskFull) {
                 return shard.scheduler.postpone { [unowned self] in run() }
             }
             items.removeFirst()

@@ -89,7 +89,9 @@ final class ReplayJob: Sendable {
             let page = try read(after: after, limit: min(1000, (request.limit ?? .max) - count))
             var rest = page.matches.filter { duplicates.isFirst($0) }[...]
             while let first = rest.first {
-                if !isDryRun { try wait { pace.isDue(first.position.time, number: count) && target.room > 0 } }
+                if !isDryRun {
+                    try wait { pace.isDue(first.position.time, number: count) && target.room > 0 && target.isAdmitted }
+                }
                 let batch = isDryRun ? Array(rest) : due(of: rest, firstNumber: count, &pace)
                 let outcome = try target.send(batch.map(\.json), isDryRun: isDryRun, pacer: &pacer)
                 if case let count = pacer.dropped.values.reduce(0, +), count > 0 {

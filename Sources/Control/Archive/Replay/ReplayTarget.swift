@@ -59,6 +59,12 @@ struct ReplayTarget: Sendable {
         return MessageReplayer(node).room(destination)
     }
 
+    /// Whether the messages that the target's rules republish have room. Blocks.
+    var isAdmitted: Bool {
+        guard let destination = try? destination() else { return true }
+        return MessageReplayer(node).isAdmitted(destination)
+    }
+
     /// Looked up each time, because rules may be reloaded during a replay.
     private func destination() throws(ControlError) -> MessageReplayer.Target? {
         let target: MessageReplayer.Target?

@@ -1,0 +1,260 @@
+import Buffers
+import DequeModule
+import Dispatcher
+
+/// The one test that paces all producers: clients, the API, sources, rule results, delayed messages and replays.
+/// Confined to its shard. [ADR-0051]
+///
+/// A producer states the ``Demand`` of its next message, and waits while that meets an ``Obstacle``. The demand of the
+/// messages that rules derive from it is known only afterwards, so their obstacle is charged to the producer.
+final class PublishAdmission {
+    /// The destinations that a message needs.
+    struct Demand {
+        var rules: RuleSetRunner?
+        /// For a producer that feeds one rule's actions.
+        var sinks: [SinkHandle] = []
+        /// One bit for each, like the next.
+        var shards: UInt64 = 0
+        var nodes: UInt64 = 0
+        /// It may be written to the WAL or the session log.
+        var isStored = false
+        /// Its producer cannot be told of a refusal, so it waits until the storage accepts writes.
+        var needsWritableStorage = false
+        var isBroadcast = false
+    }
+
+    /// A destination that cannot keep up.
+    enum Obstacle: Equatable {
+        /// A sink of these rules is full. It ends with the rule set `installs`.
+        case rules(RuleSetRunner, installs: Int)
+        case sink(SinkHandle)
+        case unwritableStorage
+        case log
+        case link(slot: Int)
+        case shard(Int)
+        /// The session log is busy with earlier broadcasts. Producers take turns.
+        case broadcasts
+
+        static func == (a: Obstacle, b: Obstacle) -> Bool {
+            switch (a, b) {
+            case (.rules(let a, let first), .rules(let b, let second)): a === b && first == second
+            case (.sink(let a), .sink(let b)): a === b
+            case (.link(let a), .link(let b)), (.shard(let a), .shard(let b)): a == b
+            case (.unwritableStorage, .unwritableStorage), (.log, .log), (.broadcasts, .broadcasts): true
+            default: false
+            }
+        }
+
+        /// Of two obstacles, the one to wait for. A producer's next message may renew `broadcasts`, which would hide the other.
+        static func longer(_ first: Obstacle?, _ second: Obstacle?) -> Obstacle? {
+            first == nil || first == .broadcasts ? second ?? first : first
+        }
+    }
+
+    /// What an obstacle is charged to, so that later messages wait for it.
+    enum Producer: Hashable {
+        /// The messages that these rules take.
+        case rules(ObjectIdentifier)
+        case results(ruleID: String)
+        /// Without an id, through all rules.
+        case replay(ruleID: String?)
+
+        init?(_ rules: RuleSetRunner?) {
+            guard let rules else { return nil }
+            self = .rules(ObjectIdentifier(rules))
+        }
+    }
+
+    private final class Waiters {
+        let obstacle: Obstacle
+        var tasks: Deque<() -> Void> = []
+
+        init(_ obstacle: Obstacle) { self.obstacle = obstacle }
+    }
+
+    /// About what a row has besides its payload.
+    static let rowOverhead = 512
+
+    private let context: ShardContext
+    private let congestion: Congestion
+    private let rules: RuleStage
+    private let outboxes: Outboxes
+    private let scheduler: TaskScheduler
+    private let persistence: (any SessionPersistence)?
+    private let forwarding: (any NodeForwarding)?
+    /// A few tasks for each connection, and one for each other producer.
+    private var waiting: [Waiters] = []
+    /// A charge ends with its obstacle.
+    private var charges: [Producer: Obstacle] = [:]
+
+    init(
+        rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?,
+        forwarding: (any NodeForwarding)?, context: ShardContext
+    ) {
+        self.context = context
+        congestion = context.congestion
+        self.rules = rules
+        self.outboxes = outboxes
+        self.scheduler = scheduler
+        self.persistence = persistence
+        self.forwarding = forwarding
+    }
+
+    // MARK: The test
+
+    /// - Returns: nil if the producer may go on.
+    func obstacle(to demand: Demand, of producer: Producer? = nil) -> Obstacle? {
+        if let set = demand.rules, rules.isCongested(set) { return .rules(set, installs: rules.sets.installs) }
+        if let sink = demand.sinks.first(where: \.isCongested) { return .sink(sink) }
+        if demand.needsWritableStorage, persists(.unwritableStorage) { return .unwritableStorage }
+        if demand.isStored, congestion.isLogBehind { return .log }
+        if case let nodes = demand.nodes & congestion.nodes, nodes != 0 {
+            return .link(slot: nodes.trailingZeroBitCount)
+        }
+        if case let shards = demand.shards & congestion.shards, shards != 0 {
+            return .shard(shards.trailingZeroBitCount)
+        }
+        if let charged = charge(of: producer) { return charged }
+        return demand.isBroadcast && congestion.isBroadcastBehind ? .broadcasts : nil
+    }
+
+    private func persists(_ obstacle: Obstacle) -> Bool {
+        switch obstacle {
+        case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)
+        case .sink(let sink): sink.isCongested
+        case .unwritableStorage: persistence?.isWritable == false
+        case .log: congestion.isLogBehind
+        case .link(let slot): congestion.nodes & 1 << UInt64(slot) != 0
+        case .shard(let shard): congestion.shards & 1 << UInt64(shard) != 0
+        case .broadcasts: congestion.isBroadcastBehind
+        }
+    }
+
+    // MARK: Demands
+
+    /// The shards, links and sinks on a route. A shared group may choose any shard or node, and a retained message goes to
+    /// all nodes.
+    func demand(of route: Route, isRetained: Bool) -> Demand {
+        let isForGroup = !route.groups.isEmpty
+        return Demand(
+            rules: route.rules, shards: isForGroup ? .max : route.remoteShards,
+            nodes: isForGroup || isRetained ? .max : route.remoteNodes)
+    }
+
+    /// Whether ``demand(of:isRetained:)`` meets an obstacle, for the message path.
+    @inline(__always)
+    func isCongested(_ route: Route, _ message: MessageView) -> Bool {
+        congestion.shards != 0 && (congestion.shards & route.remoteShards != 0 || !route.groups.isEmpty)
+            || rules.isCongested(route.rules)
+            || congestion.nodes != 0
+                && (congestion.nodes & route.remoteNodes != 0 || !route.groups.isEmpty || message.traits.isRetained)
+    }
+
+    /// All that a message may need, before it is published.
+    /// - Parameter route: nil for a message that is to be delayed.
+    func demand(of route: Route?, topic: Bytes, qos: UInt8, isRetained: Bool) -> Demand {
+        guard let route else { return Demand(isStored: true) }
+        var demand = demand(of: route, isRetained: isRetained)
+        // A republished message may go anywhere, and may be stored at any QoS. An overfull link would drop it.
+        let mayRepublish = route.rules?.mayWait == false
+        if mayRepublish { demand.nodes |= congestion.overfullNodes }
+        let hasStoredTargets =
+            route.storedQoS != nil || congestion.lacksFilters || route.rules?.isStored == true || !route.groups.isEmpty
+        demand.isStored = mayRepublish || isRetained || qos > 0 && hasStoredTargets
+        demand.isBroadcast =
+            congestion.isBroadcastBehind && route.hasStoredSubscribers(qos: qos, context.settings)
+            && congestion.broadcastSessions(on: topic) > 0
+        return demand
+    }
+
+    /// The demand of a source, a rule's results or a replay, whose topics are unknown until the rules have run.
+    func demand(of rules: RuleSetRunner? = nil, sinks: [SinkHandle] = []) -> Demand {
+        Demand(rules: rules, sinks: sinks, nodes: congestion.overfullNodes, isStored: true, needsWritableStorage: true)
+    }
+
+    // MARK: Charges
+
+    /// Makes the producer wait for an obstacle that its derived messages have met.
+    func charge(_ obstacle: Obstacle?, to producer: Producer?) {
+        if let obstacle, let producer { charges[producer] = obstacle }
+    }
+
+    func charge(of producer: Producer?) -> Obstacle? {
+        guard !charges.isEmpty, let producer, let obstacle = charges[producer] else { return nil }
+        if persists(obstacle) { return obstacle }
+        charges[producer] = nil
+        return nil
+    }
+
+    // MARK: Steps
+
+    /// The bytes that a producer of batches may publish before it calls ``endStep()`` and repeats the test. A buffer with
+    /// `on_full: block` drops what overshoots it by far.
+    var maxStepBytes: Int { rules.sets.mayBlock ? 16 << 10 : .max }
+
+    /// Hands the rows so far to their sinks, so that the next test sees them.
+    func endStep() {
+        guard rules.sets.mayBlock else { return }
+        rules.handOver()
+        rules.tick &+= 1
+    }
+
+    // MARK: Waiting
+
+    /// Runs a task at the end of a tick in which the obstacle is gone. Tasks run in order for as long as it stays so.
+    func wait(for obstacle: Obstacle, then task: @escaping () -> Void) {
+        if let waiters = waiting.first(where: { $0.obstacle == obstacle }) { return waiters.tasks.append(task) }
+        let waiters = Waiters(obstacle)
+        waiters.tasks.append(task)
+        waiting.append(waiters)
+    }
+
+    /// Answers a producer on another thread, which asks again if it is not admitted. If it asked again for its turn among
+    /// broadcasters, clients would always take that turn first, so the answer waits for it.
+    func request(_ test: @escaping () -> Obstacle?, answer: @escaping (_ isAdmitted: Bool) -> Void) {
+        refresh()
+        let obstacle = test()
+        guard obstacle == .broadcasts else { return answer(obstacle == nil) }
+        wait(for: .broadcasts) { [unowned self] in request(test, answer: answer) }
+    }
+
+    /// Resumes the producers that may go on. The last step of a tick.
+    @inline(__always)
+    func endTick() { if !waiting.isEmpty { resumeWaiting() } }
+
+    func timerTick() {
+        guard !charges.isEmpty else { return }
+        refresh()
+        charges = charges.filter { persists($0.value) }
+    }
+
+    func removeAll() {
+        waiting = []
+        charges = [:]
+    }
+
+    private func resumeWaiting() {
+        refresh()
+        var hasResumed = false
+        for waiters in waiting {
+            // A producer that waits again goes to the end, so they take turns.
+            for _ in 0..<waiters.tasks.count {
+                guard !persists(waiters.obstacle) else { break }
+                hasResumed = true
+                let task = waiters.tasks.removeFirst()
+                task()
+            }
+        }
+        waiting.removeAll { $0.tasks.isEmpty }
+        // This tick has committed and flushed already, so what they have published needs another.
+        if hasResumed { scheduler.wake() }
+        // The session log's confirmation wakes the shard. Nothing does at the end of the other obstacles.
+        if waiting.contains(where: { $0.obstacle != .broadcasts }) { scheduler.wakeSoon() }
+    }
+
+    /// Clears the congestion of the shards and links that have caught up.
+    private func refresh() {
+        outboxes.updateCongestion()
+        forwarding?.updateCongestion()
+    }
+}
