@@ -38,7 +38,11 @@ export function healthText({ reason, message, next }) {
  * @param {Child} [heading]
  */
 export function healthNotice(health, heading) {
-  return notice(healthStates()[health.state][0], heading && h("div", { class: "row" }, heading), healthText(health));
+  const [tone] = healthStates()[health.state];
+  const element = notice(tone, heading && h("div", { class: "row" }, heading), healthText(health));
+  // Its numbers change with each poll, and an alert would interrupt a screen reader each time.
+  element.removeAttribute("role");
+  return element;
 }
 
 /** For a list's `filterBar`. */

@@ -147,7 +147,7 @@ def test_a_rule_shows_its_failing_action_and_its_last_error(nodes, tab, receiver
     nodes[0].api.post("rules", rule, 201)
     publish(nodes[0], f"{name}/{MARKUP}", ['{"a": 1}', "not JSON"], f"device {MARKUP}")
     tab.go("rules", name)
-    expect(tab.main.locator(".notice.bad")).to_contain_text("Its actions have 1 dead letter.")
+    expect(tab.main.locator(".notice.bad").first).to_contain_text("Its actions have 1 dead letter.")
     for subject in (f"device {MARKUP}", f"{name}/{MARKUP}"):
         expect(tab.main.locator(".notice").get_by_role("link", name=subject)).to_be_visible()
     tab.main.locator(".notice").get_by_role("link", name=f"{name} #1").click()

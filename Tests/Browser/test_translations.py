@@ -29,7 +29,8 @@ def test_every_reason_of_a_health_verdict_is_in_the_manual_and_has_a_chinese_mea
 
 
 def test_every_alarm_has_a_title_and_every_alarm_and_sql_code_a_chinese_meaning():
-    rows = re.findall(r"^\| (`.*?) \|", (ROOT / "docs/guide/alarms.md").read_text(), re.MULTILINE)
+    table = (ROOT / "docs/guide/alarms.md").read_text().split("\n## ")[0]
+    rows = re.findall(r"^\| (`.*?) \|", table, re.MULTILINE)
     kinds = {kind for row in rows for kind in re.findall(r"(?:^|, )`(\w+)", row)}
     assert "node_down" in kinds
     assert set(re.findall(r'^    \["(\w+)"', (FOLDER / "core/alarms.js").read_text(), re.MULTILINE)) == kinds
