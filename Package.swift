@@ -167,7 +167,7 @@ let package = Package(
             dependencies: [
                 "Dispatcher", "RowQueue", "RuleEngine", "ConfigSchema", "Buffers", "HTTPClient", "Cryptography",
                 "CLinux", "CZlib", "Archive", "CZstd", "PostgreSQL", "CKafka", "MQTTClient", "MQTTCodec", "Topics",
-                deque, log,
+                "TLS", deque, log,
             ],
             swiftSettings: settings),
         .target(

@@ -20,6 +20,7 @@ function kinds() {
     ["authentication", "bad", t("An authenticator is unavailable")],
     ["authorization", "bad", t("An authorization source is unavailable")],
     ["dead_letters_dropped", "bad", t("Dead letters were dropped")],
+    ["rows_refused", "bad", t("A receiver refuses every row")],
     ["node_down", "warning", t("A node is down")],
     ["rows_lost", "warning", t("Rows were not delivered")],
     ["session_dropping", "warning", t("A session is dropping messages")],

@@ -41,7 +41,7 @@ package struct ClientTLS: Sendable, Hashable {
 /// A server and how to connect to it. Requests to equal endpoints share connections.
 package struct HTTPEndpoint: Sendable, Hashable {
     package let origin: String
-    let isSecure: Bool
+    package let isSecure: Bool
     package var tls = ClientTLS()
     package var version = HTTPVersionChoice.auto
     /// Empty for none. The environment's proxy variables are ignored.

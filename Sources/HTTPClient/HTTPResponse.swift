@@ -18,6 +18,7 @@ package struct HTTPResponse {
     package struct Failure: Sendable {
         /// Holds nothing that the server sent.
         package let reason: String
+        package let cause: FailureCause
         package let isTimeout: Bool
         /// No request has left.
         package let isConnectFailure: Bool
@@ -39,10 +40,20 @@ package struct HTTPResponse {
         return version >= CURL_HTTP_VERSION_2_0
     }
 
-    /// `Retry-After`, given in seconds or as a date.
+    /// `Retry-After`, given in seconds, also with a fraction, or as a date. Nil unless it is in the future.
     package var retryAfter: Duration? {
-        let seconds = number(CURLINFO_RETRY_AFTER)
-        return seconds > 0 ? .seconds(seconds) : nil
+        guard let text = header("retry-after") else { return nil }
+        let seconds = Double(text) ?? secondsUntil(date: text)
+        return seconds > 0 ? .seconds(min(seconds, 1e9)) : nil
+    }
+
+    /// By the server's clock if it shows one, since the two may differ.
+    private func secondsUntil(date text: String) -> Double {
+        let date = curl_getdate(text, nil)
+        guard date >= 0, let now = header("date").map({ curl_getdate($0, nil) }), now >= 0 else {
+            return Double(number(CURLINFO_RETRY_AFTER))
+        }
+        return Double(date - now)
     }
 
     /// The `Location` of a redirect as an absolute URL.

@@ -146,22 +146,43 @@ package final class HTTPTransfer {
     }
 
     private func failure(_ code: CURLcode) -> HTTPResponse.Failure? {
-        var reason = code == CURLE_OK ? "" : String(cString: curl_easy_strerror(code))
+        guard code != CURLE_OK else { return nil }
+        let detail = String(cString: errorText)
+        var sent = 0
+        sluice_curl_get_long(easy, CURLINFO_REQUEST_SIZE, &sent)
+        var cause = FailureCause(
+            code, detail: detail, of: easy, hasProxy: !connector.endpoint.proxy.isEmpty, hasSent: sent > 0)
+        var reason = String(cString: curl_easy_strerror(code))
+        var tunnelStatus = 0
+        sluice_curl_get_long(easy, CURLINFO_HTTP_CONNECTCODE, &tunnelStatus)
+        let hasNoTunnel = tunnelStatus >= 300
         switch code {
-        case CURLE_OK: return nil
+        case _ where hasNoTunnel:
+            reason = "the proxy answers CONNECT with HTTP status \(tunnelStatus)"
+            // With these, it cannot reach the server.
+            cause = tunnelStatus >= 500 ? .other : .proxy
         case CURLE_COULDNT_CONNECT where wasAddressRefused:
             reason = "the host name resolves to a private address; add the host to allow_hosts if that is intended"
+            cause = .privateAddress
+        case CURLE_COULDNT_CONNECT where cause == .proxy: reason = "cannot connect to the proxy"
+        case CURLE_PROXY where cause == .proxy: reason = "the SOCKS proxy refuses the login or the connection"
+        case _ where cause == .certificateRefused: reason = detail
         case CURLE_WRITE_ERROR: reason = "the response is longer than \(options.maxResponseBytes) bytes"
         case CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CONNECT_ERROR, CURLE_SSL_CACERT_BADFILE, CURLE_SSL_CERTPROBLEM,
             CURLE_SSL_ISSUER_ERROR, CURLE_SSL_CIPHER:
-            if errorText.pointee != 0 { reason += ": \(String(cString: errorText))" }
+            if !detail.isEmpty { reason += ": \(detail)" }
+        case _ where cause == .closedAfterHandshake: reason = "the server closed the connection after the TLS handshake"
         default: break
         }
-        var sent = 0
-        sluice_curl_get_long(easy, CURLINFO_REQUEST_SIZE, &sent)
+        // Newer versions of libcurl report a key that cannot be used as a bad argument.
+        if code == CURLE_BAD_FUNCTION_ARGUMENT, detail.contains("private key") {
+            reason = detail
+            cause = .clientFiles
+        }
         return HTTPResponse.Failure(
-            reason: reason, isTimeout: code == CURLE_OPERATION_TIMEDOUT, isConnectFailure: sent == 0,
-            isInvalidRequest: code == CURLE_URL_MALFORMAT || code == CURLE_BAD_FUNCTION_ARGUMENT)
+            reason: reason, cause: cause, isTimeout: code == CURLE_OPERATION_TIMEDOUT,
+            isConnectFailure: sent == 0 || hasNoTunnel,
+            isInvalidRequest: cause == .other && (code == CURLE_URL_MALFORMAT || code == CURLE_BAD_FUNCTION_ARGUMENT))
     }
 
     private func configure() {

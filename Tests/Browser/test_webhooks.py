@@ -101,6 +101,17 @@ def test_a_paused_webhook_queues_its_rows(nodes, tab, receiver):
     expect(tab.rows).to_contain_text("Delivered")
 
 
+def test_retry_now_ends_a_back_off(nodes, tab, receiver):
+    name = unique("waiting")
+    receiver.fault = lambda _, number: None if number else (503, {"Retry-After": "3000"})
+    add_webhook(nodes, name, receiver.url)
+    publish(nodes[0], f"{name}/a", ["{}"])
+    tab.go("deliveries", name)
+    tab.click("Retry now")
+    wait_for(lambda: receiver.accepted)
+    expect(tab.button("Retry now")).to_have_count(0)
+
+
 def test_a_webhook_is_created_by_keyboard_alone(nodes, tab, receiver):
     keyboard = tab.page.keyboard
 

@@ -38,6 +38,8 @@ export function controls(sink, refresh) {
   const isEnabled = sink.enable !== false;
   const filter = sink.topics.find((topic) => !/^\$(events|bridges)\//.test(topic));
   const pause = () => post(`actions/${encodeURIComponent(sink.id)}/${sink.paused ? "resume" : "pause"}`).then(refresh);
+  const retry = () => post(`actions/${encodeURIComponent(sink.id)}/retry`).then(refresh);
+  const isBackingOff = typeof sink.next_attempt_ms === "number" || sink.status === "disconnected";
   const test = async () =>
     openDialog(t("Response"), responseView((await operate("sinks.test", { id: sink.id })).response, true));
   return [
@@ -45,6 +47,7 @@ export function controls(sink, refresh) {
       h("span", { class: "row" }, enableSwitch(key, { isEnabled, origin: sink.origin }, refresh), t("Enabled")),
     (isEnabled || sink.queued > 0 || sink.paused) && button(sink.paused ? t("Resume") : t("Pause"), pause),
     isEnabled && [
+      isBackingOff && !sink.paused && button(t("Retry now"), retry),
       filter
         ? button(t("Publish a test message"), () => publishTest(filter, refresh))
         : sink.url && button(t("Send test"), test),

@@ -40,6 +40,25 @@ package enum SinkOperations {
         }
     }
 
+    package struct RetryRequest: ControlMessage {
+        package var id: String
+        /// Nil lets the node also ask the one that sends the replicated rows.
+        package var isLocal: Bool?
+
+        package init(id: String, isLocal: Bool? = nil) {
+            self.id = id
+            self.isLocal = isLocal
+        }
+    }
+
+    package struct Retried: ControlMessage {
+        package var id: String
+        /// Those that were waiting for a retry.
+        package var rows: Int
+        /// An operator has paused it, so nothing is sent until it is resumed.
+        package var paused: Bool
+    }
+
     package struct ResendRequest: ControlMessage {
         package var id: String
         /// Of a request in this node's delivery log.
@@ -63,7 +82,8 @@ package enum SinkOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        list, resetCounters, show, summaries, deliveries, pause, skip, test, resend, BufferLoadReporter.operation,
+        list, resetCounters, show, summaries, deliveries, pause, retry, skip, test, resend,
+        BufferLoadReporter.operation,
     ]
 
     package struct ListRequest: ControlMessage {
@@ -137,6 +157,18 @@ package enum SinkOperations {
                     + "Next: sluice ctl cluster status; the other nodes follow when there is a quorum")
         }
         return PauseRequest(id: id, paused: request.paused)
+    }
+
+    /// Ends every delay that a failure has caused.
+    package static let retry: ControlOperation<RetryRequest, Retried> = .change("sinks.retry", audit: \.id) {
+        plane, caller, request in
+        let sink = try sink(request.id, plane)
+        var rows = try sink.retry()
+        let status = sink.status()
+        if request.isLocal != true, let sender = status.sender, sender != plane.nodeName {
+            rows += try plane.run(retry, RetryRequest(id: sink.id, isLocal: true), as: caller, on: sender).rows
+        }
+        return Retried(id: sink.id, rows: rows, paused: status.isPaused)
     }
 
     /// Makes failing rows dead letters, so that the rows behind them are sent.

@@ -20,6 +20,8 @@ package protocol Sink: AnyObject {
     var connectsOnOpen: Bool { get }
     /// Connects without sending anything, and calls `completion` with the reason for a failure.
     func probe(completion: @escaping (String?) -> Void)
+    /// An operator wants a retry at once, so it forgets the delays that it keeps itself.
+    func endBackoff()
     /// What other threads may use to control it.
     var controls: (any Sendable)? { get }
 }
@@ -31,6 +33,7 @@ extension Sink {
     package func tick(now: Int64) -> Int64? { nil }
     package var connectsOnOpen: Bool { true }
     package func probe(completion: @escaping (String?) -> Void) { completion(nil) }
+    package func endBackoff() {}
     package var controls: (any Sendable)? { nil }
 }
 

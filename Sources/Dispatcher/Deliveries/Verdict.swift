@@ -9,15 +9,22 @@ package enum Verdict: Sendable, Equatable {
         /// It has failed to process the request, perhaps because of one row.
         case processing
         case noResponse
-        /// It concerns all destinations of the sink.
         case noConnection
+        /// It denies access: to the credentials, or perhaps only for these rows.
+        case denied
+        /// Something between the rows and the receiver refuses all requests, such as a proxy or a token service.
+        case setup
+
+        var concernsAllDestinations: Bool { self == .noConnection || self == .setup }
+        var mayBeCausedByRows: Bool { self != .overload && !concernsAllDestinations }
     }
 
     case delivered
     /// - after: the delay that the receiver has asked for.
     case retryable(reason: String, after: Duration? = nil, fault: Fault = .receiver)
-    /// Retryable, and its destination gets no other request until then, as for refused credentials.
-    case paused(reason: String)
+    /// It affects all rows until an operator repairs it, like refused credentials. The destination gets only probes, which
+    /// cost the rows no attempts.
+    case paused(reason: String, after: Duration? = nil, fault: Fault = .denied)
     /// Retryable, and it says nothing about other rows.
     case obstructed(reason: String)
     /// Not to be retried.
@@ -27,9 +34,17 @@ package enum Verdict: Sendable, Equatable {
     package var reason: String? {
         switch self {
         case .delivered: nil
-        case .retryable(let reason, _, _), .paused(let reason), .obstructed(let reason), .permanent(let reason): reason
+        case .retryable(let reason, _, _), .paused(let reason, _, _), .obstructed(let reason), .permanent(let reason):
+            reason
         }
     }
 
-    var fault: Fault? { if case .retryable(_, _, let fault) = self { fault } else { nil } }
+    var fault: Fault? {
+        switch self {
+        case .retryable(_, _, let fault), .paused(_, _, let fault): fault
+        case .delivered, .obstructed, .permanent: nil
+        }
+    }
+
+    var isPause: Bool { if case .paused = self { true } else { false } }
 }

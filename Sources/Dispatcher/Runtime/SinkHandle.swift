@@ -131,6 +131,17 @@ package final class SinkHandle: Sendable {
         return ids
     }
 
+    /// Ends every delay that a failure has caused, but not an operator's pause. Blocks.
+    /// - Returns: the rows that were waiting for a retry.
+    package func retry() throws(SinkFailure) -> Int {
+        let answer = WorkerAnswer<Int>()
+        control.order { $0.retries.append(answer) }
+        guard let rows = answer.wait(seconds: 10, on: control.runtime) else {
+            throw SinkFailure("\(id) did not respond in 10 s")
+        }
+        return rows
+    }
+
     package func status() -> SinkStatus {
         var status = SinkStatus(name: name, type: type)
         let (queued, hasLocalRows, hasAllRows) = inbox.withBuffer { buffer in

@@ -7,6 +7,14 @@ struct CircuitBreaker {
         case probing
     }
 
+    /// What a failure does to a closed breaker.
+    enum Effect {
+        case counts
+        case opens
+        /// For the longest delay, since a receiver may lock out a client that keeps trying.
+        case opensLongest
+    }
+
     private let threshold: Int
     private let firstDelay: Int64
     private let maxDelay: Int64
@@ -50,22 +58,24 @@ struct CircuitBreaker {
 
     /// - Parameters:
     ///   - notBefore: the time that the receiver asked for, 0 for nothing.
-    ///   - opens: whether this failure opens by itself.
     ///   - isOwn: whether the rows are at fault, not the receiver.
-    mutating func failed(_ now: Int64, notBefore: Int64, opens: Bool, isOwn: Bool = false) {
+    mutating func failed(_ now: Int64, notBefore: Int64, effect: Effect, isOwn: Bool = false) {
         if isOwn, state == .closed { return }
         failures += 1
         switch state {
         case .closed:
-            guard opens || (threshold > 0 && failures >= threshold) else { return }
+            guard effect != .counts || (threshold > 0 && failures >= threshold) else { return }
         case .probing: break
         // It was in flight when the breaker opened.
         case .open: return
         }
-        let delay = opens ? maxDelay : min(maxDelay, firstDelay << Int64(min(trips, 20)))
+        let delay = effect == .opensLongest ? maxDelay : min(maxDelay, firstDelay << Int64(min(trips, 20)))
         trips += 1
         state = .open(until: max(now.addingSaturating(max(delay, firstDelay)), notBefore))
     }
+
+    /// The failures still count, so the next one opens it again.
+    mutating func close() { state = .closed }
 
     /// Lets the next one through at once.
     mutating func hurry(_ now: Int64) {

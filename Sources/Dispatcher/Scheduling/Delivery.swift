@@ -23,6 +23,10 @@ final class Delivery {
 
     struct History {
         var firstFailure: Int64?
+        /// Those that count towards `retry.max_attempts`.
+        var failures = 0
+        /// When its last attempt failed, if access was denied.
+        var deniedAt: Int64?
         /// Its destination's successes and the sink's at its last failure.
         var successes = 0
         var sinkSuccesses = 0
@@ -31,7 +35,7 @@ final class Delivery {
         /// Those, and failures of a destination's only row although the sink had delivered others.
         var strikes = 0
         /// It is a part of a batch that kept failing.
-        var isSuspect = false
+        var isPart = false
         /// An operator has skipped it while it was in flight.
         var isSkipped = false
         /// Of the current attempt, like the next.
@@ -51,7 +55,7 @@ final class Delivery {
     /// Whether the row may join it. A batch has rows of one log, so that it can be saved there.
     func takes(_ row: QueuedRow, _ limits: BatchSettings) -> Bool {
         guard let first = rows.first else { return true }
-        return rows.count < limits.maxMessages && row.destination == first.destination && row.attempts == first.attempts
+        return rows.count < limits.maxMessages && row.destination == first.destination && row.part == first.part
             && row.frame.place.isShared == first.frame.place.isShared
             && requestBytes + row.frame.requestLength <= limits.maxBytes
     }

@@ -12,6 +12,8 @@ final class DeliveryScheduler {
         /// The failure says nothing about the receiver.
         var isOwnFault = false
         var isBreakerOpen = false
+        /// At least one row has arrived.
+        var hasDelivered = false
     }
 
     let lanes: RowLanes
@@ -27,6 +29,7 @@ final class DeliveryScheduler {
     private let ledger: RowLedger
     private var random: RandomSource
     private var spare: [Delivery] = []
+    private var lastPartID: UInt32 = 0
 
     init(_ settings: WorkerSettings, _ ledger: RowLedger, random: RandomSource) {
         self.settings = settings
@@ -75,8 +78,8 @@ final class DeliveryScheduler {
         destination.hasProbedWithRetry = false
         let delivery = spare.popLast() ?? Delivery()
         lanes.fill(delivery, from: destination)
-        delivery.batch.attempt = delivery.rows[0].attempts
-        delivery.history.isSuspect = delivery.batch.attempt > 0
+        delivery.batch.attempt = Int(delivery.rows[0].part.attempts)
+        delivery.history.isPart = delivery.batch.attempt > 0
         delivery.history.successes = destination.successes
         return delivery
     }
@@ -123,25 +126,37 @@ final class DeliveryScheduler {
         {
             endFirstRows(of: delivery, outcome)
             report.failed = outcome.refusal.map { ($0.rows.count, $0.reason) }
+            report.hasDelivered = outcome.except.count < outcome.delivered
         }
         lastFailure = outcome.verdict.reason
         switch outcome.verdict {
         case .delivered:
-            destinations.succeeded(destination, now)
+            destinations.succeeded(destination, startedAt: batch.startedAt, now)
             window.noteSuccess(of: batch, now)
+            report.hasDelivered = report.hasDelivered || batch.count > 0
             if batch.attempt > 1 { count(delivery.rows) { $0.retriedSuccess += 1 } }
             end(delivery, .delivered)
         case .permanent(let reason):
-            destinations.succeeded(destination, now)
+            destinations.succeeded(destination, startedAt: batch.startedAt, now)
             report.failed = ((report.failed?.rows ?? 0) + batch.count, reason)
             fail(delivery, cause: nil)
         case .obstructed(let reason):
-            destinations.succeeded(destination, now)
+            destinations.succeeded(destination, startedAt: batch.startedAt, now)
             delivery.history.firstFailure = delivery.history.firstFailure ?? now
-            retry(delivery, reason, notBefore: 0, splits: false, now, &report)
-        case .retryable(let reason, _, _), .paused(let reason):
-            let (asked, splits) = noteFailure(of: delivery, at: destination, outcome.verdict, now, &report)
-            retry(delivery, reason, notBefore: asked, splits: splits, now, &report)
+            delivery.history.failures += 1
+            let failures = delivery.history.failures
+            if !failIfDue(delivery, reason, isLastAttempt: failures >= settings.retry.maxAttempts ?? .max, &report) {
+                let delay = settings.retry.delay(afterAttempt: failures, using: &random)
+                wait(delivery, until: now.addingSaturating(delay), isServerPaced: false)
+            }
+        case .retryable(let reason, let after, _), .paused(let reason, let after, _):
+            let asked = after.flatMap { settings.retry.honored(retryAfter: $0) }.map(now.addingSaturating) ?? 0
+            let blame = noteFailure(of: delivery, at: destination, outcome.verdict, notBefore: asked, now, &report)
+            if !failIfDue(delivery, reason, isLastAttempt: blame.isLastAttempt && !blame.splits, &report) {
+                if blame.splits { split(delivery) }
+                let time = now.addingSaturating(delay(after: blame, at: destination))
+                wait(delivery, until: max(asked, time), isServerPaced: asked > 0)
+            }
         }
         return report
     }
@@ -158,75 +173,62 @@ final class DeliveryScheduler {
         return destination
     }
 
-    /// - Returns: the time that the receiver has asked for, or 0; and whether to search the batch for a row at fault.
+    /// - Parameter notBefore: the time that the receiver has asked for, or 0.
     private func noteFailure(
-        of delivery: Delivery, at destination: Destination, _ verdict: Verdict, _ now: Int64, _ report: inout Report
-    )
-        -> (notBefore: Int64, splits: Bool)
-    {
-        let batch = delivery.batch
-        let mayBeRows = verdict.fault != .overload && verdict.fault != .noConnection
-        let othersArrived =
-            exchange(&delivery.history.successes, with: destination.successes) != destination.successes
-            && batch.attempt > 1
-        if othersArrived, mayBeRows { delivery.history.ownFailures += 1 }
-        // Order may keep all other rows of its destination behind it.
-        let sinkWorks =
-            exchange(&delivery.history.sinkSuccesses, with: destinations.successes) != destinations.successes
-        if othersArrived && mayBeRows
-            || sinkWorks && batch.attempt > 1 && verdict.fault == .processing && destination.isIdle
-        {
-            delivery.history.strikes += 1
-        }
+        of delivery: Delivery, at destination: Destination, _ verdict: Verdict, notBefore: Int64, _ now: Int64,
+        _ report: inout Report
+    ) -> Blame {
         delivery.history.firstFailure = delivery.history.firstFailure ?? now
-        let isBlamed = mayBeRows && delivery.history.ownFailures >= 2
-        report.isOwnFault = othersArrived || isBlamed
-        var asked: Int64 = 0
-        if case .retryable(_, let after, let fault) = verdict {
-            if let after, settings.retry.respectsRetryAfter {
-                asked = now.addingSaturating(min(after, settings.retry.maxRetryAfter).nanoseconds)
-            }
-            if !report.isOwnFault, destinations.isSignOfLoad(failureOf: destination, now) {
-                window.noteFailure(of: batch, isThrottled: fault == .overload, now)
-            }
+        let blame = Blame(verdict, of: delivery, at: destination, sinkSuccesses: destinations.successes, settings, now)
+        let sparesReceiver = blame.isOwn || blame.isExpected
+        if !verdict.isPause, !sparesReceiver, destinations.isSignOfLoad(failureOf: destination, now) {
+            window.noteFailure(of: delivery.batch, isThrottled: verdict.fault == .overload, now)
         }
-        destinations.failed(destination, verdict, notBefore: asked, isOwn: report.isOwnFault, now)
+        destinations.failed(destination, verdict, notBefore: notBefore, isOwn: sparesReceiver, now)
+        // A single row that keeps failing may hold up all others, which must not look healthy.
+        report.isOwnFault = blame.isOwn || blame.isExpected && blame.splits
         report.isBreakerOpen = !destination.breaker.isClosed
-        let isSuspect =
-            mayBeRows && delivery.history.isSuspect || isBlamed || verdict.fault == .processing && batch.attempt >= 3
-        return (asked, isSuspect && batch.count > 1 && settings.splitsFailingBatches)
+        return blame
     }
 
-    private func retry(
-        _ delivery: Delivery, _ reason: String, notBefore: Int64, splits: Bool, _ now: Int64, _ report: inout Report
-    ) {
+    /// - Returns: whether the rows have become dead letters, because they are skipped or out of attempts.
+    private func failIfDue(_ delivery: Delivery, _ reason: String, isLastAttempt: Bool, _ report: inout Report) -> Bool
+    {
         let batch = delivery.batch
         let isSkipped =
             delivery.history.isSkipped
             || batch.count == 1 && delivery.history.strikes >= settings.retry.skipAfter ?? .max
-        guard !isSkipped, batch.attempt < settings.retry.maxAttempts ?? .max else {
-            report.failed = (
-                (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", on the last attempt")
-            )
-            return fail(delivery, cause: isSkipped ? Self.skippedCause : "max_attempts")
-        }
-        if splits { split(delivery) }
-        let delay = settings.retry.delay(afterAttempt: splits ? 1 : batch.attempt, using: &random)
-        wait(delivery, until: max(notBefore, now.addingSaturating(delay)), isServerPaced: notBefore > 0)
+        guard isSkipped || isLastAttempt else { return false }
+        report.failed = (
+            (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", on the last attempt")
+        )
+        fail(delivery, cause: isSkipped ? Self.skippedCause : "max_attempts")
+        return true
     }
 
-    /// The second half goes back to its lanes, and forms a batch of its own.
+    /// Until the next attempt, in nanoseconds.
+    private func delay(after blame: Blame, at destination: Destination) -> Int64 {
+        guard let attempts = blame.usedAttempts else {
+            // An open breaker times the probes. Otherwise a success of other rows ends the wait.
+            return destination.breaker.isClosed ? settings.breaker.openFor.nanoseconds : 0
+        }
+        guard blame.splits else { return settings.retry.delay(afterAttempt: attempts, using: &random) }
+        return blame.isExpected ? 0 : settings.retry.delay(afterAttempt: 1, using: &random)
+    }
+
+    /// The second half goes back to its lanes, and forms a batch of its own. Both have all their attempts again.
     private func split(_ delivery: Delivery) {
+        lastPartID &+= 1
+        let part = BatchPart(id: lastPartID, attempts: Int32(clamping: delivery.batch.attempt))
         let first = Array(delivery.rows.prefix(delivery.rows.count / 2))
         let second = delivery.rows.dropFirst(first.count).map { row in
-            QueuedRow(
-                frame: row.frame, queuedAt: row.queuedAt, destination: row.destination, attempts: delivery.batch.attempt
-            )
+            QueuedRow(frame: row.frame, queuedAt: row.queuedAt, destination: row.destination, part: part)
         }
         lanes.putBack(second)
         lanes.release(second, except: first)
         delivery.replaceRows(with: first)
-        delivery.history.isSuspect = true
+        delivery.history.isPart = true
+        delivery.history.failures = 0
         delivery.history.ownFailures = 0
         delivery.history.strikes = 0
         delivery.isSaved = false
@@ -311,6 +313,13 @@ final class DeliveryScheduler {
     func end(waiting delivery: Delivery, _ outcome: RowOutcome) {
         stopWaiting(delivery)
         end(delivery, outcome)
+    }
+
+    /// Ends every delay that a failure has caused.
+    /// - Returns: the rows that were waiting for a retry.
+    func endBackoff(_ now: Int64) -> Int {
+        destinations.endBackoff(now)
+        return waiting.all.reduce(0) { $0 + $1.rows.count }
     }
 
     /// The batches that have been attempted and have no outcome, oldest first.

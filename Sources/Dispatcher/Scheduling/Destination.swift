@@ -28,6 +28,10 @@ final class Destination {
     var inflight = 0
     /// Final answers.
     var successes = 0
+    /// When the latest request with a final answer began.
+    var lastSuccessStart = Int64.min
+    /// Failures of the parts of halved batches since the last final answer.
+    var failedParts = 0
     var triedAt: Int64 = 0
     /// While it has consecutive failures: when they began, and the last one.
     var failure: (since: Int64, verdict: Verdict)?

@@ -126,7 +126,8 @@ final class Destinations {
         else { return .max }
         let batch = settings.batch
         guard batch.maxWait > .zero, !isFlushing, !isUrgent, ready.rows < batch.maxMessages,
-            ready.bytes < batch.maxBytes
+            // No other rows may join a part of a halved batch.
+            ready.bytes < batch.maxBytes, ready.first?.rows.first?.part.attempts == 0
         else {
             return .min
         }
@@ -181,15 +182,18 @@ final class Destinations {
     }
 
     /// It has given a final answer.
-    func succeeded(_ destination: Destination, _ now: Int64) {
+    func succeeded(_ destination: Destination, startedAt: Int64, _ now: Int64) {
         destination.successes += 1
+        destination.lastSuccessStart = max(destination.lastSuccessStart, startedAt)
+        destination.failedParts = 0
         successes += 1
         if areSeveral { noteSuccess(of: destination.key, now) }
+        let wasPaused = destination.failure?.verdict.isPause == true
         destination.failure = nil
-        if destination.breaker.succeeded() { destination.hurry(now, overridesServer: false) }
+        if destination.breaker.succeeded() || wasPaused { destination.hurry(now, overridesServer: false) }
         let ended = exchange(&outage, with: Outage())
         guard ended.hasNoConnection, areSeveral else { return }
-        for other in all where other.failure?.verdict.fault == .noConnection {
+        for other in all where other.failure?.verdict.fault?.concernsAllDestinations == true {
             change(other.key).breaker.hurry(now)
             other.hurry(now, overridesServer: false)
         }
@@ -220,11 +224,11 @@ final class Destinations {
     ///   - isOwn: the rows are at fault, not the destination.
     func failed(_ destination: Destination, _ verdict: Verdict, notBefore: Int64, isOwn: Bool, _ now: Int64) {
         let wasClosed = destination.breaker.isClosed
-        let opens = if case .paused = verdict { true } else { false }
-        destination.breaker.failed(now, notBefore: notBefore, opens: opens, isOwn: isOwn)
+        destination.breaker.failed(
+            now, notBefore: notBefore, effect: effect(of: verdict, at: destination), isOwn: isOwn)
         guard !isOwn else { return }
         destination.failure = (destination.failure?.since ?? now, verdict)
-        outage.hasNoConnection = verdict.fault == .noConnection
+        outage.hasNoConnection = verdict.fault?.concernsAllDestinations == true
         guard wasClosed, settings.breaker.failures > 0,
             outage.hasNoConnection || !othersWork(besides: destination, now),
             exchange(&outage.lastKey, with: destination.key) != destination.key
@@ -238,6 +242,22 @@ final class Destinations {
             max(20 * .millisecond, 2 * outage.interval),
             outage.hasNoConnection ? longest : min(longest, Self.maxProbeInterval))
         outage.nextStart = now + outage.interval
+    }
+
+    private func effect(of verdict: Verdict, at destination: Destination) -> CircuitBreaker.Effect {
+        guard verdict.isPause else { return .counts }
+        guard verdict.fault == .denied else { return .opens }
+        // One denial after a success may concern its rows alone. The next request tells.
+        return destination.successes > 0 && destination.breaker.failures == 0 ? .counts : .opensLongest
+    }
+
+    /// Closes all breakers, and makes all retries due.
+    func endBackoff(_ now: Int64) {
+        outage = Outage()
+        for destination in all {
+            change(destination.key).breaker.close()
+            destination.hurry(now, overridesServer: true)
+        }
     }
 
     /// From here on nothing waits: not for a fuller batch, and not for a retry that is scheduled.

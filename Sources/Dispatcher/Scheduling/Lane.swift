@@ -7,8 +7,14 @@ struct QueuedRow {
     let queuedAt: Int64
     /// The key of its ``Destination``.
     let destination: UInt64
-    /// Above 0 if it was split off a failing batch.
-    var attempts = 0
+    var part = BatchPart()
+}
+
+/// The half of a failing batch that a row belongs to. Rows of different parts share no batch.
+struct BatchPart: Equatable {
+    var id: UInt32 = 0
+    /// The requests that had the rows so far; 0 for a row that is in no part.
+    var attempts: Int32 = 0
 }
 
 /// The queued rows of one order key, oldest first. Confined to the worker's thread.

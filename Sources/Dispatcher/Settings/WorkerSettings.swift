@@ -47,6 +47,11 @@ package struct RetrySettings: Sendable {
 
     package init() {}
 
+    /// - Returns: nanoseconds; nil if the receiver's wish is ignored.
+    func honored(retryAfter: Duration) -> Int64? {
+        respectsRetryAfter ? min(retryAfter, maxRetryAfter).nanoseconds : nil
+    }
+
     /// In nanoseconds.
     func delay(afterAttempt attempt: Int, using random: inout RandomSource) -> Int64 {
         var full = Double(initial.nanoseconds)

@@ -22,6 +22,8 @@ struct ReceiverMonitor {
     private(set) var connection = QueueHealth.Connection.connecting
     /// Stuck rows and failing destinations.
     private(set) var problems: [QueueHealth.Problem] = []
+    /// The cause, while a failure that affects all rows pauses the deliveries.
+    private(set) var faultPause: String?
     private var failures = Streak()
     private var refusals = Streak()
     private var silences = Streak()
@@ -44,9 +46,10 @@ struct ReceiverMonitor {
         guard !report.isOwnFault else { return }
         let isSilent = verdict.fault == .noConnection || verdict.fault == .noResponse
         let othersWork =
-            hasDestinations && verdict.fault != .noConnection
+            hasDestinations && verdict.fault?.concernsAllDestinations != true
             && succeededAt.map { now - $0 < Self.successMemory } == true
         if !isSilent { silences = Streak() } else if !othersWork { silences.add(now) }
+        if faultPause != nil, !verdict.isPause { faultPause = nil }
         switch verdict {
         case .delivered, .obstructed:
             failures = Streak()
@@ -62,10 +65,23 @@ struct ReceiverMonitor {
             } else {
                 set(.connected, logger)
             }
-        case .retryable(let reason, _, _), .paused(let reason):
+        case .retryable(let reason, _, _):
             failures.add(now)
             if failures.lasts(0) || report.isBreakerOpen, !othersWork { set(.disconnected(reason: reason), logger) }
+        case .paused(let reason, _, _):
+            failures.add(now)
+            if !othersWork { pause(reason, logger) }
         }
+    }
+
+    private mutating func pause(_ reason: String, _ logger: Logger) {
+        if faultPause != reason {
+            logger.warning(
+                "The sink is disconnected and paused until the cause is repaired; its rows are queued.",
+                metadata: ["sink.reason": "\(reason)"])
+        }
+        faultPause = reason
+        connection = .disconnected(reason: reason)
     }
 
     mutating func set(_ state: QueueHealth.Connection, _ logger: Logger) {

@@ -47,6 +47,12 @@ final class SinkConnection {
     /// - Returns: when to be called again.
     func tick(_ now: Int64) -> Int64 { sink.map { $0.tick(now: now) ?? .max } ?? nextOpening }
 
+    /// Ends the delays before the next attempt to open it, and those of the sink itself.
+    func endBackoff() {
+        nextOpening = 0
+        sink?.endBackoff()
+    }
+
     func probe(_ now: Int64) {
         guard let sink, now >= nextProbe else { return }
         nextProbe = .max

@@ -97,6 +97,10 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
     private func serveCalls(_ orders: WorkerControl.Orders, _ now: Int64) {
         for test in orders.tests { connection.send(test, observer: self) }
         if orders.wantsProbe, reporter.connection == .connecting, run?.ledger.rows ?? 0 == 0 { connection.probe(now) }
+        for answer in orders.retries {
+            connection.endBackoff()
+            answer.give(run?.scheduler.endBackoff(now) ?? 0)
+        }
         for skip in orders.skips {
             let skipped = run?.skip(skip.id, now: now) ?? []
             reporter.noteFailed(skipped.reduce(0) { $0 + $1.rows }, "skipped by an operator", now)

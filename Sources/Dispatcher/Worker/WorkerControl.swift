@@ -16,6 +16,8 @@ final class WorkerControl: QueueReader {
         var feed: RowFeed?
         var tests: [TestCall] = []
         var skips: [SkipCall] = []
+        /// Each gets the number of rows that were waiting for a retry.
+        var retries: [WorkerAnswer<Int>] = []
         var wantsProbe = false
         /// Batches are written without waiting for more rows.
         var isUrgent = false
@@ -98,6 +100,7 @@ final class WorkerControl: QueueReader {
             defer {
                 if !state.orders.tests.isEmpty { state.orders.tests = [] }
                 if !state.orders.skips.isEmpty { state.orders.skips = [] }
+                if !state.orders.retries.isEmpty { state.orders.retries = [] }
                 state.orders.wantsProbe = false
             }
             return state.orders

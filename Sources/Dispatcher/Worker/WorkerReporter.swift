@@ -11,6 +11,7 @@ struct WorkerReporter {
     private var sinkID = ""
     private var receiver = ReceiverMonitor()
     private var losses = LossMonitor()
+    private var refusals = RefusalMonitor()
     private var report = WorkerControl.Report()
     private var lastFailure: String?
     private var nextReview: Int64 = 0
@@ -25,11 +26,16 @@ struct WorkerReporter {
     var connection: QueueHealth.Connection { receiver.connection }
     var isReportingLoss: Bool { losses.isReportingLoss }
 
+    private var problems: [QueueHealth.Problem] {
+        losses.problems + receiver.problems + (refusals.problem.map { [$0] } ?? [])
+    }
+
     /// What the last version's receiver did says nothing about the next one's.
     mutating func begin(_ definition: SinkDefinition) {
         sinkID = definition.id
         logger[metadataKey: "sink.name"] = "\(sinkID)"
         receiver = ReceiverMonitor()
+        refusals = RefusalMonitor()
         report.health.problems = losses.problems
         losses.hasDeadLetters = definition.hasDeadLetters
     }
@@ -38,6 +44,7 @@ struct WorkerReporter {
 
     mutating func note(_ verdict: Verdict, _ outcome: DeliveryScheduler.Report, hasDestinations: Bool, _ now: Int64) {
         receiver.note(verdict, outcome, hasDestinations: hasDestinations, now, logger)
+        if refusals.note(outcome, sink: sinkID, logger) { report.health.problems = problems }
         lastFailure = verdict.reason
         if let (rows, reason) = outcome.failed { noteFailed(rows, reason, now) }
         if let reason = verdict.reason { report.lastError = (reason, now) }
@@ -66,12 +73,14 @@ struct WorkerReporter {
         } else if report.oldest == nil, !isIdle {
             report.oldest = now
         }
-        if hasNewProblems { report.health.problems = losses.problems + receiver.problems }
+        if hasNewProblems { report.health.problems = problems }
         report.probed = probed
         report.isCaughtUp = run?.backlog.isCaughtUp ?? false
         report.concurrencyLimit = run?.scheduler.window.limit ?? report.concurrencyLimit
         report.nextAttempt = run?.scheduler.nextAttempt(now)
         report.health.connection = connection
+        report.health.faultPause = receiver.faultPause
+        report.health.refusedRows = refusals.rows
         report.health.limiter = run?.limiter(now)
         report.health.isUnreachable = receiver.isUnreachable
         report.health.isFull = heldSince != 0
@@ -128,6 +137,7 @@ struct WorkerReporter {
         collect(run, now)
         control.inbox.publish(run.ledger, spent: &noChunks, now: now)
         receiver = receiver.afterLease
+        refusals = RefusalMonitor()
         report.health.problems = losses.problems
     }
 

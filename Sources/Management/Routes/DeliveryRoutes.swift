@@ -82,6 +82,9 @@ enum DeliveryRoutes {
         .change(.post, "/actions/{id}/resume", "Resume delivery", query: ["node"]) {
             try $0.broadcast(SinkOperations.pause, .init(id: $0["id"], paused: false))
         },
+        .change(.post, "/actions/{id}/retry", "Retry at once, ending every back-off", query: ["node"]) {
+            try $0.broadcast(SinkOperations.retry, .init(id: $0["id"], isLocal: true))
+        },
         .send(
             .post, "/actions/{id}/resend", "Send a logged request's row once more, from the node that logged it",
             body: Resend.self

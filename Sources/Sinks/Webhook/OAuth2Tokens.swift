@@ -22,6 +22,8 @@ final class OAuth2Tokens {
     private var token: (text: String, renewAt: Int64)?
     private let maxRetryAfter: Duration
     private var lastFailure: Failure?
+    private var setupFaults: SetupFaults
+    private var requestedAt: Int64 = 0
     private var waiters: [(Result<String, Failure>) -> Void] = []
 
     init(_ oauth: OAuth2Settings, _ settings: WebhookSettings, receiver: HTTPAddress, _ loop: HTTPLoop)
@@ -34,6 +36,7 @@ final class OAuth2Tokens {
         if address.origin != receiver.origin { endpoint.tls = ClientTLS() }
         if let file = oauth.caFile { endpoint.tls.caFile = file }
         connector = HTTPConnector(endpoint, on: loop)
+        setupFaults = SetupFaults(endpoint)
         timeout = settings.totalTimeout
         maxRetryAfter = settings.maxRetryAfter
         var options = HTTPTransfer.Options()
@@ -64,11 +67,15 @@ final class OAuth2Tokens {
     /// - Returns: false if no request could be started.
     func fetch(_ completion: @escaping (Result<String, Failure>) -> Void) -> Bool {
         if waiters.isEmpty {
+            requestedAt = MonotonicClock.nanoseconds
             do { try transfer.start(body: form.bytes, timeout: timeout) } catch { return false }
         }
         waiters.append(completion)
         return true
     }
+
+    /// The token service may be asked again at once.
+    func endBackoff() { lastFailure = nil }
 
     /// The receiver has refused this token.
     func invalidate(_ text: String) {
@@ -89,8 +96,13 @@ final class OAuth2Tokens {
             lastFailure = failure
             return .failure(failure)
         }
-        guard let status = response.status else { return failure(response.failure?.reason ?? "no response") }
-        guard (200...299).contains(status) else { return failure("HTTP status \(status)", showsBody: true) }
+        guard let status = response.status, (200...299).contains(status) else {
+            let reason = response.status.map { "HTTP status \($0)" } ?? response.failure?.reason ?? "no response"
+            return failure(
+                setupFaults.cause(of: response) ?? "\(reason); check auth.oauth2 and the token service", showsBody: true
+            )
+        }
+        setupFaults.noteSuccess()
         let arena = Arena()
         defer { withExtendedLifetime(arena) {} }
         guard let answer = try? JSON.decode(response.body, in: arena), answer.kind == .object else {
@@ -101,12 +113,25 @@ final class OAuth2Tokens {
         guard !bytes.isEmpty, bytes.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
             return failure("the response has no usable access_token")
         }
-        // Some servers send the lifetime as text. Without one, the token is used until the receiver refuses it.
-        let expiry = member("expires_in")
-        let seconds = expiry.kind == .integer ? expiry.integer : Int(String(decoding: expiry.bytes, as: UTF8.self))
-        let lifetime = seconds.map { Int64(min(max($0, 1), 1 << 30)) * 1_000_000_000 }
         let text = String(decoding: bytes, as: UTF8.self)
-        token = (text, lifetime.map { MonotonicClock.nanoseconds + $0 - min($0 / 10, 60_000_000_000) } ?? .max)
+        // The lifetime began at some time after the request. Without one, the token is used until the receiver refuses it.
+        let lifetime = Self.lifetime(member("expires_in"))
+        token = (text, lifetime.map { requestedAt + $0 - min($0 / 10, 60_000_000_000) } ?? .max)
         return .success(text)
+    }
+
+    /// Services write it as an integer, a decimal or text. A token that has expired already serves for a second, so that not
+    /// every row fetches one.
+    /// - Returns: nanoseconds; nil if it is not a number.
+    private static func lifetime(_ expiresIn: Value) -> Int64? {
+        let seconds: Double? =
+            switch expiresIn.kind {
+            case .integer: Double(expiresIn.integer)
+            case .float: expiresIn.float
+            case .string: Double(String(decoding: expiresIn.bytes.filter { $0 != 0x20 }, as: UTF8.self))
+            default: nil
+            }
+        guard let seconds, !seconds.isNaN else { return nil }
+        return Int64((seconds > 0 ? min(seconds, 1e9) : 1) * 1e9)
     }
 }

@@ -11,26 +11,31 @@ final class ResponseJudge {
 
     static func classIndex(of status: Int?) -> Int { status.map { min(max($0 / 100, 2), 5) - 1 } ?? 0 }
 
+    /// The statuses with which a receiver may fail a whole batch because of one row.
+    static let rowStatuses = [400, 413, 422, 500]
+
     private let policy: HTTPRetryPolicy
     private let condition: RowCondition?
+    private var setupFaults: SetupFaults
     private lazy var context = EvaluationContext(node: "")
     private lazy var noEvent = DictionaryEvent([])
 
-    init(_ settings: WebhookSettings) {
+    init(_ settings: WebhookSettings, _ endpoint: HTTPEndpoint) {
+        setupFaults = SetupFaults(endpoint)
         policy = settings.policy
         condition = settings.successCondition
     }
 
     /// - Parameter attempt: 1 for the first.
     func verdict(_ response: HTTPResponse, attempt: Int) -> Verdict {
-        guard let status = response.status else {
-            let reason = response.failure?.reason ?? "the response has no final status"
-            let isRetried = policy.retriesTransportFailures && response.failure?.isInvalidRequest != true
-            let fault: Verdict.Fault = response.failure?.isConnectFailure == true ? .noConnection : .noResponse
-            return isRetried ? .retryable(reason: reason, fault: fault) : .permanent(reason: reason)
-        }
+        guard let status = response.status else { return verdict(withoutStatus: response) }
         let outcome = policy.outcome(of: .status(status))
-        if outcome == .success, condition == nil { return .delivered }
+        if outcome == .success {
+            setupFaults.noteSuccess()
+            if condition == nil { return .delivered }
+        } else if let cause = setupFaults.cause(of: response) {
+            return .paused(reason: cause, after: response.retryAfter, fault: .setup)
+        }
         let reason = "HTTP status \(status)"
         switch outcome {
         case .success:
@@ -38,15 +43,25 @@ final class ResponseJudge {
             return .retryable(reason: "\(reason), \(problem)", after: response.retryAfter, fault: .processing)
         case .recoverable:
             let after = response.retryAfter
-            return .retryable(
-                reason: reason, after: after,
-                fault: status == 429 || after != nil ? .overload : status == 500 ? .processing : .receiver)
-        case .unauthorized: return .paused(reason: reason)
+            let fault: Verdict.Fault =
+                status == 429 || after != nil ? .overload : Self.rowStatuses.contains(status) ? .processing : .receiver
+            return .retryable(reason: reason, after: after, fault: fault)
+        case .unauthorized:
+            let cause = setupFaults.certificateExpiry() ?? "the receiver denies access; check the action's credentials"
+            return .paused(reason: "\(reason): \(cause)", after: response.retryAfter)
         // The receiver may still be working on an earlier attempt with the same idempotency key.
         case .unrecoverable where status == 409 && attempt > 1:
             return .retryable(reason: reason, after: response.retryAfter)
         case .unrecoverable, .otherError: return .permanent(reason: reason)
         }
+    }
+
+    private func verdict(withoutStatus response: HTTPResponse) -> Verdict {
+        if let cause = setupFaults.cause(of: response) { return .paused(reason: cause, fault: .noConnection) }
+        let reason = response.failure?.reason ?? "the response has no final status"
+        let isRetried = policy.retriesTransportFailures && response.failure?.isInvalidRequest != true
+        let fault: Verdict.Fault = response.failure?.isConnectFailure == true ? .noConnection : .noResponse
+        return isRetried ? .retryable(reason: reason, fault: fault) : .permanent(reason: reason)
     }
 
     /// - Returns: nil if `success_when` holds.

@@ -33,7 +33,7 @@ final class WebhookSink: Sink {
         settings = renderer.settings
         connector = HTTPConnector(settings.endpoint(renderer.url.address), on: loop)
         framing = BatchFraming(batches, settings.bodyFormat)
-        judge = ResponseJudge(settings)
+        judge = ResponseJudge(settings, connector.endpoint)
         gzip = settings.compresses ? try GzipEncoder() : nil
         if case .oauth2(let oauth) = settings.authentication {
             tokens = try OAuth2Tokens(oauth, settings, receiver: renderer.url.address, loop)
@@ -76,6 +76,8 @@ final class WebhookSink: Sink {
         if let outcome = sendNextPart(request, batch) { finish(request, outcome) }
     }
 
+    func endBackoff() { tokens?.endBackoff() }
+
     func close() {
         // Releasing a transfer cancels it.
         for request in requests { request.transfer.completion = nil }
@@ -113,7 +115,7 @@ final class WebhookSink: Sink {
             return send(request, batch)
         case .failure(let failure):
             let delay = failure.retryAt.map { Duration.nanoseconds(max(1, $0 - MonotonicClock.nanoseconds)) }
-            var attempt = unsent(batch, request.rows, .retryable(reason: failure.reason, after: delay))
+            var attempt = unsent(batch, request.rows, .paused(reason: failure.reason, after: delay, fault: .setup))
             attempt.rawResponse = failure.response
             return conclude(attempt, request, batch)
         }
@@ -186,7 +188,7 @@ final class WebhookSink: Sink {
         record(attempt, batch)
         // One row that the receiver cannot read must not take the others with it.
         if request.split == nil, request.rows.count > 1, case .permanent(let reason) = attempt.verdict,
-            [400, 413, 422].contains(attempt.status)
+            ResponseJudge.rowStatuses.contains(attempt.status ?? 0)
         {
             request.split = BatchSplit(sending: request.rows, reason: reason)
         }

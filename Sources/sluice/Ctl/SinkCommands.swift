@@ -7,7 +7,7 @@ import RowQueue
 struct SinkCommands: ParsableCommand {
     static let configuration = group(
         "sinks", "Webhooks, databases, brokers, files and archives that rules write to.",
-        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Skip.self, Test.self])
+        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Retry.self, Skip.self, Test.self])
 
     private static let idHelp: ArgumentHelp =
         "The sink's type:name, or the name of a webhook, an archive, an inline action or a rule."
@@ -73,6 +73,25 @@ struct SinkCommands: ParsableCommand {
         }
     }
 
+    struct Retry: NodeCommand {
+        static let configuration = command("retry", "Retry at once, ending every back-off.")
+        @OptionGroup var target: ClusterTarget
+        @Argument(help: idHelp) var id: String
+
+        func run(on node: NodeSession) throws {
+            try node.show(SinkOperations.retry, .init(id: id)) { result in
+                let name = ShortForm.naming(result.id)
+                guard !result.paused else {
+                    return
+                        "The back-off of \(name) has ended, but it is paused.\nNext: sluice ctl sinks resume '\(id)'\n"
+                }
+                guard result.rows > 0 else { return "No row of \(name) was waiting for a retry.\n" }
+                return "Retrying \(result.rows) \(result.rows == 1 ? "row" : "rows") of \(name).\n"
+                    + "Next: sluice ctl sinks show '\(id)'\n"
+            }
+        }
+    }
+
     struct Skip: NodeCommand {
         static let configuration = command("skip", "Turn rows that keep failing into dead letters.")
         @OptionGroup var target: NodeTarget
@@ -120,7 +139,7 @@ extension SinkRecord {
             "rows are waiting for earlier rows with their order key; another `order` or a `batch` sends more at once",
         "receiver": "the receiver responds no faster, or requests are waiting for a retry",
         "rate_limit": "the action's rate limit is reached",
-        "breaker": "requests have failed, so only probes are sent",
+        "breaker": "requests have failed, so only probes are sent; `sluice ctl sinks retry` tries again at once",
         "pause": "an operator has paused it",
     ]
 
