@@ -107,6 +107,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     func finishTick() {
+        local?.finishTick()
         if exchange(&hasInlineTurn, with: false) { node.service?.endInlineTurn() }
         holds.endTick()
         hasSubmitted = false

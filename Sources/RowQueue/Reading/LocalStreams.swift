@@ -50,12 +50,12 @@ final class LocalStreams: Sendable {
 
     func add(_ stream: RowStream, to key: UInt64) { state.withLock { $0.streams[key, default: []].append(stream) } }
 
-    /// Creates a stream in a writer's batch.
+    /// Creates a stream in a writer's batch. A full WAL does not refuse it, since it may still take the writer's row.
     /// - Returns: nil without a store.
     func make(_ name: StreamName, in batch: StoreBatch) throws(StorageError) -> StoredQueue? {
         guard let id = log.store.withStore({ $0.makeQueueID() }) else { return nil }
         let queue = try name.bytes.withBytes { name throws(StorageError) in
-            try batch.makeQueue(id: id, name: name, metadata: Bytes(start: nil, count: 0))
+            try batch.makeQueue(id: id, name: name, metadata: Bytes(start: nil, count: 0), isLetIn: true)
         }
         state.withLock { state in
             state.streams[name.scope, default: []].append(RowStream(id: id, name: name))

@@ -7,7 +7,10 @@ from support.waiting import wait_for
 
 def losses(node) -> dict:
     active = node.ctl_json("alarms", "activated")
-    return {alarm["name"].removeprefix("session_dropping/"): (alarm["details"]["reason"], alarm["details"]["dropped"]) for alarm in active}
+    return {
+        alarm["name"].removeprefix("session_dropping/"): (alarm["details"]["reason"], alarm["details"]["dropped"])
+        for alarm in active
+    }
 
 
 def test_each_kind_of_loss_is_named_and_a_policy_is_not(sluice, client):
@@ -23,8 +26,12 @@ def test_each_kind_of_loss_is_named_and_a_policy_is_not(sluice, client):
     wait_for(lambda: node.ask("clients show", "offline")["connected"] is False, what="the client to be offline")
     publisher.publish_all("t", [b"x" * 200] * 100, qos=1, window=1)
 
-    expected = {"late": ("inflight_full", 85), "late-persistent": ("inflight_full", 85), "offline": ("offline", 90),
-                "small": ("too_large", 100)}
+    expected = {
+        "late": ("inflight_full", 85),
+        "late-persistent": ("inflight_full", 85),
+        "offline": ("offline", 90),
+        "small": ("too_large", 100),
+    }
     wait_for(lambda: losses(node) == expected, what=f"the alarms {expected}")
     node.wait_for_output(r"client.id=late-persistent .*mqtt\.max_inflight.*A session dropped messages")
 

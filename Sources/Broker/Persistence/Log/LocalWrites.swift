@@ -17,6 +17,9 @@ final class LocalWrites {
     private let batch: StoreBatch
     /// Bytes of rows that were stored although the WAL refuses content. Their messages had been accepted.
     private var overdraft = 0
+    /// Whether this tick has stored rows within the overdraft. A backlog then refuses none of its other rows: one large message
+    /// can cause it, and would be refused at every attempt.
+    private var isTickAdmitted = false
 
     init(store: DurableStore, context: ShardContext, wake: @escaping @Sendable () -> Void) {
         (self.store, self.context, batch, waiter) = (store, context, store.makeBatch(), LogWaiter(wake: wake))
@@ -36,6 +39,7 @@ final class LocalWrites {
         guard isDirty else { return true }
         do throws(StorageError) {
             sequence = try store.commit(batch, writingNow: writesNow && store.log.options.durability == .process)
+            if store.log.isBehind { context.congestion.isLogBehind = true }
             return true
         } catch {
             // Whatever waits for this commit is never released.
@@ -64,11 +68,12 @@ final class LocalWrites {
         if batch.byteCount > Self.commitBytes { commit(writesNow: false) }
         if !refuses { overdraft = 0 }
         let maxOverdraft = store.log.options.reserveBytes / (4 * max(1, context.shardCount))
+        if overdraft < maxOverdraft { isTickAdmitted = true }
         let start = batch.byteCount
         do throws(StorageError) {
             try appender.store(into: batch) { body throws(StorageError) in
                 let (isFull, before) = (refuses, batch.byteCount)
-                try batch.beginMessage(isLetIn: overdraft < maxOverdraft, body)
+                try batch.beginMessage(isLetIn: overdraft < maxOverdraft || isTickAdmitted && isOnlyBehind, body)
                 if isFull { overdraft += batch.byteCount - before }
             }
             if batch.byteCount > start { journal.didStoreRows(of: appender.storedNames[0]) }
@@ -79,6 +84,13 @@ final class LocalWrites {
                 "Cannot persist a rule's rows; they are queued in memory only.", metadata: ["error": "\(error)"])
             return error == .tooLarge
         }
+    }
+
+    private var isOnlyBehind: Bool { store.log.admission.isSubset(of: .backlog) }
+
+    func finishTick() {
+        isTickAdmitted = false
+        if overdraft > 0, !refuses { overdraft = 0 }
     }
 
     /// After all rows of the pending entries' messages.
