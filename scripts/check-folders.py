@@ -19,6 +19,7 @@ LAYERS = {
         "Settings",
         "Rows",
         "Deliveries",
+        "Ends",
         "Contract",
         "Scheduling",
         "Intake",

@@ -13,7 +13,7 @@ import Testing
         var due: Int64? { monitor.due.map { $0 / Self.second } }
         var messages: [String] { monitor.problems.map(\.message) }
 
-        func update(at now: Int64, _ loss: LossMonitor.Loss = .init(), heldSince: Int64 = 0, reason: String? = nil)
+        func update(at now: Int64, _ loss: RowLosses = .init(), heldSince: Int64 = 0, reason: String? = nil)
             -> Bool
         {
             monitor.add(loss, reason: reason, now: now * Self.second)
@@ -44,6 +44,14 @@ import Testing
     @Test func `a refusal is a loss, with its reason`() {
         #expect(rig.update(at: 1, .init(failed: 2), reason: "HTTP 404"))
         #expect(rig.messages == ["rows are lost: 2 failed permanently (HTTP 404)"])
+    }
+
+    @Test func `rows count as lost unless all of them are dead letters`() {
+        let hint = " (HTTP 404); see the dead letters: sluice ctl dlq list"
+        #expect(rig.update(at: 1, .init(failed: 2, keptFailed: 2), reason: "HTTP 404"))
+        #expect(rig.messages == ["rows failed: 2 failed permanently" + hint])
+        #expect(rig.update(at: 11, .init(failed: 1)))
+        #expect(rig.messages == ["rows are lost: 3 failed permanently" + hint])
     }
 
     @Test func `publishers that wait for five seconds are reported, until they have not for as long`() {

@@ -35,6 +35,7 @@ import Testing
         let rig = try SinkRig(.webhook("w", settings))
         try rig.append([("c", .text(value))])
         rig.appender.handOver()
+        await rig.settle()
         #expect(rig.counters.failed == 1)
         #expect(rig.counters.addsUp)
         #expect(rig.drain() == 0)

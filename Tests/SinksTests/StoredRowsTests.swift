@@ -116,6 +116,7 @@ import Testing
         await sink.rig.settle()
         #expect(sink.seen == Array(0..<2000) + Array(2001..<3000))
         #expect(sink.rig.counters.addsUp && sink.rig.counters.failed == 1)
+        await eventually(60, "an empty log") { sink.storedRows == 0 }
         sink.end()
     }
 

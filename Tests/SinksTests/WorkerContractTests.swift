@@ -221,7 +221,8 @@ import Testing
         await eventually(60, "the bound to hold: \(rig.worker.status().bufferedBytes)") {
             rig.worker.status().bufferedBytes <= 20_000
         }
-        #expect(rig.counters.droppedQueueFull > 700)
+        // The bytes are taken off before the worker has counted their rows.
+        await eventually(60, "the count of the dropped rows") { rig.counters.droppedQueueFull > 700 }
         await eventually(60, "the loss to be told") {
             rig.worker.status().problems.contains { $0.message.contains("buffer is full") }
         }

@@ -29,25 +29,41 @@ enum DeadLetterOutlets {
     }
 
     static func makePublisher(for rules: RuleDistributor) -> DeadLetterPublisher {
-        { [weak rules] action, ruleID, row, templates, parent in
-            guard let shard = rules?.shards.first,
-                let made = try? action.message(row: row, event: RepublishEvent(), context: templates),
-                made.problem(maxTopicLevels: shard.context.settings.maxTopicLevels) == nil
-            else { return false }
+        { [weak rules] action, row, templates, parent, completion in
+            guard let shard = rules?.shards.first else { return completion(false) }
             // The message is built on the shard, which gives it its id, so the row is copied there.
-            let (stored, time) = (StoredValue(row), templates.eventMilliseconds)
+            let stored = StoredValue(row)
+            let (time, ruleID, undefinedAs) = (templates.eventMilliseconds, templates.ruleID, templates.undefinedAs)
             shard.execute { shard in
-                let templates = TemplateContext(arena: Arena(), eventMilliseconds: time, ruleID: ruleID)
+                let templates = TemplateContext(
+                    arena: Arena(), eventMilliseconds: time, ruleID: ruleID, undefinedAs: undefinedAs)
                 defer { withExtendedLifetime(templates) {} }
                 guard let row = try? stored.value(in: templates.arena),
-                    let made = try? action.message(row: row, event: RepublishEvent(), context: templates)
-                else { return }
-                let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
-                let message = made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context)
-                if let parent { shard.rules.tracer.note(deadLetter: message.view, of: parent) }
-                shard.rules.deferred.append(message)
+                    let made = try? action.message(row: row, event: RepublishEvent(), context: templates),
+                    made.problem(maxTopicLevels: shard.context.settings.maxTopicLevels) == nil,
+                    let storage = publish(made, by: ruleID, parent: parent, on: shard)
+                else { return completion(false) }
+                guard let persistence = shard.persistence else { return completion(true) }
+                persistence.whenCommitted(storage, completion)
             }
-            return true
         }
+    }
+
+    /// - Returns: nil if the message is refused, as a client's would be.
+    private static func publish(_ made: RepublishedMessage, by ruleID: String, parent: ArchivedParent?, on shard: Shard)
+        -> StorageEffect?
+    {
+        shard.pipeline.publishEvents()
+        let route = shard.routes.route(for: made.topic).takeUnretainedValue()
+        let isRefused = shard.persistence?.refuses(
+            on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty, beginsFlow: false)
+        guard isRefused != true else { return nil }
+        let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
+        let message = made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context)
+        if let parent { shard.rules.tracer.note(deadLetter: message.view, of: parent) }
+        let outcome = shard.pipeline.publish(message)
+        // The commit includes the rows that rules make of it, also at QoS 0.
+        shard.rules.pending.awaitCommit(replicated: false)
+        return outcome.rejection == nil && !outcome.storage.contains(.refused) ? outcome.storage : nil
     }
 }

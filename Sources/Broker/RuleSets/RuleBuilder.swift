@@ -64,10 +64,11 @@ struct RuleBuilder {
     }
 
     private func makeRule(_ definition: RuleDefinition, _ running: InstalledRule?, content: String) -> InstalledRule {
-        func sink(_ worker: SinkHandle, _ place: Int, _ name: String) -> InstalledAction {
+        func sink(_ worker: SinkHandle, _ place: Int, _ name: String, hasErrorAction: Bool) -> InstalledAction {
             let use = worker.use(
                 ruleID: definition.id, undefinedAs: definition.undefinedAs,
-                payloadEncoding: definition.payloadEncoding, place: place, generation: generation)
+                payloadEncoding: definition.payloadEncoding, place: place, generation: generation,
+                hasErrorAction: hasErrorAction)
             return .sink(worker, use: use, name: name)
         }
         var actions: [InstalledAction] = []
@@ -75,6 +76,7 @@ struct RuleBuilder {
         var keys: [ActionKey] = []
         for (place, item) in definition.actions.enumerated() {
             let action: InstalledAction
+            let letter = deadLetter(item.onError, definition, place: -2 - place)
             switch item.kind {
             case .republish(let arguments):
                 action = .republish(RepublishAction(arguments, ruleID: definition.id), name: item.name)
@@ -85,13 +87,15 @@ struct RuleBuilder {
                     keys.append(key(of: item))
                     continue
                 }
-                action = sinks[id].map { sink($0, place, item.name) } ?? .missing(name: item.name)
+                action =
+                    sinks[id].map { sink($0, place, item.name, hasErrorAction: letter != nil) }
+                    ?? .missing(name: item.name)
             case .console:
                 guard let console = sinks[item.name] else { continue }
-                action = sink(console, place, item.name)
+                action = sink(console, place, item.name, hasErrorAction: letter != nil)
             }
             actions.append(item.when.map { .guarded($0, action) } ?? action)
-            letters.append(deadLetter(item.onError, definition, place: -2 - place))
+            letters.append(letter)
             keys.append(key(of: item))
         }
         var installed = definition

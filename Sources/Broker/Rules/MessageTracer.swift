@@ -91,8 +91,9 @@ final class MessageTracer {
             archives |= appender.archiveKey
             if !takers.contains(where: { $0 === appender }) { takers.append(appender) }
         } else if archives != 0 {
-            add(rule, appender.sinkID, failure == nil ? .queued : .failed, failure?.name ?? detail) {
-                if failure == nil { (id ?? appender.lastID).append(to: $0) }
+            let isQueued = appender.isLastRowQueued
+            add(rule, appender.sinkID, isQueued ? .queued : .failed, failure?.name ?? detail) {
+                if isQueued { (id ?? appender.lastID).append(to: $0) }
             }
         }
     }

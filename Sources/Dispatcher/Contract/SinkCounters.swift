@@ -1,15 +1,3 @@
-/// How a row has left its worker.
-enum RowOutcome {
-    case delivered
-    /// Refused, out of attempts, skipped or damaged.
-    case failed
-    case queueFull
-    case expired
-    case stopped
-    /// It stays in its log, for another lease.
-    case withdrawn
-}
-
 /// What became of the rows of a sink, or of a rule's use of it. At any time
 /// `received == success + failed + dropped + queuing + inflight`.
 ///
@@ -17,14 +5,14 @@ enum RowOutcome {
 package struct SinkCounters: Sendable, Equatable {
     /// Includes the rows that could not be rendered.
     package var received = 0
-    package var success = 0
-    /// Refused, out of attempts, skipped, or not renderable.
-    package var failed = 0
-    package var droppedQueueFull = 0
-    package var droppedExpired = 0
+    package private(set) var success = 0
+    /// Refused, out of attempts, skipped, not renderable or damaged.
+    package private(set) var failed = 0
+    package private(set) var droppedQueueFull = 0
+    package private(set) var droppedExpired = 0
     /// In memory when the sink stopped.
-    package var droppedStopped = 0
-    /// Waiting for an attempt.
+    package private(set) var droppedStopped = 0
+    /// Waiting for an attempt, or for the commit of their dead letters.
     package var queuing = 0
     package var queuingBytes = 0
     package var inflight = 0
@@ -63,20 +51,35 @@ package struct SinkCounters: Sendable, Equatable {
 
     /// Counts the end of queued rows.
     @inline(__always)
-    mutating func end(_ count: Int, bytes: Int, isStored: Bool, _ outcome: RowOutcome) {
+    mutating func count(_ receipt: RowExit.Receipt) {
+        dequeue(receipt.rows, bytes: receipt.bytes, isStored: receipt.isStored)
+        switch receipt.counter {
+        case .success: success += receipt.rows
+        case .failed: failed += receipt.rows
+        case .queueFull: droppedQueueFull += receipt.rows
+        case .expired: droppedExpired += receipt.rows
+        case .stopped: droppedStopped += receipt.rows
+        }
+    }
+
+    /// Counts queued rows that do not end here: they stay in a log for another lease.
+    mutating func withdraw(_ count: Int, bytes: Int, isStored: Bool = true) {
+        dequeue(count, bytes: bytes, isStored: isStored)
+        received -= count
+        transferred += count
+    }
+
+    /// Leaves out delivered frames that are not rows.
+    mutating func ignoreDelivered(_ count: Int) {
+        received -= count
+        success -= count
+    }
+
+    @inline(__always)
+    private mutating func dequeue(_ count: Int, bytes: Int, isStored: Bool) {
         queuing -= count
         queuingBytes -= bytes
         if !isStored { inMemory -= count }
-        switch outcome {
-        case .delivered: success += count
-        case .failed: failed += count
-        case .queueFull: droppedQueueFull += count
-        case .expired: droppedExpired += count
-        case .stopped: droppedStopped += count
-        case .withdrawn:
-            received -= count
-            transferred += count
-        }
     }
 
     static func += (sum: inout SinkCounters, more: SinkCounters) {

@@ -76,7 +76,7 @@ package struct SinkDefinition: Sendable {
     package var id: String { "\(type):\(name)" }
     /// See ``ActionIdentity/origin``.
     var originHash: UInt64 { origin.map { stableHash(text: $0) } ?? 0 }
-    var hasDeadLetters: Bool { worker.keepsDeadLetters || !deadLetterTargets.isEmpty }
+    var keepsExpiredRows: Bool { worker.keepsExpiredRows || !deadLetterTargets.isEmpty }
 
     /// Adds what its queue has to know of it.
     package func describe(in identity: inout ActionIdentity) {

@@ -67,7 +67,7 @@ package struct DeadLetterReplay {
         let start = queues.runtime.read().wall
         do {
             try queues.local.waitForDisk()
-            let shared = try injector.inject { appender in
+            let injection = try injector.inject { appender in
                 for letter in letters {
                     guard problems.last != bufferFull,
                         injector.hasRoom(for: appender.pendingBytes + letter.frame.count, beside: held)
@@ -79,6 +79,8 @@ package struct DeadLetterReplay {
                     if let problem { problems.append("\(sink): \(problem)") } else { queued.append(letter) }
                 }
             }
+            guard injection.isAccepted else { throw SinkFailure("\(sink) is full or has stopped; replay again") }
+            let shared = injection.shared
             if shared.isEmpty {
                 if queued.first?.isShared == true { try queues.local.waitForDisk() }
                 try queues.deadLetters.remove(queued)

@@ -1,151 +1,199 @@
 import Buffers
-package import RowQueue
-package import RuleEngine
-import Storage
+import DequeModule
+import RowQueue
+import RuleEngine
 
-/// Publishes the message that an action makes of a row. Called on a sink's thread; the row is borrowed.
-/// - Returns: false if the row makes no valid message.
-package typealias DeadLetterPublisher =
-    @Sendable (RepublishAction, _ ruleID: String, _ row: Value, TemplateContext, ArchivedParent?) -> Bool
-
-/// The archived message that a dead letter's row was made of.
-package struct ArchivedParent: Sendable {
-    package let id: SourceMessageID
-    /// Records the message that is published for the dead letter. It does not block.
-    package let noteChild: @Sendable (SourceMessageID, _ topic: String) -> Void
-}
-
-/// What a node offers for dead letters and for the outcomes of rows.
-struct DeadLetterOutlets: Sendable {
-    let queues: RowQueues
-    let publish: DeadLetterPublisher
-    /// Of the running sink with that id.
-    let injector: @Sendable (String) -> RowInjector?
-    /// Of that queue's running sink.
-    let queueInjector: @Sendable (ActionQueue) -> RowInjector?
-    /// Of the running archives.
-    let archives: @Sendable () -> [RowInjector]
-
-    var recorder: OutcomeRecorder { OutcomeRecorder(runtime: queues.runtime, archives: archives) }
-}
-
-/// Turns one sink's failed rows into dead letters, and forwards or stores them. Confined to the worker's thread.
+/// Turns the failed rows of one lease into dead letters, and ends each row once its dead letter is forwarded or stored. It never
+/// waits. Confined to the worker's thread. [ADR-0050]
 final class DeadLetterRouter {
-    /// False once the shards have ended.
-    var canPublish = true
+    private typealias Entry = (row: FailedRow, letter: DeadLetter)
+
+    /// Of the rows that wait for their targets, and again of those that wait for the WAL.
+    private static let maxBytes = 8 << 20
+    /// A dead letter that its targets have not committed by then is stored.
+    private static let forwardTimeout: Int64 = 10 * .second
+    private static let retryInterval: Int64 = .second
+    /// More than one, so that a dead letter that the WAL always refuses does not hold back the others.
+    private static let maxRefusalsPerRetry = 8
+    /// Of a row that is shown in place of its request.
+    private static let maxShownBytes = 64 << 10
+
+    /// The shards and the shared log have ended.
+    var isStopping = false
 
     private let definition: SinkDefinition
+    private let ledger: RowLedger
+    private let lease: QueueLease
     private let inbox: SinkInbox
-    private let outlets: DeadLetterOutlets
+    private let queues: RowQueues
+    private let forwarder: DeadLetterForwarder
+    private var forwarded = Deque<(entry: Entry, forwarding: Forwarding, deadline: Int64)>()
+    private var forwardedBytes = 0
+    /// The WAL has refused them.
+    private var refused = Deque<Entry>()
+    private var refusedBytes = 0
+    private var retryAt = Int64.max
+    /// By use, the failed rows beyond ``refused``. They are in the WAL only, where the next lease finds them.
+    private var left: [Int: (rows: Int, bytes: Int)] = [:]
     private lazy var arena = Arena()
 
-    init(_ definition: SinkDefinition, inbox: SinkInbox, outlets: DeadLetterOutlets) {
+    init(
+        _ definition: SinkDefinition, _ ledger: RowLedger, _ lease: QueueLease, inbox: SinkInbox,
+        outlets: DeadLetterOutlets
+    ) {
         self.definition = definition
+        self.ledger = ledger
+        self.lease = lease
         self.inbox = inbox
-        self.outlets = outlets
+        queues = outlets.queues
+        forwarder = DeadLetterForwarder(definition.deadLetterTargets, inbox: inbox, outlets: outlets)
     }
 
-    /// To be called before the rows are removed from their log, so that a crash in between loses none.
-    /// - Returns: the dead letters of replicated rows, which the caller stores together with their removal.
-    func route(_ failed: [FailedRow], of lease: QueueLease) -> [DeadLetter] {
-        let now = outlets.queues.runtime.read().wall
-        let letters = failed.compactMap { makeLetter($0, lease, now) }.filter { !forward($0) }
-        func isShared(_ letter: DeadLetter) -> Bool { letter.withFrame(\.place.isShared) }
-        outlets.queues.deadLetters.add(letters.filter { !isShared($0) })
-        return letters.filter(isShared)
+    var isForwarding: Bool { !forwarded.isEmpty }
+    /// The worker is to fail no more rows until the targets have caught up, which takes ``forwardTimeout`` at most.
+    var isFull: Bool { forwardedBytes > Self.maxBytes }
+    var hasWork: Bool { !ledger.failed.isEmpty || !forwarded.isEmpty || !refused.isEmpty || !left.isEmpty }
+
+    /// When ``route(isFinal:)`` is due, unless an answer wakes the worker first.
+    var nextWake: Int64 {
+        guard let first = forwarded.first else { return retryAt }
+        // The WAL wakes only shards.
+        let awaitsWAL = first.forwarding.state.unanswered == 0
+        return min(retryAt, awaitsWAL ? queues.runtime.nanoseconds + .millisecond : first.deadline)
     }
 
-    private func makeLetter(_ failed: FailedRow, _ lease: QueueLease, _ now: Int64) -> DeadLetter? {
-        failed.frame.withUnsafeBytes { bytes in
-            guard let frame = RowFrame(checking: bytes) else { return nil }
+    /// Takes the ledger's failed rows, and ends those whose dead letters are safe.
+    /// - Parameter isFinal: the lease ends, so nothing can wait any longer.
+    /// - Returns: the dead letters of replicated rows, which the caller stores in the commit that removes the rows.
+    func route(isFinal: Bool) -> [DeadLetter] {
+        let clock = queues.runtime.read()
+        let now = clock.uptimeNanoseconds
+        var direct: [Entry] = []
+        for row in exchange(&ledger.failed, with: []) {
+            let entry: Entry = (row, makeLetter(row, at: clock.wall))
+            guard !isFinal, let forwarding = forwarder.forward(entry.letter, isStopping: isStopping) else {
+                direct.append(entry)
+                continue
+            }
+            forwarded.append((entry, forwarding, now + Self.forwardTimeout))
+            forwardedBytes += row.frame.count
+        }
+        let entries = endForwarded(now: isFinal ? .max : now) + direct
+        if isFinal || now >= retryAt { retryRefused(now) }
+        store(entries.filter { !$0.row.withFrame(\.place.isShared) }, now)
+        if isFinal {
+            release(Array(exchange(&refused, with: [])))
+            for (use, size) in exchange(&left, with: [:]) {
+                ledger.withdraw(failed: size.rows, bytes: size.bytes, use: use)
+            }
+        }
+        let shared = entries.filter { $0.row.withFrame(\.place.isShared) }
+        for entry in shared { ledger.end(entry.row, .stored) }
+        return shared.map(\.letter)
+    }
+
+    /// - Returns: those that a target has refused, or has not committed in time.
+    private func endForwarded(now: Int64) -> [Entry] {
+        var failed: [Entry] = []
+        while let (entry, forwarding, deadline) = forwarded.first {
+            let state = forwarding.state
+            if state.unanswered == 0, !state.isRefused, queues.local.isDurable(state.walSequence) {
+                ledger.end(entry.row, .forwarded(state.republished))
+            } else if state.isRefused || now >= deadline || isStopping && state.unanswered > 0 {
+                failed.append(entry)
+            } else {
+                break
+            }
+            forwarded.removeFirst()
+            forwardedBytes -= entry.row.frame.count
+        }
+        return failed
+    }
+
+    // MARK: The node's own WAL
+
+    private func store(_ entries: [Entry], _ now: Int64) {
+        guard !entries.isEmpty else { return }
+        guard queues.local.isOpen else {
+            for entry in entries { ledger.end(entry.row, .lost) }
+            return
+        }
+        guard !queues.deadLetters.add(entries.map(\.letter)) else {
+            for entry in entries { ledger.end(entry.row, .stored) }
+            return
+        }
+        var rest = entries[...]
+        while refusedBytes < Self.maxBytes, let entry = rest.popFirst() {
+            refused.append(entry)
+            refusedBytes += entry.row.frame.count
+        }
+        release(Array(rest))
+        retryAt = min(retryAt, now + Self.retryInterval)
+    }
+
+    private func retryRefused(_ now: Int64) {
+        var again: [Entry] = []
+        while again.count < Self.maxRefusalsPerRetry, let entry = refused.popFirst() {
+            guard queues.deadLetters.add([entry.letter]) else {
+                again.append(entry)
+                continue
+            }
+            refusedBytes -= entry.row.frame.count
+            ledger.end(entry.row, .stored)
+        }
+        refused.prepend(contentsOf: again)
+        retryAt = refused.isEmpty ? .max : now + Self.retryInterval
+        if refused.isEmpty, !left.isEmpty { lease.revoke() }
+    }
+
+    /// Stops trying to store their dead letters. A stored row stays in the WAL, and is sent again under the next lease.
+    private func release(_ entries: [Entry]) {
+        var lost = 0
+        for (row, _) in entries {
+            if row.withFrame(\.place.isStored) {
+                let use = row.withFrame(\.use)
+                let known = left[use] ?? (0, 0)
+                left[use] = (known.rows + 1, known.bytes + row.frame.count)
+            } else {
+                ledger.end(row, .lost)
+                lost += 1
+            }
+        }
+        if lost > 0 { queues.deadLetters.noteUnstored(lost) }
+    }
+
+    // MARK: Dead letters
+
+    private func makeLetter(_ row: FailedRow, at time: Int64) -> DeadLetter {
+        row.withFrame { frame in
+            let failure = row.failure
             let ruleID = inbox.withBuffer { [use = frame.use] in $0.uses.keys[use].ruleID }
             var letter = DeadLetter(
-                failed.frame, sink: definition.id, key: lease.key(for: frame.place), ruleID: ruleID,
-                cause: failed.cause, time: now)
-            letter.reason = failed.reason
-            letter.attempts = failed.attempts
-            letter.status = failed.lastAttempt?.status
-            letter.location = failed.lastAttempt?.location
-            letter.response = failed.lastAttempt?.response ?? ""
-            if failed.isCurrent,
-                let request = definition.renderer.maskedRequest(frame, attempt: max(1, failed.attempts))
-            {
-                letter.request = request
-            }
+                row.frame, sink: definition.id, key: lease.key(for: frame.place), ruleID: ruleID, cause: failure.cause,
+                time: time)
+            letter.reason = failure.reason
+            letter.attempts = failure.attempts
+            letter.status = failure.lastAttempt?.status
+            letter.location = failure.lastAttempt?.location
+            letter.response = failure.lastAttempt?.response ?? ""
+            let renderer = definition.renderer
+            let request =
+                failure.isRendered
+                ? renderer.maskedRequest(frame, attempt: max(1, failure.attempts))
+                : rowAsRequest(frame).map { renderer.mask.masking($0) }
+            if let request { letter.request = request }
             return letter
         }
     }
 
-    /// - Returns: whether every target took it.
-    private func forward(_ letter: DeadLetter) -> Bool {
-        guard !definition.deadLetterTargets.isEmpty else { return false }
-        return letter.withFrame { frame in
-            let origin = RowOrigin(frame)
-            arena.reset()
-            // One whose row cannot be rebuilt is stored instead.
-            guard !origin.isDeadLetter, let row = try? row(of: letter, origin) else { return false }
-            return definition.deadLetterTargets.map { send(row, of: letter, frame, origin, to: $0) }.allSatisfy { $0 }
-        }
-    }
-
-    /// The original row with one more member, `dead_letter`.
-    private func row(of letter: DeadLetter, _ origin: RowOrigin) throws(EvaluationError) -> Value? {
-        guard let row = try origin.row(in: arena), row.kind == .object else { return nil }
-        func member(_ name: String, _ value: Value) throws(EvaluationError) -> Member {
-            Member(key: try arena.string(name).bytes, value: value)
-        }
-        let details = try arena.object([
-            member("id", arena.string(letter.deliveryID)), member("sink", arena.string(letter.sink)),
-            member("cause", arena.string(letter.cause)), member("reason", arena.string(letter.reason)),
-            member("attempts", .integer(letter.attempts)),
-            member("status", letter.status.map { .integer($0) } ?? .null),
-            member("response", arena.string(letter.response)),
-        ])
-        return try arena.object(Array(row.members) + [member("dead_letter", details)])
-    }
-
-    private func parent(of frame: RowFrame) -> ArchivedParent? {
-        TracedOutcome(frame, .republished).map { outcome in
-            ArchivedParent(id: outcome.trace.messageID) { [inbox] child, topic in
-                var outcome = outcome
-                outcome.child = child
-                outcome.detail = topic
-                inbox.withBuffer { $0.outcomes.append(outcome) }
-                inbox.wake()
-            }
-        }
-    }
-
-    private func send(
-        _ row: Value, of letter: DeadLetter, _ frame: RowFrame, _ origin: RowOrigin, to target: DeadLetterTarget
-    ) -> Bool {
-        switch target {
-        case .republish(let arguments):
-            let templates = TemplateContext(
-                arena: arena, eventMilliseconds: frame.eventMilliseconds, ruleID: letter.ruleID,
-                undefinedAs: origin.undefinedAs)
-            let action = RepublishAction(arguments, ruleID: letter.ruleID)
-            return canPublish && outlets.publish(action, letter.ruleID, row, templates, parent(of: frame))
-        case .action(let id):
-            guard let injector = outlets.injector(id),
-                injector.hasRoom(for: 2 * frame.length, beside: injector.heldBytes)
-            else { return false }
-            let use = injector.use(
-                ruleID: letter.ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
-            var forwarded = origin
-            forwarded.isDeadLetter = true
-            forwarded.requeuedAt = letter.time
-            var isQueued = false
-            // After either error, the dead letter is stored instead.
-            let shared = try? injector.inject { appender in
-                isQueued = appender.withOutput { output in
-                    (try? appender.encoder.append(row, use, replacing: frame, origin: forwarded, in: arena, to: output))
-                        != nil
-                }
-            }
-            guard let shared else { return false }
-            outlets.queues.shared.submit(shared)
-            return isQueued
-        }
+    /// The beginning of the row as JSON; nil if the frame does not hold a row that can be shown.
+    private func rowAsRequest(_ frame: RowFrame) -> RequestPreview? {
+        arena.reset()
+        let origin = RowOrigin(frame)
+        let json = OutputBuffer()
+        guard let row = try? origin.row(in: arena),
+            (try? JSON.append(row, to: json, undefinedAs: origin.undefinedAs)) != nil
+        else { return nil }
+        return RequestPreview(body: Array(json.bytes.prefix(Self.maxShownBytes)))
     }
 }

@@ -19,18 +19,14 @@ struct InboxBuffer {
     private(set) var hasAllRows = true
     /// Bytes that the worker is to drop.
     var pendingDrop = 0
-    /// Stored rows that were dropped here, for the worker to remove.
-    var settled = SettledRows()
-    /// Rows that were dropped here for lack of room, for the worker to report.
-    var droppedFull = 0
-    /// Of the rows that have ended here, for the worker to record.
-    var outcomes: [TracedOutcome] = []
+    /// Of the rows that have ended here. The worker takes what it has collected.
+    var exit = RowExit(maxOutcomes: InboxBuffer.maxOutcomes)
     /// Since when publishers are to wait; 0 if they are not.
     private(set) var congestedSince: Int64 = 0
     /// See ``LeaseScanner/localEnds()``. Nil while the worker has no lease for local rows, which then stay in their log.
     var scannedEnds: [Int: UInt64]?
     /// The worker has ended.
-    var isClosed = false
+    private(set) var isClosed = false
     private var spare: [RowChunk] = []
 
     init(_ settings: WorkerSettings) { self.settings = settings }
@@ -40,8 +36,8 @@ struct InboxBuffer {
     // MARK: Arrivals
 
     /// Takes the rows of an appender's chunk.
-    /// - Returns: an empty chunk for the appender.
-    mutating func add(_ chunk: RowChunk, now: Int64) -> RowChunk {
+    /// - Returns: an empty chunk for the appender, and whether none of its rows was dropped.
+    mutating func add(_ chunk: RowChunk, now: Int64) -> (empty: RowChunk, isAccepted: Bool) {
         var room = Int.max
         let (maxBytes, held) = (settings.maxBytes, heldBytes)
         if settings.onFull != .dropOldest { room = (settings.onFull == .block ? 2 * maxBytes : maxBytes) - held }
@@ -63,7 +59,7 @@ struct InboxBuffer {
             // After one is dropped, all that follow it are, so that the order has no gaps.
             room -= frame.length
             guard room >= 0, !isClosed else {
-                end(frame, isClosed ? .stopped : .queueFull)
+                drop(frame, by: isClosed ? .stopped : .queueFull)
                 return false
             }
             count += 1
@@ -73,20 +69,29 @@ struct InboxBuffer {
         if excess > 0, settings.onFull == .dropOldest, count > 0 { makeRoom(excess) }
         let empty = count > 0 ? store(chunk, rows: count, now: now) : chunk
         updateCongestion(now, isFull: room < 0)
-        return empty
+        empty.hasUnrendered = false
+        return (empty, room >= 0 && !isClosed)
     }
 
-    private mutating func end(_ frame: RowFrame, _ outcome: RowOutcome) {
-        uses[frame.use].end(1, bytes: frame.length, isStored: frame.place.isStored, outcome)
-        let isDropped = outcome == .queueFull || outcome == .stopped && !frame.place.isStored
-        if isDropped, outcomes.count < Self.maxOutcomes,
-            let traced = TracedOutcome(frame, .dropped, outcome == .stopped ? "stopped" : TracedOutcome.queueFull)
-        {
-            outcomes.append(traced)
-        }
-        guard outcome == .queueFull else { return }
-        droppedFull += 1
-        settled.append(frame.place)
+    private mutating func drop(_ frame: RowFrame, by policy: DropPolicy) {
+        let receipt = exit.drop(frame, by: policy)
+        uses[frame.use].count(receipt)
+    }
+
+    /// Counts rows that could not be rendered, and whose events the action's `on_error` has taken.
+    mutating func endInErrorAction(_ count: Int, use: Int) {
+        uses[use].received += count
+        uses[use].queuing += count
+        let receipt = exit.endInErrorAction(count)
+        uses[use].count(receipt)
+    }
+
+    /// Counts rows that were found damaged on their way to the shared log.
+    mutating func endDamaged(_ count: Int) {
+        let use = uses.index(of: .unknown)
+        uses[use].adopt(count, bytes: 0)
+        let receipt = exit.endDamaged(count)
+        uses[use].count(receipt)
     }
 
     /// The worker drops its rows, which are older. If it does not come round, as during a write that hangs, these go.
@@ -98,7 +103,7 @@ struct InboxBuffer {
             left -= share
         }
         while left > 0, let chunk = chunks.first, let frame = chunk.first {
-            end(frame, .queueFull)
+            drop(frame, by: .queueFull)
             left -= frame.length
             bytes -= frame.length
             rows -= 1
@@ -117,6 +122,7 @@ struct InboxBuffer {
             last.times.isEmpty, now - last.queuedAt <= settings.maxAge.map({ $0.nanoseconds / 16 }) ?? .max
         {
             last.buffer.append(chunk.buffer.bytes)
+            if chunk.hasUnrendered { last.hasUnrendered = true }
             chunk.buffer.removeAll()
             return chunk
         }
@@ -171,8 +177,9 @@ struct InboxBuffer {
 
     /// Ends rows that were in memory only. Those that have a place have been stored since.
     mutating func endUnsent(_ chunk: RowChunk) {
-        chunk.buffer.forEachFrame {
-            uses[$0.use].end(1, bytes: $0.length, isStored: false, $0.place.isStored ? .withdrawn : .stopped)
+        chunk.buffer.forEachFrame { frame in
+            guard frame.place.isStored else { return drop(frame, by: .stopped) }
+            uses[frame.use].withdraw(1, bytes: frame.length, isStored: false)
         }
     }
 
@@ -195,19 +202,28 @@ struct InboxBuffer {
     mutating func withdrawStored() {
         hasAllRows = false
         guard scannedEnds.take() != nil else { return }
-        removeRows { $0.place.isStored ? .withdrawn : nil }
+        removeRows(includingUnstored: false)
     }
 
-    /// - Parameter outcome: nil for a row that stays.
-    mutating func removeRows(_ outcome: (RowFrame) -> RowOutcome?) {
+    /// The worker ends. The rows in memory are dropped, and so are those that come later.
+    mutating func close() {
+        isClosed = true
+        scannedEnds = nil
+        removeRows(includingUnstored: true)
+    }
+
+    private mutating func removeRows(includingUnstored: Bool) {
         let all = exchange(&chunks, with: [])
         rows = 0
         bytes = 0
         for chunk in all {
             chunk.filter { frame in
-                guard let outcome = outcome(frame) else { return true }
-                end(frame, outcome)
-                return false
+                if frame.place.isStored {
+                    uses[frame.use].withdraw(1, bytes: frame.length)
+                } else if includingUnstored {
+                    drop(frame, by: .stopped)
+                }
+                return !frame.place.isStored && !includingUnstored
             }
         }
         prepend(all.filter { !$0.buffer.isEmpty })

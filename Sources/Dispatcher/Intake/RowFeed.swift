@@ -80,6 +80,9 @@ final class RowFeed: @unchecked Sendable {
         if isRecorded { queue.requestPump() } else { remove(spans) }
     }
 
+    /// Whether dropped rows are still to be read for their outcomes.
+    var hasUnreadDropped: Bool { shared.withLock { !$0.dropped.spans.isEmpty } }
+
     /// Before the lease is released.
     func removeUnreadDropped() { remove(shared.withLock { exchange(&$0.dropped.spans, with: []) }) }
 
@@ -94,6 +97,7 @@ final class RowFeed: @unchecked Sendable {
     /// See ``QueueReader/pump()``.
     func pump() -> Int64? {
         let hasDropped = recordDropped()
+        guard !lease.isRevoked else { return hasDropped ? 1 : nil }
         var result: ReadResult? = hasBatches ? .complete : loadBatches()
         if result == .complete { result = serveRequest() }
         if result == .complete { result = scan() }
@@ -116,17 +120,20 @@ final class RowFeed: @unchecked Sendable {
         guard let recorder, !spans.isEmpty else { return false }
         var outcomes: [TracedOutcome] = []
         let (result, _) = lease.scanner.read(spans) { index, row, _ in
-            TracedOutcome(row.frame, use: spans[index].use, .dropped, TracedOutcome.queueFull).map {
+            TracedOutcome(row.frame, use: spans[index].use, .dropped, DropPolicy.queueFull.rawValue).map {
                 outcomes.append($0)
             }
         }
         guard result != .pending else { return true }
         recorder.record(outcomes)
         remove(spans)
-        return shared.withLock { shared in
+        let hasMore = shared.withLock { shared in
             shared.dropped.spans.removeFirst(min(spans.count, shared.dropped.spans.count))
             return !shared.dropped.spans.isEmpty
         }
+        // The end of the lease may wait for it.
+        if !hasMore { inbox.wake() }
+        return hasMore
     }
 
     private func post(_ change: (inout Arrivals) -> Void) {
@@ -206,7 +213,7 @@ final class RowFeed: @unchecked Sendable {
             rows.parts[index].unrenderable.append((Array(output.bytes[mark...]), problem))
             output.truncate(to: mark)
         }
-        for (index, count) in damaged { rows.parts[index].damaged = count }
+        for (index, places) in damaged { rows.parts[index].damaged = places }
         return result
     }
 }

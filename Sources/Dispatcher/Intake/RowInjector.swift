@@ -9,6 +9,16 @@ import Synchronization
 ///
 /// `@unchecked Sendable`: the appender, ``traceUse`` and ``recent`` are used under `lock`.
 final class RowInjector: @unchecked Sendable {
+    /// What has become of the rows of one call.
+    struct Injection {
+        /// The commands for rows that go to the shared log, for the caller to submit.
+        let shared = RowLogBatch()
+        /// Of the commit to the node's own WAL; 0 if there was none.
+        var walSequence: UInt64 = 0
+        /// False if the sink has dropped some, because its buffer is full or it has ended.
+        var isAccepted = true
+    }
+
     /// Stands for the rule of an archive's frames that hold only trace records.
     static let recordsRuleID = "@trace"
 
@@ -38,6 +48,7 @@ final class RowInjector: @unchecked Sendable {
     }
 
     var archiveKey: UInt64 { version.definition.archiveKey }
+    var isStored: Bool { version.settings.isStored }
 
     /// Queues the records, if there are any, and empties them. Only within ``inject(_:)``.
     func append(records: OutputBuffer, at milliseconds: Int64, to appender: SinkAppender) {
@@ -61,28 +72,28 @@ final class RowInjector: @unchecked Sendable {
     }
 
     /// Queues the rows that `append` makes, and stores them if the sink's buffer is on disk.
-    /// - Returns: the commands for rows that go to the shared log, for the caller to submit.
     /// - Throws: if the WAL refuses the rows. They are queued in memory nevertheless.
-    func inject(_ append: (SinkAppender) -> Void) throws(StorageError) -> RowLogBatch {
-        let shared = RowLogBatch()
+    func inject(_ append: (SinkAppender) -> Void) throws(StorageError) -> Injection {
+        var injection = Injection()
         let failure = lock.withLock { _ -> StorageError? in
             let appender = appender
             append(appender)
-            defer { appender.handOver() }
+            defer { injection.isAccepted = appender.handOver() }
             let bytes = appender.pendingBytes
             guard appender.isStored, bytes > 0 else { return nil }
-            guard !appender.replicate(into: shared.commands, isAwaited: false) else {
+            guard !appender.replicate(into: injection.shared.commands, isAwaited: false) else {
                 recent.append((runtime.now, bytes))
                 return nil
             }
             do throws(StorageError) {
-                _ = try queue.commitLocally { batch, begin throws(StorageError) in
+                let sequence = try queue.commitLocally { batch, begin throws(StorageError) in
                     try appender.store(into: batch, begin: begin)
                 }
+                injection.walSequence = sequence ?? 0
                 return nil
             } catch { return error }
         }
         if let failure { throw failure }
-        return shared
+        return injection
     }
 }

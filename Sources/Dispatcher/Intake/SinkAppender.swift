@@ -29,6 +29,8 @@ package final class SinkAppender {
     private var storedBytes = 0
     /// Where the last frame begins in the chunk.
     private var lastFrame = 0
+    /// The last value of ``lastID`` whose row has failed without an outcome to come.
+    private var failedID: DeliveryID?
 
     init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
         self.inbox = inbox
@@ -53,7 +55,11 @@ package final class SinkAppender {
     /// The bytes that the next hand-over brings.
     var pendingBytes: Int { chunk.buffer.count }
 
-    /// Renders one row. If that fails, it is counted, and the context's `actionFailure` says why.
+    /// Whether the trace is to show the last row as queued, since its worker records its outcome. An archive's does not.
+    package var isLastRowQueued: Bool { failedID != lastID }
+
+    /// Renders one row. If that fails, the context's `actionFailure` says why. Unless the action's `on_error` takes the event, the
+    /// row is then queued unrendered, and its worker makes it a dead letter.
     /// - Parameter context: the shard's, whose arena holds the row.
     /// - Returns: true if there was nothing to hand over, so that the shard has to list this appender.
     @discardableResult
@@ -66,25 +72,36 @@ package final class SinkAppender {
             try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: chunk.buffer)
             lastFrame = mark
         } catch {
-            tally.addFailure(use.index, "a row could not be rendered: \(error.explanation)")
+            append(unrendered: row, use, event, error)
             context.actionFailure = error
         }
         return !exchange(&isDirty, with: true)
     }
 
-    /// Adds to the body of an archive's last row, which is not stored yet.
+    @inline(never)
+    private func append(unrendered row: Value, _ use: RuleUse, _ event: RowEvent, _ error: EvaluationError) {
+        let reason = encoder.reason(for: error)
+        tally.lastError = reason
+        if use.hasErrorAction || archiveKey != 0 { failedID = lastID }
+        guard !use.hasErrorAction else { return tally.passToErrorAction(use.index) }
+        encoder.append(unrendered: row, use, event, id: event.deliveryID ?? lastID, reason: reason, to: chunk.buffer)
+        chunk.hasUnrendered = true
+    }
+
+    /// Adds to the body of an archive's last rendered row, which is not stored yet.
     package func extendLastRow(_ append: (OutputBuffer) -> Void) {
         assert(archiveKey != 0 && (storedBytes..<chunk.buffer.count).contains(lastFrame), "The row is still its own.")
         var header = RowFrame(start: chunk.buffer.start + chunk.buffer.head + lastFrame).header
+        let later = chunk.hasUnrendered ? Array(chunk.buffer.bytes[(lastFrame + Int(header.length))...]) : nil
         chunk.buffer.truncate(to: lastFrame + header.bodyEnd)
         append(chunk.buffer)
         header.bodyLength += UInt32(chunk.buffer.count - lastFrame - header.bodyEnd)
         chunk.buffer.endFrame(at: lastFrame, header)
+        if let later { chunk.buffer.append(later) }
     }
 
     /// Appends an archive's frame that has trace records and no row.
     func append(records: Bytes, use: RuleUse, at milliseconds: Int64) {
-        lastID.low &+= 1
         let header = RowHeader(
             targetLength: 0, headersLength: 0, bodyLength: records.count + 1, orderKey: 0,
             eventMilliseconds: milliseconds,
@@ -102,7 +119,18 @@ package final class SinkAppender {
     /// For frames that ``encoder`` makes of other frames.
     func withOutput<Result>(_ body: (OutputBuffer) -> Result) -> Result {
         isDirty = true
+        let mark = chunk.buffer.count
+        defer { if archiveKey != 0 { renumber(from: mark) } }
         return body(chunk.buffer)
+    }
+
+    /// After a restart, an archive skips ids below the last one that it has written. A traced row needs its own id.
+    private func renumber(from mark: Int) {
+        chunk.buffer.forEachFrame(from: mark) { frame in
+            guard frame.trace == nil else { return }
+            lastID.low &+= 1
+            frame.update { $0.id = lastID }
+        }
     }
 
     /// Moves the rows since the last call into commands for the shared log.
@@ -134,11 +162,14 @@ package final class SinkAppender {
     }
 
     /// Gives the rows to the worker.
-    package func handOver() {
-        guard exchange(&isDirty, with: false) else { return }
-        inbox.accept(&chunk, tally)
+    /// - Returns: false if some were dropped, because its buffer is full or it has ended.
+    @discardableResult
+    package func handOver() -> Bool {
+        guard exchange(&isDirty, with: false) else { return true }
+        let isAccepted = inbox.accept(&chunk, tally)
         writer?.didCommit()
         tally.removeAll()
         storedBytes = 0
+        return isAccepted
     }
 }

@@ -24,7 +24,7 @@ final class SinkInbox: Sendable {
         var taken = (rows: 0, bytes: 0)
         var dropBytes = 0
         var settled = SettledRows()
-        var droppedFull = 0
+        var report = RowExit.Report()
         var outcomes: [TracedOutcome] = []
         var congestedSince: Int64 = 0
     }
@@ -74,25 +74,29 @@ final class SinkInbox: Sendable {
     }
 
     /// Takes an appender's chunk, and gives it an empty one.
-    func accept(_ chunk: inout RowChunk, _ tally: AppendTally) {
+    /// - Returns: false if rows were dropped.
+    func accept(_ chunk: inout RowChunk, _ tally: AppendTally) -> Bool {
         let filled = chunk
         let now = runtime.nanoseconds
-        let (empty, wakes) = state.withLock { state in
-            for (use, failed, transferred) in tally.uses {
-                state.buffer.uses[use].received += failed
-                state.buffer.uses[use].failed += failed
+        let (added, wakes) = state.withLock { state in
+            for (use, passed, transferred) in tally.uses {
+                if passed > 0 { state.buffer.endInErrorAction(passed, use: use) }
                 state.buffer.uses[use].transferred += transferred
             }
-            if let error = tally.lastError { state.renderError = (error, now) }
-            let empty = state.buffer.add(filled, now: now)
+            if let error = tally.lastError {
+                state.renderError = (error, now)
+                state.hasNews = true
+            }
+            let added = state.buffer.add(filled, now: now)
             if state.buffer.rows > 0 { state.hasArrivals = true }
             publishCongestion(&state)
             // While it reports drops, it checks for more by itself.
-            if state.buffer.droppedFull > 0, !state.isReportingDrops { state.hasNews = true }
-            return (empty, Self.shouldWake(state) && Self.wake(&state))
+            if state.buffer.exit.report.losses.queueFull > 0, !state.isReportingDrops { state.hasNews = true }
+            return (added, Self.shouldWake(state) && Self.wake(&state))
         }
-        chunk = empty
+        chunk = added.empty
         if wakes { wakeUp() }
+        return added.isAccepted
     }
 
     private func publishCongestion(_ state: inout State) {
@@ -137,9 +141,9 @@ final class SinkInbox: Sendable {
             round.dropBytes = takesRows ? exchange(&state.buffer.pendingDrop, with: 0) : 0
             // They count as dropped for the next hand-over.
             state.buffer.takenBytes -= round.dropBytes
-            round.settled = exchange(&state.buffer.settled, with: SettledRows())
-            round.droppedFull = exchange(&state.buffer.droppedFull, with: 0)
-            round.outcomes = exchange(&state.buffer.outcomes, with: [])
+            round.settled = exchange(&state.buffer.exit.settled, with: SettledRows())
+            round.report = exchange(&state.buffer.exit.report, with: RowExit.Report())
+            round.outcomes = exchange(&state.buffer.exit.outcomes, with: [])
             round.congestedSince = state.buffer.congestedSince
         }
     }
@@ -161,7 +165,8 @@ final class SinkInbox: Sendable {
         state.withLock { state in
             state.isReportingDrops = isReportingDrops
             state.sleep = sleep
-            guard Self.shouldWake(state) || state.buffer.droppedFull > 0 && !isReportingDrops else { return true }
+            let hasDrops = state.buffer.exit.report.losses.queueFull > 0
+            guard Self.shouldWake(state) || hasDrops && !isReportingDrops else { return true }
             state.sleep = .awake
             return false
         }

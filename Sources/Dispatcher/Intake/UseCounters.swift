@@ -45,13 +45,12 @@ struct UseCounters {
 
 /// The rows of an appender's tick that are not in its chunk, by use.
 struct AppendTally {
-    private(set) var uses: [(use: Int, failed: Int, transferred: Int)] = []
-    private(set) var lastError: String?
+    private(set) var uses: [(use: Int, passed: Int, transferred: Int)] = []
+    /// Why the last row could not be rendered.
+    var lastError: String?
 
-    mutating func addFailure(_ use: Int, _ reason: String) {
-        uses[slot(use)].failed += 1
-        lastError = reason
-    }
+    /// The row could not be rendered, and the action's `on_error` takes its event.
+    mutating func passToErrorAction(_ use: Int) { uses[slot(use)].passed += 1 }
 
     /// The row has gone to the shared log.
     mutating func transfer(_ use: Int) { uses[slot(use)].transferred += 1 }

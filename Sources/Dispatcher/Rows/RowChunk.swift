@@ -18,6 +18,9 @@ final class RowChunk: @unchecked Sendable {
     /// Set if its rows have been sent as one batch, which is to keep its id.
     var batch: (attempts: Int, savedKey: [UInt8]?)?
 
+    /// Whether a frame may be ``RowHeader/Flags/isUnrendered``.
+    var hasUnrendered = false
+
     init(capacity: Int = RowChunk.size) { buffer = OutputBuffer(capacity: capacity) }
 
     var first: RowFrame? { buffer.isEmpty ? nil : buffer.bytes.baseAddress.map(RowFrame.init(start:)) }
@@ -54,6 +57,7 @@ final class RowChunk: @unchecked Sendable {
         buffer.removeAll()
         format = nil
         batch = nil
+        hasUnrendered = false
         if !times.isEmpty { times = [] }
     }
 }

@@ -48,6 +48,35 @@ final class RowEncoder {
         try render(row, use, RowOrigin(event), header, body: body, in: arena, to: output)
     }
 
+    /// Appends a frame that holds the row, and in place of a request the reason why it cannot be rendered.
+    func append(
+        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, id: DeliveryID, reason: String,
+        to output: OutputBuffer
+    ) {
+        var header = RowHeader(
+            targetLength: 0, headersLength: 0, bodyLength: reason.utf8.count, orderKey: 0,
+            eventMilliseconds: event.timestamp, id: id, use: use.index)
+        header.flags = [.hasOrigin, .isUnrendered]
+        if event.isExactlyOnce, storage != .none { header.flags.insert(.isExactlyOnce) }
+        let mark = output.count
+        output.reserve(RowHeader.size)
+        output.advance(RowHeader.size)
+        output.append(reason)
+        let origin = RowOrigin(event)
+        // A row that is too large or nested too deeply for a copy leaves a dead letter without it.
+        for kept in [renderer.redacts ? nil : row, nil] {
+            output.truncate(to: mark + header.bodyEnd)
+            let isCopied = (try? origin.append(kept, as: .copy, use, to: output)) != nil
+            if isCopied, output.count - mark <= EvaluationLimits.maxRowBytes { break }
+        }
+        output.endFrame(at: mark, header, trace: origin.trace)
+    }
+
+    /// Says why the last row could not be rendered, and names the field.
+    func reason(for error: EvaluationError) -> String {
+        "the action cannot render \(templates?.failedField.take() ?? "the row"): \(error.explanation)"
+    }
+
     /// Appends the frame of a row that replaces another frame, and keeps its id, time and order.
     func append(
         _ row: Value, _ use: RuleUse, replacing frame: RowFrame, origin: RowOrigin, body: Bytes? = nil, in arena: Arena,
@@ -73,12 +102,14 @@ final class RowEncoder {
             guard copy(rowless: frame, from: source, to: output) else {
                 return "the row was queued for another server by a version that did not store its source data"
             }
-        } else if source.definition == format.content, requeuedAt == nil {
+        } else if frame.isUnrendered, origin.row.isEmpty {
+            return frame.renderError + "; the row itself was not kept"
+        } else if source.definition == format.content, requeuedAt == nil, !frame.isUnrendered {
             output.append(frame.bytes)
         } else {
             origin.requeuedAt = requeuedAt ?? origin.requeuedAt
             if let error = renderAgain(frame, origin, ruleID: ruleID(), to: output) {
-                return "the action cannot render the row: \(error.explanation)"
+                return reason(for: error)
             }
         }
         let made = RowFrame(start: output.start + output.head + mark)
@@ -99,6 +130,7 @@ final class RowEncoder {
         -> EvaluationError?
     {
         arena.reset()
+        templates?.failedField = nil
         let use = RuleUse(ruleID: ruleID, undefinedAs: origin.undefinedAs, payloadEncoding: origin.payloadEncoding)
         do throws(EvaluationError) {
             guard let row = try origin.row(in: arena) else { preconditionFailure("The frame holds its row.") }
@@ -157,7 +189,10 @@ final class RowEncoder {
             case .target:
                 header.orderKey = stableHash(
                     Bytes(rebasing: output.bytes[(mark + RowHeader.size)...].prefix(parts.target)))
-            case .key(let template): header.orderKey = stableHash(try template.bytes(row: row, context: templates))
+            case .key(let template):
+                do throws(EvaluationError) {
+                    header.orderKey = stableHash(try template.bytes(row: row, context: templates))
+                } catch { throw templates.failure(error, in: "order_key") }
             }
             if storage != .none {
                 let isInexact =

@@ -73,7 +73,9 @@ struct RowOrigin {
         if bytes.count >= end + 24 { keys = (number(at: end + 8), number(at: end + 16)) }
     }
 
-    func append(_ row: Value, as storage: RowStorage, _ use: RuleUse, to output: OutputBuffer) throws(EvaluationError) {
+    /// - Parameter row: nil for an empty copy, which no version decodes.
+    func append(_ row: Value?, as storage: RowStorage, _ use: RuleUse, to output: OutputBuffer) throws(EvaluationError)
+    {
         let mark = output.count
         output.append(bigEndian: messageID.high)
         output.append(bigEndian: messageID.low)
@@ -83,7 +85,7 @@ struct RowOrigin {
         // A body holds the payload already encoded.
         output.append(UInt8(storage == .copy ? Self.encodings.firstIndex(of: use.payloadEncoding) ?? 0 : 0))
         output.append(UInt8(isDeadLetter ? 1 : 0))
-        if storage == .copy {
+        if storage == .copy, let row {
             try ErlangTerm.append(row, to: output)
             let length = UInt32(output.count - mark - Self.size)
             (output.start + output.head + mark + 16).storeBytes(of: length.bigEndian, as: UInt32.self)

@@ -36,15 +36,19 @@ package final class RuleUse: Sendable {
     package let undefinedAs: JSON.UndefinedEncoding
     /// How the payload enters JSON.
     package let payloadEncoding: PayloadEncoding
+    /// Whether the action's `on_error` takes the event of a row that cannot be rendered. Otherwise the row is a dead letter.
+    let hasErrorAction: Bool
     let index: Int
 
     /// - Parameter index: of the use's counters in the worker; 0 where nothing is counted.
     package init(
-        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .utf8, index: Int = 0
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding = .utf8,
+        hasErrorAction: Bool = false, index: Int = 0
     ) {
         self.ruleID = ruleID
         self.undefinedAs = undefinedAs
         self.payloadEncoding = payloadEncoding
+        self.hasErrorAction = hasErrorAction
         self.index = index
     }
 }
@@ -74,6 +78,8 @@ package protocol RowRenderer: AnyObject, Sendable {
     var constantTarget: [UInt8]? { get }
     /// Whether and where a frame holds its row, from which it is rendered again after an edit.
     var rowStorage: RowStorage { get }
+    /// Whether it removes fields that must not be stored. A row that it cannot render is then not kept.
+    var redacts: Bool { get }
     /// Hides the sink's secrets in what is shown of its rows.
     var mask: SecretMask { get }
     /// What the sink would do with a row of these parts; nil if there is nothing to show.
@@ -82,6 +88,7 @@ package protocol RowRenderer: AnyObject, Sendable {
     func utcOffset(at milliseconds: Int64) -> Int
 
     /// Appends target, header lines and body.
+    /// - Throws: through ``TemplateContext/failure(_:in:)``, which names the field.
     func render(
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts
@@ -93,6 +100,7 @@ extension RowRenderer {
     package var showsDeliveryID: Bool { false }
     package var attempt: Int { 1 }
     package var rowStorage: RowStorage { .none }
+    package var redacts: Bool { false }
     package var mask: SecretMask { .none }
     package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? { nil }
     package var constantTarget: [UInt8]? { [] }

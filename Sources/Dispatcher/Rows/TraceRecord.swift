@@ -96,6 +96,4 @@ struct TracedOutcome: Sendable {
         self.result = result
         self.detail = detail
     }
-
-    static let queueFull = "queue_full"
 }

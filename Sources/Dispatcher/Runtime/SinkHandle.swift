@@ -47,10 +47,12 @@ package final class SinkHandle: Sendable {
     ///   - generation: changes with the rule, so that its counters begin at zero.
     package func use(
         ruleID: String, undefinedAs: JSON.UndefinedEncoding = .text, payloadEncoding: PayloadEncoding = .utf8,
-        place: Int = 0, generation: Int = 0
+        place: Int = 0, generation: Int = 0, hasErrorAction: Bool = false
     ) -> RuleUse {
         let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: place, generation: generation)) }
-        return RuleUse(ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, index: index)
+        return RuleUse(
+            ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, hasErrorAction: hasErrorAction,
+            index: index)
     }
 
     /// For rows that a replay gives to the sink without a rule.
@@ -153,8 +155,7 @@ package final class SinkHandle: Sendable {
         if let index = status.rules.firstIndex(where: { $0.ruleID == RowInjector.recordsRuleID }) {
             // They count while they are queued, but not as archived rows.
             let written = status.rules.remove(at: index).counters.success
-            status.counters.received -= written
-            status.counters.success -= written
+            status.counters.ignoreDelivered(written)
         }
         let orders = control.orders
         let report = control.report

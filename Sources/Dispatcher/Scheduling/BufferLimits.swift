@@ -28,11 +28,11 @@ struct BufferLimits {
     func dropOldest(bytes: Int) {
         let target = ledger.bytes - bytes
         while ledger.bytes > target, let lane = scheduler.lanes.oldest() {
-            scheduler.lanes.endFirst(of: lane, .queueFull)
+            scheduler.lanes.endFirst(of: lane) { ledger.drop($0, by: .queueFull) }
         }
         guard ledger.bytes > target else { return }
         for delivery in scheduler.waiting.all.sorted(by: { $0.queuedAt < $1.queuedAt }) where ledger.bytes > target {
-            scheduler.end(waiting: delivery, .queueFull)
+            scheduler.end(waiting: delivery) { ledger.drop($0, by: .queueFull) }
         }
         while ledger.bytes > target, backlog.dropFirst() {}
     }
@@ -47,17 +47,18 @@ struct BufferLimits {
         var count = 0
         while hasExpired(lanes.oldestBound, now), let lane = lanes.oldest(), hasExpired(lanes.oldestBound, now) {
             guard count < Self.maxExpiredPerRound else { return isExpiring = true }
-            guard let row = lane.rows.first else {
+            guard !lane.rows.isEmpty else {
                 awaitsExpiredRows = true
                 return lanes.hurryRefill(of: lane)
             }
-            scheduler.addDeadLetter(row.frame, cause: Self.cause, of: nil)
-            lanes.endFirst(of: lane, .expired)
+            lanes.endFirst(of: lane) { expire($0, of: nil) }
             count += 1
         }
     }
 
-    private static let cause = "max_age"
+    private func expire(_ frame: RowFrame, of batch: SinkBatch?) {
+        scheduler.fail(frame, cause: DropPolicy.maxAge.rawValue, of: batch)
+    }
 
     private func hasExpired(_ queuedAt: Int64, _ now: Int64) -> Bool { queuedAt.addingSaturating(maxAge) <= now }
 
@@ -66,8 +67,7 @@ struct BufferLimits {
         for delivery in scheduler.waiting.all.filter({ hasExpired($0.queuedAt, now) }).sorted(by: {
             $0.queuedAt < $1.queuedAt
         }) {
-            for row in delivery.rows { scheduler.addDeadLetter(row.frame, cause: Self.cause, of: delivery.batch) }
-            scheduler.end(waiting: delivery, .expired)
+            scheduler.end(waiting: delivery) { expire($0, of: delivery.batch) }
         }
     }
 

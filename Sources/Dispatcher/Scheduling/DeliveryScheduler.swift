@@ -135,7 +135,7 @@ final class DeliveryScheduler {
             window.noteSuccess(of: batch, now)
             report.hasDelivered = report.hasDelivered || batch.count > 0
             if batch.attempt > 1 { count(delivery.rows) { $0.retriedSuccess += 1 } }
-            end(delivery, .delivered)
+            end(delivery) { ledger.deliver($0, of: batch) }
         case .permanent(let reason):
             destinations.succeeded(destination, startedAt: batch.startedAt, now)
             report.failed = ((report.failed?.rows ?? 0) + batch.count, reason)
@@ -202,7 +202,7 @@ final class DeliveryScheduler {
         report.failed = (
             (report.failed?.rows ?? 0) + batch.count, reason + (isSkipped ? ", skipped" : ", on the last attempt")
         )
-        fail(delivery, cause: isSkipped ? Self.skippedCause : "max_attempts")
+        fail(delivery, cause: isSkipped ? RowFailure.skippedCause : RowFailure.maxAttemptsCause)
         return true
     }
 
@@ -238,7 +238,7 @@ final class DeliveryScheduler {
     private func endFirstRows(of delivery: Delivery, _ outcome: WriteOutcome) {
         var except = outcome.except[...]
         var refused = outcome.refusal?.rows[...] ?? []
-        var ended: [(row: QueuedRow, outcome: RowOutcome)] = []
+        var ended: [(row: QueuedRow, isRefused: Bool)] = []
         var rest: [QueuedRow] = []
         for (index, row) in delivery.rows.enumerated() {
             let isExcepted = index == except.first
@@ -248,44 +248,45 @@ final class DeliveryScheduler {
             if index >= outcome.delivered || isExcepted && !isRefused {
                 rest.append(row)
             } else {
-                ended.append((row, isExcepted ? .failed : .delivered))
+                ended.append((row, isExcepted))
             }
         }
         lanes.release(ended.map(\.row), except: rest)
         delivery.replaceRows(with: rest)
-        for (row, outcome) in ended {
-            if outcome == .failed { addDeadLetter(row.frame, cause: nil, of: delivery.batch) }
-            ledger.end(row.frame, outcome, of: delivery.batch)
+        for (row, isRefused) in ended {
+            if isRefused {
+                fail(row.frame, cause: nil, of: delivery.batch)
+            } else {
+                ledger.deliver(row.frame, of: delivery.batch)
+            }
             ledger.release(row.frame)
         }
     }
 
     private func fail(_ delivery: Delivery, cause: String?) {
-        for row in delivery.rows { addDeadLetter(row.frame, cause: cause, of: delivery.batch) }
-        if delivery.batch.attempt > 1 { count(delivery.rows) { $0.retriedFailed += 1 } }
-        end(delivery, .failed)
+        end(delivery) { fail($0, cause: cause, of: delivery.batch) }
     }
 
     /// - Parameter cause: nil for a refusal, which the attempt names.
-    func addDeadLetter(_ frame: RowFrame, cause: String?, of batch: SinkBatch?) {
+    func fail(_ frame: RowFrame, cause: String?, of batch: SinkBatch?) {
         let refusal = batch?.refusals[frame.id]
         let attempt = refusal ?? batch?.lastAttempt
-        ledger.addDeadLetter(
-            frame, cause: refusal?.cause ?? cause ?? attempt?.cause ?? "refused",
-            reason: attempt?.verdict.reason ?? lastFailure ?? "it was not sent in time"
-        ) { row in
-            row.attempts = batch?.attempt ?? 0
-            row.lastAttempt = attempt
-        }
+        let failure = RowFailure(
+            cause: refusal?.cause ?? cause ?? attempt?.cause ?? "refused",
+            reason: attempt?.verdict.reason ?? lastFailure ?? "it was not sent in time", attempts: batch?.attempt ?? 0,
+            lastAttempt: attempt)
+        ledger.fail(frame, failure)
     }
 
-    private func end(_ delivery: Delivery, _ outcome: RowOutcome) {
+    /// - Parameter endRow: passes a row to the ledger.
+    @inline(__always)
+    private func end(_ delivery: Delivery, _ endRow: (RowFrame) -> Void) {
         lanes.release(delivery.rows)
         for row in delivery.rows {
-            ledger.end(row.frame, outcome, of: delivery.batch)
+            endRow(row.frame)
             ledger.release(row.frame)
         }
-        if let key = delivery.savedKey { ledger.settled.batchKeys.append(key) }
+        if let key = delivery.savedKey { ledger.exit.settled.batchKeys.append(key) }
         delivery.reset()
         if spare.count < 256 { spare.append(delivery) }
     }
@@ -295,8 +296,6 @@ final class DeliveryScheduler {
     }
 
     // MARK: Waiting batches
-
-    static let skippedCause = "skipped"
 
     private func wait(_ delivery: Delivery, until time: Int64, isServerPaced: Bool) {
         delivery.retryAt = time
@@ -310,9 +309,9 @@ final class DeliveryScheduler {
         destinations.change(delivery.destination).removeRetry(delivery)
     }
 
-    func end(waiting delivery: Delivery, _ outcome: RowOutcome) {
+    func end(waiting delivery: Delivery, _ endRow: (RowFrame) -> Void) {
         stopWaiting(delivery)
-        end(delivery, outcome)
+        end(delivery, endRow)
     }
 
     /// Ends every delay that a failure has caused.
@@ -329,7 +328,7 @@ final class DeliveryScheduler {
     func skip(_ delivery: Delivery) {
         guard waiting[delivery.batch] != nil else { return delivery.history.isSkipped = true }
         stopWaiting(delivery)
-        fail(delivery, cause: Self.skippedCause)
+        fail(delivery, cause: RowFailure.skippedCause)
     }
 
     /// Ends the scheduler, once no write is running. The caller takes over all frames.

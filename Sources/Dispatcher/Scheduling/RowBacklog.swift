@@ -14,8 +14,8 @@ final class LoadedRows: @unchecked Sendable {
         let span: RowSpan
         /// Its frames follow those of the part before.
         var frames = 0
-        /// Rows that were damaged on disk, and have been removed.
-        var damaged = 0
+        /// Rows that are damaged on disk, and have no other copy.
+        var damaged: [RowPlace] = []
         var unrenderable: [(frame: [UInt8], reason: String)] = []
     }
 
@@ -43,8 +43,6 @@ final class RowBacklog {
 
     /// Emptied chunks, for the owner to take.
     var spent: [RowChunk] = []
-    /// Rows that were damaged or could not be rendered, for the owner to take.
-    var failures: (rows: Int, reason: String)?
     var clock: ClockReading
 
     private let settings: WorkerSettings
@@ -80,6 +78,12 @@ final class RowBacklog {
 
     /// - Parameter isOlder: it precedes the rows that are still to be found in the logs.
     func append(_ chunk: RowChunk, isOlder: Bool) {
+        if exchange(&chunk.hasUnrendered, with: false) {
+            chunk.filter { frame in
+                if frame.isUnrendered { ledger.fail(frame, .unrendered(frame.renderError)) }
+                return !frame.isUnrendered
+            }
+        }
         var isStored = chunk.batch == nil
         let isWaiting = later != nil && !isOlder
         if isWaiting || !takesRows {
@@ -88,7 +92,7 @@ final class RowBacklog {
                 settings.isStored && chunk.times.isEmpty && ledger.frameBytes + chunkBytes > 5 * settings.memoryBytes
             chunk.filter { frame in
                 if !frame.place.isStored, isOverfull {
-                    ledger.end(frame, .queueFull)
+                    ledger.drop(frame, by: .queueFull)
                 } else if !frame.place.isStored {
                     isStored = false
                 }
@@ -143,7 +147,7 @@ final class RowBacklog {
                 {
                     chunk.reset()
                 } else if let key {
-                    ledger.settled.batchKeys.append(key)
+                    ledger.exit.settled.batchKeys.append(key)
                 }
             }
             while let frame = chunk.first, scheduler.lanes.append(frame, queuedAt: time(of: frame, chunk.firstQueuedAt))
@@ -253,19 +257,12 @@ final class RowBacklog {
     private func count(_ part: LoadedRows.Part) {
         let use = part.span.use
         ledger.resize(use: use, by: -part.span.bytes)
-        ledger.endMissing(part.damaged, use: use, .failed)
-        ledger.endMissing(part.span.count - part.frames - part.damaged - part.unrenderable.count, use: use, .withdrawn)
-        if part.damaged > 0 { failures = ((failures?.rows ?? 0) + part.damaged, "damaged on disk") }
+        if !part.damaged.isEmpty { ledger.endDamaged(part.damaged, use: use) }
+        ledger.forgetMissing(part.span.count - part.frames - part.damaged.count - part.unrenderable.count, use: use)
         for (bytes, reason) in part.unrenderable {
             ledger.resize(use: use, by: bytes.count)
-            bytes.withUnsafeBytes { if let frame = RowFrame(checking: $0) { fail(unrenderable: frame, reason) } }
+            bytes.withUnsafeBytes { if let frame = RowFrame(checking: $0) { ledger.fail(frame, .unrendered(reason)) } }
         }
-    }
-
-    func fail(unrenderable frame: RowFrame, _ reason: String) {
-        ledger.addDeadLetter(frame, cause: "invalid_request", reason: reason) { $0.isCurrent = false }
-        ledger.end(frame, .failed)
-        failures = ((failures?.rows ?? 0) + 1, reason)
     }
 
     // MARK: Removal
@@ -286,10 +283,10 @@ final class RowBacklog {
     func dropFirst() -> Bool {
         guard let entry = entries.first else { return false }
         switch entry {
-        case .span(let span): ledger.end(span, .queueFull)
+        case .span(let span): ledger.drop(span)
         case .rows(let chunk):
             if let frame = chunk.first {
-                ledger.end(frame, .queueFull)
+                ledger.drop(frame, by: .queueFull)
                 chunkBytes -= frame.length
                 chunk.removeFirst()
             }
@@ -306,11 +303,11 @@ final class RowBacklog {
         return exchange(&entries, with: []).compactMap { entry in
             switch entry {
             case .span(let span):
-                ledger.end(span, .withdrawn)
+                ledger.withdraw(span)
                 return nil
             case .rows(let chunk):
                 chunk.filter { frame in
-                    if frame.place.isStored { ledger.end(frame, .withdrawn) }
+                    if frame.place.isStored { ledger.withdraw(frame) }
                     return !frame.place.isStored
                 }
                 return chunk.buffer.isEmpty ? nil : chunk

@@ -216,14 +216,13 @@ final class RowLanes {
         }
     }
 
-    /// Ends a lane's first row, or without one in memory its first span.
-    func endFirst(of lane: Lane, _ outcome: RowOutcome) {
+    /// Ends a lane's first row. Without one in memory, it drops the first span for lack of room.
+    /// - Parameter end: passes the row to the ledger.
+    func endFirst(of lane: Lane, _ end: (RowFrame) -> Void) {
         edit(lane) {
-            guard let frame = lane.rows.popFirst()?.frame else {
-                return ledger.end(lane.deferred.removeFirst(), outcome)
-            }
+            guard let frame = lane.rows.popFirst()?.frame else { return ledger.drop(lane.deferred.removeFirst()) }
             lane.bytes -= frame.length
-            ledger.end(frame, outcome)
+            end(frame)
             ledger.release(frame)
         }
     }
@@ -231,7 +230,7 @@ final class RowLanes {
     /// Empties it. The caller takes over the frames, which are in their order.
     func removeAll() -> [QueuedRow] {
         let all = exchange(&lanes, with: [:]).values
-        for span in all.lazy.flatMap(\.deferred) { ledger.end(span, .withdrawn) }
+        for span in all.lazy.flatMap(\.deferred) { ledger.withdraw(span) }
         return all.sorted { ($0.oldest ?? 0, $0.key) < ($1.oldest ?? 0, $1.key) }.flatMap(\.rows)
     }
 

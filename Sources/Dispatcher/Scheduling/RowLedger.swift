@@ -1,21 +1,9 @@
 import RowQueue
 
-/// A row that has ended without being delivered.
-struct FailedRow {
-    let frame: [UInt8]
-    /// See ``DeadLetter/cause``.
-    let cause: String
-    let reason: String
-    var attempts = 0
-    var lastAttempt: DeliveryAttempt?
-    /// False if the frame was rendered for another version of the action, whose secrets the mask does not know.
-    var isCurrent = true
-}
-
-/// Counts the rows of one lease, owns the memory of their frames, and collects their outcomes for the log. Confined to the
+/// Counts the rows of one lease, owns the memory of their frames, and passes their ends to its ``RowExit``. Confined to the
 /// worker's thread.
 final class RowLedger {
-    /// Of all rows without an outcome, wherever they are.
+    /// Of all rows that may still be sent, wherever they are.
     private(set) var rows = 0
     private(set) var bytes = 0
     /// Of the frames that it holds.
@@ -24,24 +12,20 @@ final class RowLedger {
     private(set) var foreignRows = 0
     private(set) var withdrawnRows = 0
 
-    /// For the owner to take, like the next five.
-    var settled = SettledRows()
+    /// The owner takes what it has collected.
+    var exit = RowExit()
+    /// For the ``DeadLetterRouter`` to take. It passes each to ``end(_:_:)`` or withdraws it.
     var failed: [FailedRow] = []
-    var outcomes: [TracedOutcome] = []
-    /// Dropped without having been read. They are not among the ``settled`` rows.
-    var droppedSpans: [RowSpan] = []
-    var droppedFull = 0
-    var expired = 0
 
     private var pool: FramePool
-    private let hasDeadLetters: Bool
+    private let keepsExpiredRows: Bool
     private var deltas: [SinkCounters] = []
     private var changedUses: [Int] = []
     private var isChanged: [Bool] = []
 
-    init(_ settings: WorkerSettings, hasDeadLetters: Bool) {
+    init(_ settings: WorkerSettings, keepsExpiredRows: Bool) {
         pool = FramePool(bytes: settings.batch.isJoined ? min(2 * settings.batch.maxBytes, 16 << 20) : 256 << 10)
-        self.hasDeadLetters = hasDeadLetters
+        self.keepsExpiredRows = keepsExpiredRows
     }
 
     deinit { assert(frameBytes == 0, "All frames have been released.") }
@@ -80,65 +64,67 @@ final class RowLedger {
         pool.release(frame)
     }
 
-    // MARK: Outcomes
+    // MARK: Ends. A row's frame stays valid.
 
-    /// Ends a queued row, whose frame stays valid.
-    func end(_ frame: RowFrame, _ outcome: RowOutcome) {
-        if outcome == .queueFull, let traced = TracedOutcome(frame, .dropped, TracedOutcome.queueFull) {
-            outcomes.append(traced)
-        }
-        end(frame.place, use: frame.use, count: 1, bytes: frame.length, outcome)
-        if outcome != .withdrawn { settled.append(frame.place) }
-    }
-
-    /// The same for a row of a batch that has been attempted.
     @inline(__always)
-    func end(_ frame: RowFrame, _ outcome: RowOutcome, of batch: SinkBatch) {
-        if outcome == .delivered, var traced = TracedOutcome(frame, .delivered) {
-            traced.attempts = batch.attempt
-            traced.status = batch.successStatus
-            outcomes.append(traced)
-        }
-        end(frame, outcome)
+    func deliver(_ frame: RowFrame, of batch: SinkBatch) {
+        end(exit.deliver(frame, attempts: batch.attempt, status: batch.successStatus), use: frame.use)
     }
 
-    func end(_ span: RowSpan, _ outcome: RowOutcome) {
-        end(span.first, use: span.use, count: span.count, bytes: span.bytes, outcome)
-        if outcome == .queueFull {
-            droppedSpans.append(span)
-        } else if outcome != .withdrawn {
-            settled.append(span.first, count: span.count)
+    func drop(_ frame: RowFrame, by policy: DropPolicy) { end(exit.drop(frame, by: policy), use: frame.use) }
+
+    /// Drops stored rows for lack of room.
+    func drop(_ span: RowSpan) { end(exit.drop(span), use: span.use) }
+
+    /// Their bytes have been taken back.
+    func endDamaged(_ places: [RowPlace], use: Int) { end(exit.endDamaged(places.count, at: places), use: use) }
+
+    /// The row is not sent again. It ends when its dead letter has a fate.
+    func fail(_ frame: RowFrame, _ failure: RowFailure) {
+        guard keepsExpiredRows || !failure.isExpired else { return drop(frame, by: .maxAge) }
+        take(rows: -1, bytes: -frame.length)
+        failed.append(FailedRow(frame: Array(frame.bytes), failure: failure))
+    }
+
+    func end(_ row: FailedRow, _ fate: FailedRow.Fate) {
+        let receipt = exit.end(row, fate)
+        change(row.withFrame(\.use)) { counters in
+            counters.count(receipt)
+            if row.failure.attempts > 1, !row.failure.isExpired { counters.retriedFailed += 1 }
         }
     }
 
-    /// Ends rows that their log no longer has.
-    func endMissing(_ count: Int, use: Int, _ outcome: RowOutcome) {
+    @inline(__always)
+    private func end(_ receipt: RowExit.Receipt, use: Int) {
+        take(rows: -receipt.rows, bytes: -receipt.bytes)
+        change(use) { $0.count(receipt) }
+    }
+
+    // MARK: Rows that stay in their log for another lease
+
+    func withdraw(_ frame: RowFrame) {
+        assert(frame.place.isStored, "Only a log can take a row back.")
+        withdraw(rows: 1, bytes: frame.length, use: frame.use)
+    }
+
+    func withdraw(_ span: RowSpan) { withdraw(rows: span.count, bytes: span.bytes, use: span.use) }
+
+    /// Rows that were among the ``failed`` ones.
+    func withdraw(failed count: Int, bytes size: Int, use: Int) {
+        take(rows: count, bytes: size)
+        withdraw(rows: count, bytes: size, use: use)
+    }
+
+    /// Rows that their log no longer has, since an earlier lease has ended them. Their bytes have been taken back.
+    func forgetMissing(_ count: Int, use: Int) {
         rows -= count
-        change(use) { $0.end(count, bytes: 0, isStored: true, outcome) }
+        change(use) { $0.withdraw(count, bytes: 0) }
     }
 
-    func addDeadLetter(
-        _ frame: RowFrame, cause: String, reason: String, _ complete: (inout FailedRow) -> Void = { _ in }
-    ) {
-        var row = FailedRow(frame: hasDeadLetters ? Array(frame.bytes) : [], cause: cause, reason: reason)
-        complete(&row)
-        if hasDeadLetters { failed.append(row) }
-        guard var traced = TracedOutcome(frame, hasDeadLetters ? .deadLetter : .failed, cause) else { return }
-        traced.attempts = row.attempts
-        traced.status = row.lastAttempt?.status
-        outcomes.append(traced)
-    }
-
-    @inline(__always)
-    private func end(_ place: RowPlace, use: Int, count: Int, bytes size: Int, _ outcome: RowOutcome) {
+    private func withdraw(rows count: Int, bytes size: Int, use: Int) {
         take(rows: -count, bytes: -size)
-        change(use) { $0.end(count, bytes: size, isStored: place.isStored, outcome) }
-        switch outcome {
-        case .withdrawn: withdrawnRows += count
-        case .queueFull: droppedFull += count
-        case .expired: expired += count
-        case .delivered, .failed, .stopped: break
-        }
+        withdrawnRows += count
+        change(use) { $0.withdraw(count, bytes: size) }
     }
 
     // MARK: Counters

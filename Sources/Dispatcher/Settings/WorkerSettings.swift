@@ -113,8 +113,8 @@ package struct WorkerSettings: Sendable {
     package var batchesAreRequests = false
     /// Whether a batch that keeps failing is halved, to find a row at fault.
     package var splitsFailingBatches = false
-    /// Whether rows that are refused, out of attempts or too old become dead letters.
-    package var keepsDeadLetters = false
+    /// Whether rows that are older than ``maxAge`` become dead letters, as failed rows do. Otherwise they are dropped.
+    package var keepsExpiredRows = false
     /// Whether the rows in memory become dead letters when the action is removed.
     package var storesRemovedRows = true
     package var batch = BatchSettings()

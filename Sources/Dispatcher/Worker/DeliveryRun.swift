@@ -39,11 +39,11 @@ final class DeliveryRun {
         let runtime = outlets.queues.runtime
         settings = version.settings
         encoder = RowEncoder(version.format)
-        ledger = RowLedger(settings, hasDeadLetters: version.definition.hasDeadLetters)
+        ledger = RowLedger(settings, keepsExpiredRows: version.definition.keepsExpiredRows)
         scheduler = DeliveryScheduler(settings, ledger, random: RandomSource(seed: runtime.random()))
         backlog = RowBacklog(settings, ledger, scheduler, clock: runtime.read())
         limits = BufferLimits(settings, ledger, scheduler, backlog)
-        router = DeadLetterRouter(version.definition, inbox: inbox, outlets: outlets)
+        router = DeadLetterRouter(version.definition, ledger, feed.lease, inbox: inbox, outlets: outlets)
         recorder = SinkOutcomes(recorder: outlets.recorder, sinkID: version.definition.id, inbox: inbox)
         saver = settings.batchesAreRequests && settings.batch.isJoined ? BatchSaver(feed.lease, inbox) : nil
     }
@@ -51,6 +51,9 @@ final class DeliveryRun {
     var isEmpty: Bool { ledger.rows == 0 && backlog.isCaughtUp }
     /// The writes that the sink has.
     var runningWrites: Int { scheduler.window.inflight.count - (saver?.count ?? 0) }
+
+    /// Whether rows that have left the scheduler still wait for their targets or for their trace.
+    var isSettling: Bool { router.isForwarding || feed.hasUnreadDropped }
 
     // MARK: A round
 
@@ -87,7 +90,7 @@ final class DeliveryRun {
                 let mark = made.buffer.count
                 let source = RowEncoder.Source(definition: format.definition(of: frame), target: target)
                 if let problem = encoder.convert(frame, from: source, use: use, ruleID: ruleID, to: made.buffer) {
-                    backlog.fail(unrenderable: frame, problem)
+                    ledger.fail(frame, .unrendered(problem))
                 } else {
                     made.buffer.forEachFrame(from: mark) { $0.update { $0.tag = frame.place.rawValue } }
                     ledger.resize(use: use, by: made.buffer.count - mark - frame.length)
@@ -116,7 +119,7 @@ final class DeliveryRun {
         for span in arrivals.spans {
             adopt(span)
             isFull = isFull || ledger.bytes > limit
-            if isFull { ledger.end(span, .queueFull) } else { backlog.append(span) }
+            if isFull { ledger.drop(span) } else { backlog.append(span) }
             // Before the next span could join this one.
             if let rows = found.first, rows.parts.last?.span.first == span.first {
                 backlog.absorb(found.removeFirst(), isRequested: false)
@@ -134,7 +137,7 @@ final class DeliveryRun {
     /// The next batch to write.
     func nextBatch(_ now: Int64) -> SinkBatch? {
         if let saved = saver?.next(now) { return saved.batch }
-        guard !limits.isExpiring else { return nil }
+        guard !limits.isExpiring, !router.isFull else { return nil }
         while let delivery = scheduler.next(now) {
             if saver?.save(delivery) ?? true { return delivery.batch }
         }
@@ -142,27 +145,28 @@ final class DeliveryRun {
     }
 
     /// - Returns: the `webhook-id`s of the skipped requests.
-    func skip(_ id: String?, now: Int64) -> [(id: String, rows: Int)] {
+    func skip(_ id: String?, now: Int64) -> [String] {
         scheduler.attempted.filter { delivery in id.map { $0 == delivery.batch.id.text } ?? delivery.isStuck(now) }.map
         { delivery in
             defer { scheduler.skip(delivery) }
-            return (delivery.batch.id.text, scheduler.waiting[delivery.batch] == nil ? 0 : delivery.rows.count)
+            return delivery.batch.id.text
         }
     }
 
-    /// Records the outcomes, stores the dead letters, and removes the rows that have ended from their logs.
-    func settle() {
-        if !ledger.outcomes.isEmpty {
-            recorder.record(ledger.outcomes)
-            ledger.outcomes.removeAll(keepingCapacity: true)
+    /// Stores the dead letters, records the outcomes, and then removes the rows that have ended from their logs.
+    /// - Parameter isFinal: the lease ends.
+    func settle(isFinal: Bool = false) {
+        let letters = router.hasWork ? router.route(isFinal: isFinal) : []
+        if !ledger.exit.outcomes.isEmpty {
+            recorder.record(ledger.exit.outcomes)
+            ledger.exit.outcomes.removeAll(keepingCapacity: true)
         }
-        if !ledger.droppedSpans.isEmpty {
-            feed.remove(dropped: exchange(&ledger.droppedSpans, with: []), recorder: recorder)
+        if !ledger.exit.droppedSpans.isEmpty {
+            feed.remove(dropped: exchange(&ledger.exit.droppedSpans, with: []), recorder: recorder)
         }
-        guard !ledger.settled.isEmpty || !ledger.failed.isEmpty else { return }
-        let letters = ledger.failed.isEmpty ? [] : router.route(exchange(&ledger.failed, with: []), of: lease)
-        if !ledger.settled.isEmpty { lease.settle(ledger.settled, letters: letters) }
-        ledger.settled.removeAll()
+        guard !ledger.exit.settled.isEmpty else { return }
+        lease.settle(ledger.exit.settled, letters: letters)
+        ledger.exit.settled.removeAll()
     }
 
     /// Asks for the stored rows that there is room for.
@@ -174,7 +178,7 @@ final class DeliveryRun {
         // While it is blocked, new rows do not wake the worker.
         let start = min(
             scheduler.nextStart(now), ledger.rows > 0 ? scheduler.blockEnd(now) : .max, saver?.retryAt ?? .max)
-        return min(canSend ? start : .max, limits.nextWake, backlog.nextWake)
+        return min(canSend ? start : .max, limits.nextWake, backlog.nextWake, router.nextWake)
     }
 
     func sleep(_ now: Int64) -> SinkInbox.Sleep {
@@ -207,12 +211,13 @@ final class DeliveryRun {
     /// Leaves the stored rows to their logs. The sink must have no write.
     /// - Returns: the other rows, oldest first.
     func end() -> [RowChunk] {
+        settle(isFinal: true)
         feed.removeUnreadDropped()
         let (batches, queued) = scheduler.removeAll()
         var chunks: [RowChunk] = []
         func carry(_ row: QueuedRow) {
             defer { ledger.release(row.frame) }
-            guard !row.frame.place.isStored else { return ledger.end(row.frame, .withdrawn) }
+            guard !row.frame.place.isStored else { return ledger.withdraw(row.frame) }
             if chunks.last.map({ $0.batch != nil || $0.buffer.count >= RowChunk.size }) ?? true {
                 chunks.append(RowChunk(capacity: 1024))
             }

@@ -4,39 +4,16 @@ package import RowQueue
 /// Reports that a sink loses rows or pauses publishers: at once, and then at most every ten seconds. Times are parameters, in
 /// monotonic nanoseconds.
 package struct LossMonitor {
-    package struct Loss: Equatable {
-        var queueFull = 0
-        var expired = 0
-        /// Refused, out of attempts or skipped.
-        var failed = 0
-
-        package init(queueFull: Int = 0, expired: Int = 0, failed: Int = 0) {
-            self.queueFull = queueFull
-            self.expired = expired
-            self.failed = failed
-        }
-
-        var total: Int { queueFull + expired + failed }
-
-        static func += (sum: inout Loss, more: Loss) {
-            sum = Loss(
-                queueFull: sum.queueFull + more.queueFull, expired: sum.expired + more.expired,
-                failed: sum.failed + more.failed)
-        }
-    }
-
     private static let reportInterval: Int64 = 10 * .second
     /// The alarm ends so long after the last loss.
     private static let quietPeriod: Int64 = 60 * .second
     /// Publishers that wait for less are only slowed to the sink's pace, which is what `on_full: block` is for.
     private static let holdDelay: Int64 = 5 * .second
 
-    /// Whether failed and expired rows become dead letters.
-    package var hasDeadLetters = false
     private var lossProblem: QueueHealth.Problem?
     private var holdProblem: QueueHealth.Problem?
-    private var total = Loss()
-    private var unreported = Loss()
+    private var total = RowLosses()
+    private var unreported = RowLosses()
     private var lostAt: Int64 = 0
     /// Why rows have last failed.
     private var failure: String?
@@ -49,7 +26,7 @@ package struct LossMonitor {
     package var problems: [QueueHealth.Problem] { [lossProblem, holdProblem].compactMap { $0 } }
     var isReportingLoss: Bool { lossProblem != nil }
 
-    package mutating func add(_ loss: Loss, reason: String? = nil, now: Int64) {
+    package mutating func add(_ loss: RowLosses, reason: String? = nil, now: Int64) {
         guard loss.total > 0 else { return }
         total += loss
         unreported += loss
@@ -72,7 +49,7 @@ package struct LossMonitor {
             if now >= nextReport { report(reason, now, logger) }
         } else if now >= lostAt + Self.quietPeriod {
             lossProblem = nil
-            total = Loss()
+            total = RowLosses()
             failure = nil
         }
         return problems != known
@@ -94,11 +71,14 @@ package struct LossMonitor {
             metadata["sink.reason"] = reason.map { "\($0)" }
             logger.warning(message, metadata: metadata)
         }
-        let fate = hasDeadLetters ? "are dead letters" : "are lost"
         warn(unreported.queueFull, reason, "The sink's buffer is full; rows were dropped and are lost.")
-        warn(unreported.expired, reason, "Rows are older than the buffer's max_age and \(fate).")
-        warn(unreported.failed, failure, "Rows have failed permanently and \(fate).")
-        unreported = Loss()
+        warn(unreported.keptExpired, reason, "Rows are older than the buffer's max_age and are dead letters.")
+        warn(
+            unreported.expired - unreported.keptExpired, reason,
+            "Rows are older than the buffer's max_age and are lost.")
+        warn(unreported.keptFailed, failure, "Rows have failed permanently and are dead letters.")
+        warn(unreported.failed - unreported.keptFailed, failure, "Rows have failed permanently and are lost.")
+        unreported = RowLosses()
     }
 
     private mutating func report(_ reason: String?, _ now: Int64, _ logger: Logger) {
@@ -108,8 +88,8 @@ package struct LossMonitor {
             (total.failed, "failed permanently"),
         ]
         let sum = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
-        let isLost = !hasDeadLetters || total.queueFull > 0
-        let hint = hasDeadLetters && total.total > total.queueFull ? "; see the dead letters: sluice ctl dlq list" : ""
+        let isLost = total.kept < total.total
+        let hint = total.kept > 0 ? "; see the dead letters: sluice ctl dlq list" : ""
         lossProblem = QueueHealth.Problem(
             kind: "rows_lost", flag: isLost ? "losing rows" : "losing rows to dead letters",
             message: "rows \(isLost ? "are lost" : "failed"): \(sum)" + ((reason ?? failure).map { " (\($0))" } ?? "")

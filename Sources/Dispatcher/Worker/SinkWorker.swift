@@ -46,12 +46,18 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         }
         let goal = handover.goal(for: orders, running: version, progress(orders), now)
         if goal != .leave, let state = connection.openIfDue(now) { reporter.note(state) }
+        if case let rows = control.queue.takeDamagedRows(), rows > 0 { inbox.withBuffer { $0.endDamaged(rows) } }
+        run?.router.isStopping = orders.stopAt != nil
         serveCalls(orders, now)
         var deadline = handover.deadline
         var sleep = SinkInbox.Sleep.suspended
         if let run, goal != .leave, !run.lease.isRevoked, !handover.isQuiescing {
-            deadline = min(deadline, deliver(run, goal, orders, clock))
-            sleep = run.sleep(now)
+            if run.router.isFull {
+                deadline = min(deadline, awaitForwarding(run, now))
+            } else {
+                deadline = min(deadline, deliver(run, goal, orders, clock))
+                sleep = run.sleep(now)
+            }
             // A flush may just have ended.
             if goal != .deliver, handover.goal(for: orders, running: version, progress(orders), now) == .leave {
                 deadline = now
@@ -103,9 +109,8 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         }
         for skip in orders.skips {
             let skipped = run?.skip(skip.id, now: now) ?? []
-            reporter.noteFailed(skipped.reduce(0) { $0 + $1.rows }, "skipped by an operator", now)
             run?.settle()
-            skip.answer.give(skipped.map(\.id))
+            skip.answer.give(skipped)
         }
     }
 
@@ -118,7 +123,6 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         var now = clock.uptimeNanoseconds
         inbox.take(into: &round, takesRows: true, except: laterFormat(orders))
         removeDrops(for: run, now)
-        run.router.canPublish = orders.stopAt == nil
         let wasCaughtUp = run.backlog.isCaughtUp
         run.take(&round, clock: clock)
         if !wasCaughtUp, run.backlog.isCaughtUp { inbox.withBuffer { $0.endCatchUp(takenBytes: run.ledger.bytes) } }
@@ -144,6 +148,14 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         return run.finishRound(now, canSend: connection.sink != nil)
     }
 
+    /// Takes and sends no rows, while the targets of `dead_letter` catch up.
+    /// - Returns: when to be called again.
+    private func awaitForwarding(_ run: DeliveryRun, _ now: Int64) -> Int64 {
+        takeDrops(for: run, now)
+        run.settle()
+        return run.router.isFull ? run.router.nextWake : now
+    }
+
     func finished(_ batch: SinkBatch, _ outcome: WriteOutcome) {
         defer { if !isWriting { markReady() } }
         guard !connection.finishTest(batch, outcome), let run else { return }
@@ -162,8 +174,9 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
     /// Of the rows that the inbox has dropped.
     private func removeDrops(for run: DeliveryRun?, _ now: Int64) {
         if !round.outcomes.isEmpty { outlets.recorder.record(round.outcomes, of: version.definition.id, inbox) }
-        if !round.settled.isEmpty { run?.lease.settle(round.settled) }
-        reporter.noteDropped(round.droppedFull, now)
+        // A lease may have been accepted before its run has begun.
+        if !round.settled.isEmpty { (run?.lease ?? control.orders.feed?.lease)?.settle(round.settled) }
+        reporter.note(round.report, now)
     }
 
     // MARK: Changes
@@ -175,7 +188,7 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         takeDrops(for: run, now)
         run.settle()
         let end = handover.quiesce(for: orders, running: version, isConnected: reporter.connection == .connected, now)
-        guard run.runningWrites == 0 || now >= end else { return end }
+        guard run.runningWrites == 0 && !run.isSettling || now >= end else { return min(end, run.router.nextWake) }
         if run.runningWrites > 0 { connection.close() }
         let carried = run.end()
         areMemoryRowsOlder = !version.settings.isStored && run.ledger.withdrawnRows == 0
@@ -202,13 +215,12 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         if orders.mode == .removed, version.settings.storesRemovedRows { storeMemoryRows() }
         let hasEnded = control.end {
             inbox.withBuffer { buffer in
-                buffer.isClosed = true
-                buffer.removeRows { _ in .stopped }
+                buffer.close()
                 return buffer.uses.total.droppedStopped
             }
         }
         guard hasEnded else { return now }
-        outlets.recorder.record(inbox.withBuffer { exchange(&$0.outcomes, with: []) }, of: version.definition.id, inbox)
+        takeDrops(for: nil, now)
         reporter.finish(lost: control.lostRows ?? 0)
         return nil
     }
@@ -224,7 +236,11 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
                         try writer.store(frame, into: batch, begin: begin)
                     }
                 }
-            } catch { reporter.noteError("its rows cannot be stored: \(error)") }
+            } catch {
+                reporter.noteError("its rows cannot be stored: \(error)")
+                // A failed commit has stored none of the rows that got a place.
+                if case .failed = error { chunk.buffer.forEachFrame { $0.update { $0.tag = RowPlace.none.rawValue } } }
+            }
             inbox.withBuffer { $0.endUnsent(chunk) }
         }
     }

@@ -37,7 +37,6 @@ struct WorkerReporter {
         receiver = ReceiverMonitor()
         refusals = RefusalMonitor()
         report.health.problems = losses.problems
-        losses.hasDeadLetters = definition.hasDeadLetters
     }
 
     mutating func note(_ state: QueueHealth.Connection) { receiver.set(state, logger) }
@@ -46,16 +45,15 @@ struct WorkerReporter {
         receiver.note(verdict, outcome, hasDestinations: hasDestinations, now, logger)
         if refusals.note(outcome, sink: sinkID, logger) { report.health.problems = problems }
         lastFailure = verdict.reason
-        if let (rows, reason) = outcome.failed { noteFailed(rows, reason, now) }
         if let reason = verdict.reason { report.lastError = (reason, now) }
     }
 
-    mutating func noteFailed(_ rows: Int, _ reason: String, _ now: Int64) {
-        losses.add(.init(failed: rows), reason: reason, now: now)
-        nextReview = min(nextReview, now + Self.reviewInterval)
+    mutating func note(_ ended: RowExit.Report, _ now: Int64) {
+        guard ended.losses.total > 0 else { return }
+        losses.add(ended.losses, reason: ended.reason, now: now)
+        if ended.losses.failed > 0 { nextReview = min(nextReview, now + Self.reviewInterval) }
+        if let error = ended.error { report.lastError = (error, now) }
     }
-
-    mutating func noteDropped(_ rows: Int, _ now: Int64) { losses.add(.init(queueFull: rows), now: now) }
 
     mutating func noteError(_ text: String) { lastFailure = text }
 
@@ -98,14 +96,7 @@ struct WorkerReporter {
     }
 
     private mutating func collect(_ run: DeliveryRun, _ now: Int64) {
-        losses.add(
-            .init(
-                queueFull: exchange(&run.ledger.droppedFull, with: 0), expired: exchange(&run.ledger.expired, with: 0)),
-            now: now)
-        if let (rows, reason) = run.backlog.failures.take() {
-            noteFailed(rows, reason, now)
-            report.lastError = (reason, now)
-        }
+        note(exchange(&run.ledger.exit.report, with: RowExit.Report()), now)
         if let error = run.readError.take() {
             logger.warning(
                 "Cannot read queued rows from disk; retrying.", metadata: ["sink.reason": "\(error)"]

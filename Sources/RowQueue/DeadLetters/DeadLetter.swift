@@ -27,6 +27,7 @@ package struct DeadLetter: Sendable {
     }
 
     package static let removedCause = "action_removed"
+    package static let invalidCause = "invalid_request"
 
     /// What stands for the sink in the dead letters of a rule.
     package static func sink(ofRule id: String) -> String { "rule:" + id }

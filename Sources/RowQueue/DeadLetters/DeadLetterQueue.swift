@@ -124,14 +124,19 @@ package final class DeadLetterQueue: Sendable {
     }
 
     /// Stores the dead letters of local rows. It must precede the rows' removal.
-    package func add(_ letters: [DeadLetter]) {
-        guard !letters.isEmpty else { return }
+    /// - Returns: false if the WAL refuses them.
+    package func add(_ letters: [DeadLetter]) -> Bool {
+        guard !letters.isEmpty else { return true }
         let batch = RowLogBatch()
         for letter in letters { letter.append(to: batch) }
         let outcome = CommitOutcome()
         logs.local.submit(batch, completion: outcome.finish)
-        enforceLimits(unstored: outcome.isCommitted == true ? 0 : letters.count)
+        enforceLimits()
+        return outcome.isCommitted == true
     }
+
+    /// Counts dead letters that the WAL has refused, and whose rows are lost.
+    package func noteUnstored(_ count: Int) { enforceLimits(unstored: count) }
 
     /// Calls `body` with the matching dead letters that exist at the time of the call, a page at a time. Those of one action
     /// come in their order, and a page is of one log.

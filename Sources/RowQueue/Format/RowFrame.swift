@@ -14,6 +14,8 @@ public struct RowHeader: BitwiseCopyable {
         @inlinable public static var hasForeignKey: Flags { Flags(rawValue: 4) }
         /// The frame ends with a ``RowTrace``.
         @inlinable public static var isTraced: Flags { Flags(rawValue: 8) }
+        /// Its action could not render the row. The body is the reason, and the frame is never sent.
+        @inlinable public static var isUnrendered: Flags { Flags(rawValue: 16) }
     }
 
     /// Of the whole frame with its padding.
@@ -101,6 +103,10 @@ public struct RowFrame {
         guard header.flags.contains(.isTraced), header.bodyEnd + size <= length else { return nil }
         return (start + length - size).loadUnaligned(as: RowTrace.self)
     }
+
+    package var isUnrendered: Bool { header.flags.contains(.isUnrendered) }
+    /// Of a frame that ``isUnrendered``.
+    package var renderError: String { String(decoding: body, as: UTF8.self) }
 
     /// Whether the body is the row itself, which holds no secret of the action.
     var isBodyRow: Bool { origin.count > 20 && origin[20] == 1 }

@@ -14,6 +14,9 @@ package struct UseKey: Hashable, Sendable {
         self.generation = generation
     }
 
+    /// Of rows that cannot be read.
+    package static let unknown = UseKey(ruleID: "unknown", place: 0)
+
     /// Stands for the use in the store's index, so that rows can be counted without reading them.
     var note: UInt32 { UInt32(truncatingIfNeeded: stableHash(text: ruleID, seed: UInt64(truncatingIfNeeded: place))) }
 }
@@ -23,6 +26,8 @@ package struct UseKey: Hashable, Sendable {
 ///     frame · attempt mark (8) · place of the use (4) · target length (4) · target · rule id
 package struct StoredRow {
     private static let fixedBytes = 16
+    /// The ``definition`` of an unrendered row. No action has it, so version 0.3 also renders such a row before it sends it.
+    static let noDefinition = UInt64.max
 
     package let frame: RowFrame
     /// Identifies what the frame was rendered for: the action's definition if it holds its row, and else the origin of its URL.

@@ -26,6 +26,11 @@ package final class LocalRowLog: RowLog, @unchecked Sendable {
 
     package var isOpen: Bool { store.withStore { _ in true } ?? false }
 
+    /// Whether a commit is as safe as the rows of an acknowledged message.
+    package func isDurable(_ sequence: UInt64) -> Bool {
+        sequence == 0 || store.withStore { $0.acknowledgeable >= sequence } ?? false
+    }
+
     package func queueID(named name: [UInt8]) -> UInt64? { lock.withLock { named[name]?.id } }
 
     package func isLost(_ position: UInt64, of queue: UInt64) -> Bool { true }

@@ -63,6 +63,7 @@ package final class ActionQueue: Sendable {
     private let state: Mutex<State>
     private let rawFlags = Atomic<UInt8>(0)
     private let changes = Atomic(0)
+    private let damagedRows = Atomic(0)
 
     init(_ binding: Binding, logs: RowLogs) {
         self.logs = logs
@@ -112,6 +113,15 @@ package final class ActionQueue: Sendable {
 
     /// Has ``QueueReader/pump()`` called.
     package func requestPump() { logs.signal.noteRequest(of: ObjectIdentifier(self)) }
+
+    /// Local rows were found damaged when they were moved to the shared log.
+    func noteDamaged(rows: Int) {
+        damagedRows.add(rows, ordering: .relaxed)
+        reader?.wake()
+    }
+
+    /// Those since the last call, for the worker to count.
+    package func takeDamagedRows() -> Int { damagedRows.exchange(0, ordering: .relaxed) }
 
     // MARK: State
 
@@ -216,11 +226,11 @@ package final class ActionQueue: Sendable {
     }
 
     /// Commits rows from outside the shards. The closure may use ``QueueWriter/store(_:into:begin:)``.
-    /// - Returns: false without a store.
+    /// - Returns: the commit's sequence number; nil without a store.
     package func commitLocally(
         _ fill: (StoreBatch, _ begin: ((OutputBuffer) -> Void) throws(StorageError) -> Void) throws(StorageError) ->
             Void
-    ) throws(StorageError) -> Bool {
+    ) throws(StorageError) -> UInt64? {
         let result = logs.local.store.withStore { store in
             let batch = store.makeBatch()
             let filled = Result { () throws(StorageError) in
@@ -228,9 +238,20 @@ package final class ActionQueue: Sendable {
                     try batch.beginMessage(isLetIn: !store.log.admission.contains(.diskFull), body)
                 }
             }
-            return Result { () throws(StorageError) in try store.commit(batch) }.flatMap { _ in filled }
+            return Result { () throws(StorageError) in try store.commit(batch) }.flatMap { sequence in
+                filled.map { sequence }
+            }
         }
-        return try result?.get() != nil
+        return try result?.get()
+    }
+
+    /// Stands for an unrendered row in a shared log whose sender may run version 0.2, which would send the frame as it is.
+    func deadLetter(unrendered frame: RowFrame, ruleID: String) -> DeadLetter {
+        var letter = DeadLetter(
+            Array(frame.bytes), sink: action.id, key: nil, ruleID: ruleID, cause: DeadLetter.invalidCause,
+            time: logs.runtime.read().wall)
+        letter.reason = frame.renderError
+        return letter
     }
 
     // MARK: Places

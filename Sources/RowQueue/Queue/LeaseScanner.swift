@@ -138,7 +138,7 @@ package final class LeaseScanner {
                     return nil
                 }
             }
-            let (use, overhead) = notes[name] ?? (UseKey(ruleID: "unknown", place: 0), 0)
+            let (use, overhead) = notes[name] ?? (UseKey.unknown, 0)
             let binding = queue.binding
             let current =
                 source.log.isShared
@@ -155,29 +155,31 @@ package final class LeaseScanner {
     }
 
     /// Calls `body` with the spans' rows that still exist, in order. Blocks for the disk.
-    /// - Returns: after a complete read, how many of each span's rows were damaged without another copy. They are removed.
+    /// - Returns: after a complete read, each span's rows that are damaged and have no other copy. The caller ends them.
     package func read(_ spans: [RowSpan], _ body: (_ span: Int, StoredRow, RowPlace) -> Void) -> (
-        result: ReadResult, damaged: [Int: Int]
+        result: ReadResult, damaged: [Int: [RowPlace]]
     ) {
         let streams = queue.indexedStreams
-        var damaged: [Int: Int] = [:]
+        var damaged: [Int: [RowPlace]] = [:]
         for (index, span) in spans.enumerated() {
             guard let source = sources.first(where: { $0.log.isShared == span.first.isShared }) else {
                 preconditionFailure("A worker reads only the logs of its lease.")
             }
             let stream = streams[span.first.stream - 1]
+            func place(_ position: UInt64) -> RowPlace {
+                RowPlace(rawValue: span.first.rawValue + position - span.first.position)
+            }
+            // Those of earlier reads are found again with their spans.
+            _ = source.reader.forgetLost()
             let result = source.reader.read(span.positions, of: stream.id) { message in
-                let place = RowPlace(rawValue: span.first.rawValue + message.position - span.first.position)
-                if !stream.withRow(message, origin: source.origin, { body(index, $0, place) }) {
+                if !stream.withRow(message, origin: source.origin, { body(index, $0, place(message.position)) }) {
                     source.reader.noteLost(message.position, of: stream.id)
                 }
             }
             note(result, of: source)
             guard result == .complete else { return (result, [:]) }
-            let lost = source.reader.lost.filter { $0.queue == stream.id && span.positions.contains($0.position) }
-            if !lost.isEmpty { damaged[index] = Set(lost.map(\.position)).count }
+            if !source.reader.lost.isEmpty { damaged[index] = source.reader.lost.map { place($0.position) } }
         }
-        for source in sources where !source.reader.lost.isEmpty { source.reader.removeLost() }
         return (.complete, damaged)
     }
 

@@ -12,7 +12,7 @@ package protocol QueueReader: AnyObject, Sendable {
     /// On the queues' thread, like the next.
     /// - Returns: false if it is not ready. It calls ``ActionQueue/noteChange()`` when it is.
     func accept(_ lease: QueueLease) -> Bool
-    /// Scans and reads a bounded share.
+    /// Scans and reads a bounded share. It is also called for a lease that is revoked and not yet released.
     /// - Returns: milliseconds after which to be called again; nil to wait for a request or for new rows.
     func pump() -> Int64?
     /// Its lease was revoked, or its queue was paused or resumed.
@@ -58,7 +58,8 @@ package final class QueueLease: @unchecked Sendable {
     package var isRevoked: Bool { revoked.load(ordering: .acquiring) }
     var isReleased: Bool { released.load(ordering: .acquiring) }
 
-    func revoke() { if !revoked.exchange(true, ordering: .acquiringAndReleasing) { queue.reader?.wake() } }
+    /// The holder may call it too, to begin again with all rows that its logs have.
+    package func revoke() { if !revoked.exchange(true, ordering: .acquiringAndReleasing) { queue.reader?.wake() } }
 
     /// After the holder's last ``settle(_:letters:)``.
     package func release() {

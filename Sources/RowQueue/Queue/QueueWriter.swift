@@ -55,10 +55,16 @@ package final class QueueWriter {
             let binding = queue.binding
             names = (version, binding.sharedStream.bytes, binding.entry.action.releasedStream.bytes)
         }
+        let hasLeases = queue.logs.shared.conditions.contains(.hasLeases)
+        guard hasLeases || !frame.isUnrendered else {
+            let batch = RowLogBatch()
+            queue.deadLetter(unrendered: frame, ruleID: useKey(frame.use).ruleID).append(to: batch)
+            return withExtendedLifetime(batch) { commands.append(batch.commands.bytes) }
+        }
         let use = use(frame.use)
         body.removeAll()
         append(frame, use.trailer, to: body)
-        (queue.logs.shared.conditions.contains(.hasLeases) ? names.current : names.released).withUnsafeBytes { name in
+        (hasLeases ? names.current : names.released).withUnsafeBytes { name in
             RowCommand.append(queue: name, note: use.note, body: body.bytes).append(to: commands)
         }
     }
@@ -87,7 +93,9 @@ package final class QueueWriter {
 
     private func append(_ frame: RowFrame, _ trailer: [UInt8], to output: OutputBuffer) {
         let flags = frame.header.flags
-        let definition = flags.contains(.hasOrigin) ? format.content : format.origin
+        let definition =
+            flags.contains(.isUnrendered)
+            ? StoredRow.noDefinition : flags.contains(.hasOrigin) ? format.content : format.origin
         trailer.withUnsafeBytes {
             StoredRow.append(frame, definition: definition, flags: flags, trailer: $0, to: output)
         }

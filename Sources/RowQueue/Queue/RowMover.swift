@@ -74,9 +74,14 @@ final class RowMover {
         let name = (hasLeases ? binding.sharedStream : binding.entry.action.releasedStream).bytes
         let batch = RowLogBatch()
         let body = OutputBuffer()
+        // Those of a read that has failed are found again.
+        _ = reader.forgetLost()
         for (stream, positions) in runs {
             let result = reader.read(positions, of: stream.id) { message in
-                _ = stream.withRow(message, origin: binding.entry.releasedOrigin) { row in
+                let isRow = stream.withRow(message, origin: binding.entry.releasedOrigin) { row in
+                    guard hasLeases || !row.frame.isUnrendered else {
+                        return queue.deadLetter(unrendered: row.frame, ruleID: row.use.ruleID).append(to: batch)
+                    }
                     // It has been acknowledged.
                     var flags = row.frame.header.flags.subtracting(.isExactlyOnce)
                     if row.hasForeignKey { flags.insert(.hasForeignKey) }
@@ -85,10 +90,11 @@ final class RowMover {
                         row.frame, definition: row.definition, flags: flags, trailer: row.trailer, to: body)
                     batch.append(body.bytes, note: stream.released == nil ? message.note : row.use.note, to: name)
                 }
+                if !isRow { reader.noteLost(message.position, of: stream.id) }
             }
             guard result == .complete else { return result }
         }
-        reader.removeLost()
+        let damaged = reader.forgetLost()
         let moved = exchange(&runs, with: []).map { ($0.stream.id, $0.positions) }
         let outcome = CommitOutcome()
         commit = outcome
@@ -97,6 +103,7 @@ final class RowMover {
                 let removal = RowLogBatch()
                 for (stream, positions) in moved { removal.remove(positions, from: stream) }
                 queue.logs.local.submit(removal)
+                if damaged > 0 { queue.noteDamaged(rows: damaged) }
             } else {
                 queue.beginLocalWrite()
                 queue.endLocalWrite()

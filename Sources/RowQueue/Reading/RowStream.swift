@@ -62,7 +62,7 @@ final class ReleasedStream: Sendable {
         let uses = stride(from: hasTerminator ? 5 : 4, to: parts.count - 1, by: 2).map {
             UseKey(ruleID: text($0), place: Int(text($0 + 1)) ?? 0)
         }
-        trailers = (uses + [UseKey(ruleID: "unknown", place: 0)]).map {
+        trailers = (uses + [UseKey.unknown]).map {
             StoredRow.trailer($0, target: parts[3] + (hasTerminator ? [0] : []), attemptMark: Int(text(1)) ?? 0)
         }
     }

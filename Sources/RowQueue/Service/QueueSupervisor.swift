@@ -71,9 +71,9 @@ final class QueueSupervisor {
     func pump(_ shared: SharedQueues) -> Int64? {
         var delay = mover?.step()
         if mover?.isFinished == true { queue.noteChange() }
-        guard let lease, !lease.isRevoked, !lease.isReleased else { return delay }
+        guard let lease, !lease.isReleased else { return delay }
         // A pause applies to the rows that follow it in the log.
-        if let key = sharedKey, !shared.isBehind, lease.sources.shared?.opening == shared.opening {
+        if let key = sharedKey, !lease.isRevoked, !shared.isBehind, lease.sources.shared?.opening == shared.opening {
             lease.scanner.offer(shared: shared.contents.streams[key] ?? [], ends: shared.ends)
         }
         if let next = reader?.pump() { delay = min(delay ?? next, next) }

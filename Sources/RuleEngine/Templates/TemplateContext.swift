@@ -20,6 +20,8 @@ package final class TemplateContext {
     package var undefinedAs: JSON.UndefinedEncoding
     /// How the payload enters JSON.
     package var payloadEncoding = PayloadEncoding.utf8
+    /// The key of the action whose template has raised an error, until the owner clears it.
+    package var failedField: String?
     /// For text on its way to the arena; used by one rendering at a time.
     let scratch = OutputBuffer()
 
@@ -34,6 +36,12 @@ package final class TemplateContext {
         self.attempt = attempt
         self.deliveryID = deliveryID
         self.undefinedAs = undefinedAs
+    }
+
+    /// Notes the field in which an error was raised, unless a part of it has been noted.
+    package func failure(_ error: EvaluationError, in field: String) -> EvaluationError {
+        failedField = failedField ?? field
+        return error
     }
 }
 

@@ -128,6 +128,8 @@ private final class ArchiveRenderer: RowRenderer {
         self.redaction = redaction
     }
 
+    var redacts: Bool { redaction != nil }
+
     func render(row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError)
         -> RenderedParts
     {

@@ -11,7 +11,7 @@ extension WorkerSettings {
         replication = buffer[DeliveryFields.Buffer.replicate]
         // In memory as much as EMQX gives each of its workers.
         setDefaultBuffer(isStored ? 1 << 30 : 256 << 20, environment)
-        keepsDeadLetters = environment.hasStore
+        keepsExpiredRows = environment.hasStore
         readResourceOptions(action.values)
         readScheduling(action.values, extensions: action.extensions)
         readBufferAndBatch(action.values, environment)

@@ -35,18 +35,22 @@ package final class FileRenderer: RowRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        try path.render(row, into: output, context)
-        let line = output.count
-        if let template {
-            try template.render(row: row, into: output, context: context)
-            if format == .jsonl, output.bytes[line...].contains(UInt8(ascii: "\n")) {
-                throw .badArgument(function: "file", reason: "a line of a JSONL file contains a line feed")
+        var field: StaticString = "path"
+        do throws(EvaluationError) {
+            try path.render(row, into: output, context)
+            let line = output.count
+            field = "template"
+            if let template {
+                try template.render(row: row, into: output, context: context)
+                if format == .jsonl, output.bytes[line...].contains(UInt8(ascii: "\n")) {
+                    throw .badArgument(function: "file", reason: "a line of a JSONL file contains a line feed")
+                }
+            } else {
+                try context.appendRow(row, to: output)
             }
-        } else {
-            try context.appendRow(row, to: output)
-        }
-        output.append(UInt8(ascii: "\n"))
-        return RenderedParts(target: line - start)
+            output.append(UInt8(ascii: "\n"))
+            return RenderedParts(target: line - start)
+        } catch { throw context.failure(error, in: field.description) }
     }
 
     package func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? {

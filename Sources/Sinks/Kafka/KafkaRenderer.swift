@@ -68,18 +68,25 @@ final class KafkaRenderer: RecordRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        try topic.render(row: row, into: output, context: context)
-        guard hasOneTopic || Self.isTopic(Bytes(rebasing: output.bytes[start...])) else {
-            throw .badArgument(function: "kafka", reason: "the rendered topic is not a Kafka topic name")
-        }
-        let topicEnd = output.count
-        let key = try key.bytes(row: row, context: context)
-        output.appendField(key.isEmpty ? nil : key)
-        output.appendField(number: try time(of: row, context) ?? context.eventMilliseconds)
-        try appendHeaders(row, to: output, context)
-        let parts = RenderedParts(target: topicEnd - start, headers: output.count - topicEnd)
-        try value.render(row: row, into: output, context: context)
-        return parts
+        var field: StaticString = "topic"
+        do throws(EvaluationError) {
+            try topic.render(row: row, into: output, context: context)
+            guard hasOneTopic || Self.isTopic(Bytes(rebasing: output.bytes[start...])) else {
+                throw .badArgument(function: "kafka", reason: "the rendered topic is not a Kafka topic name")
+            }
+            let topicEnd = output.count
+            field = "message.key"
+            let key = try key.bytes(row: row, context: context)
+            output.appendField(key.isEmpty ? nil : key)
+            field = "message.timestamp"
+            output.appendField(number: try time(of: row, context) ?? context.eventMilliseconds)
+            field = "headers"
+            try appendHeaders(row, to: output, context)
+            let parts = RenderedParts(target: topicEnd - start, headers: output.count - topicEnd)
+            field = "message.value"
+            try value.render(row: row, into: output, context: context)
+            return parts
+        } catch { throw context.failure(error, in: field.description) }
     }
 
     private func time(of row: Value, _ context: TemplateContext) throws(EvaluationError) -> Int64? {

@@ -57,17 +57,25 @@ final class MQTTRenderer: RecordRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        try topic.render(row: row, into: output, context: context)
-        let name = Bytes(rebasing: output.bytes[start...])
-        guard hasOneTopic || TopicSyntax.isName(name) && UTF8Text.isValid(name) else {
-            throw .badArgument(function: "mqtt", reason: "the rendered topic is not a topic name")
-        }
-        let topicEnd = output.count
-        output.append(try level(row, context) << 1 | (try isRetained(row, context) ? 1 : 0))
-        if hasProperties { try Self.appendProperties(row.member(Value.string("pub_props").bytes), to: output) }
-        let parts = RenderedParts(target: topicEnd - start, headers: output.count - topicEnd)
-        try payload.render(row: row, into: output, context: context)
-        return parts
+        var field: StaticString = "topic"
+        do throws(EvaluationError) {
+            try topic.render(row: row, into: output, context: context)
+            let name = Bytes(rebasing: output.bytes[start...])
+            guard hasOneTopic || TopicSyntax.isName(name) && UTF8Text.isValid(name) else {
+                throw .badArgument(function: "mqtt", reason: "the rendered topic is not a topic name")
+            }
+            let topicEnd = output.count
+            field = "qos"
+            let level = try level(row, context)
+            field = "retain"
+            output.append(level << 1 | (try isRetained(row, context) ? 1 : 0))
+            field = "pub_props"
+            if hasProperties { try Self.appendProperties(row.member(Value.string("pub_props").bytes), to: output) }
+            let parts = RenderedParts(target: topicEnd - start, headers: output.count - topicEnd)
+            field = "payload"
+            try payload.render(row: row, into: output, context: context)
+            return parts
+        } catch { throw context.failure(error, in: field.description) }
     }
 
     private func level(_ row: Value, _ context: TemplateContext) throws(EvaluationError) -> UInt8 {

@@ -44,27 +44,36 @@ final class PostgreSQLRenderer: RecordRenderer {
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
         for parameter in parameters {
-            let value = try parameter.value?.value(row: row, context: context)
-            let isNull =
-                value?.isUndefined == true
-                ? templates.policy == .compat || templates.policy == .null : value?.kind == .null
-            guard !isNull else {
-                output.appendField(nil)
-                continue
+            do throws(EvaluationError) {
+                try append(parameter, of: row, to: output, context)
+                guard output.count - start <= context.arena.limit else { throw .memoryLimit }
+            } catch {
+                let path = parameter.template.placeholders.first?.path.joined(separator: ".") ?? ""
+                throw context.failure(error, in: "${\(path)} in sql")
             }
-            try output.appendField { () throws(EvaluationError) in
-                guard let value, parameter.value === parameter.template, !value.isUndefined else {
-                    return try parameter.template.render(row: row, into: output, context: context)
-                }
-                if value.isText {
-                    output.append(value.bytes)
-                } else {
-                    try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
-                }
-            }
-            guard output.count - start <= context.arena.limit else { throw .memoryLimit }
         }
         return RenderedParts(headers: output.count - start)
+    }
+
+    @inline(__always)
+    private func append(_ parameter: Parameter, of row: Value, to output: OutputBuffer, _ context: TemplateContext)
+        throws(EvaluationError)
+    {
+        let value = try parameter.value?.value(row: row, context: context)
+        let isNull =
+            value?.isUndefined == true
+            ? templates.policy == .compat || templates.policy == .null : value?.kind == .null
+        guard !isNull else { return output.appendField(nil) }
+        try output.appendField { () throws(EvaluationError) in
+            guard let value, parameter.value === parameter.template, !value.isUndefined else {
+                return try parameter.template.render(row: row, into: output, context: context)
+            }
+            if value.isText {
+                output.append(value.bytes)
+            } else {
+                try JSON.append(value, to: output, undefinedAs: .null, limit: context.arena.limit)
+            }
+        }
     }
 
     func record(target: Bytes, headers: Bytes, body: Bytes) -> KeyValuePairs<String, StoredValue> {

@@ -44,10 +44,15 @@ struct WebhookHeaders: Sendable {
     /// Appends the lines that depend on the row.
     func render(row: Value, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError) {
         for header in variable {
-            try Self.appendLine(to: output) { () throws(EvaluationError) in
-                try header.name.render(row: row, into: output, context: context)
-            } value: { () throws(EvaluationError) in
-                try header.value.render(row: row, into: output, context: context)
+            do throws(EvaluationError) {
+                try Self.appendLine(to: output) { () throws(EvaluationError) in
+                    try header.name.render(row: row, into: output, context: context)
+                } value: { () throws(EvaluationError) in
+                    try header.value.render(row: row, into: output, context: context)
+                }
+            } catch {
+                let name = header.name.constant.map { "." + String(decoding: $0, as: UTF8.self) }
+                throw context.failure(error, in: "headers" + (name ?? ""))
             }
         }
     }

@@ -43,11 +43,15 @@ package final class WebhookRenderer: RowRenderer {
         row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext
     ) throws(EvaluationError) -> RenderedParts {
         let start = output.count
-        try url.renderTarget(row: row, into: output, context: context)
+        do throws(EvaluationError) { try url.renderTarget(row: row, into: output, context: context) } catch {
+            throw context.failure(error, in: "url")
+        }
         let targetEnd = output.count
         try headers.render(row: row, into: output, context: context)
         let parts = RenderedParts(target: targetEnd - start, headers: output.count - targetEnd)
-        try body.render(row: row, into: output, context: context)
+        do throws(EvaluationError) { try body.render(row: row, into: output, context: context) } catch {
+            throw context.failure(error, in: "body")
+        }
         return parts
     }
 

@@ -188,7 +188,7 @@ extension WorkerSettings {
         settings.inflightWindow = 512
         settings.batchesAreRequests = true
         settings.splitsFailingBatches = true
-        settings.keepsDeadLetters = true
+        settings.keepsExpiredRows = true
         return settings
     }()
 }

@@ -218,7 +218,7 @@ final class WebhookSink: Sink {
         return attempt
     }
 
-    private static let unsentCause = "invalid_request"
+    private static let unsentCause = DeadLetter.invalidCause
 
     /// An attempt that never reached the receiver.
     private func unsent(_ batch: SinkBatch, _ rows: [Int], _ verdict: Verdict) -> DeliveryAttempt {

@@ -1,0 +1,122 @@
+import Buffers
+import RowQueue
+
+/// The only way in which an action's rows end. Each method demands the reason, notes the row's trace, its removal from its log
+/// and its loss, and returns the ``Receipt`` without which ``SinkCounters`` counts no end. A failed row ends only with the
+/// fate of its dead letter. It does no I/O: its owner takes what it has collected. [ADR-0050]
+struct RowExit {
+    /// Queued rows that have ended.
+    struct Receipt {
+        enum Counter { case success, failed, queueFull, expired, stopped }
+
+        let counter: Counter
+        let rows: Int
+        let bytes: Int
+        let isStored: Bool
+
+        @inline(__always)
+        fileprivate init(_ counter: Counter, rows: Int, bytes: Int, isStored: Bool) {
+            self.counter = counter
+            self.rows = rows
+            self.bytes = bytes
+            self.isStored = isStored
+        }
+
+        @inline(__always)
+        fileprivate init(_ counter: Counter, _ frame: RowFrame) {
+            self.init(counter, rows: 1, bytes: frame.length, isStored: frame.place.isStored)
+        }
+    }
+
+    /// For the alarm and the log output.
+    struct Report: Sendable {
+        var losses = RowLosses()
+        /// Why the last row has failed.
+        var reason: String?
+        /// The same, if no attempt has reported it.
+        var error: String?
+    }
+
+    /// To be recorded before ``settled`` is removed, so that a crash in between loses no outcome.
+    var outcomes: [TracedOutcome] = []
+    var settled = SettledRows()
+    /// Dropped without having been read. They are not among the ``settled`` rows: their outcomes need their frames.
+    var droppedSpans: [RowSpan] = []
+    var report = Report()
+
+    private let maxOutcomes: Int
+
+    /// - Parameter maxOutcomes: while the owner does not take them, the outcomes of further dropped rows are not recorded.
+    init(maxOutcomes: Int = .max) { self.maxOutcomes = maxOutcomes }
+
+    @inline(__always)
+    mutating func deliver(_ frame: RowFrame, attempts: Int, status: Int?) -> Receipt {
+        if var traced = TracedOutcome(frame, .delivered) {
+            traced.attempts = attempts
+            traced.status = status
+            outcomes.append(traced)
+        }
+        settled.append(frame.place)
+        return Receipt(.success, frame)
+    }
+
+    mutating func drop(_ frame: RowFrame, by policy: DropPolicy) -> Receipt {
+        if outcomes.count < maxOutcomes, let traced = TracedOutcome(frame, .dropped, policy.rawValue) {
+            outcomes.append(traced)
+        }
+        settled.append(frame.place)
+        switch policy {
+        case .queueFull:
+            report.losses.queueFull += 1
+            return Receipt(.queueFull, frame)
+        case .maxAge:
+            report.losses.expired += 1
+            return Receipt(.expired, frame)
+        case .stopped:
+            assert(!frame.place.isStored, "A stop leaves stored rows in their log.")
+            return Receipt(.stopped, frame)
+        }
+    }
+
+    /// Drops stored rows for lack of room.
+    mutating func drop(_ span: RowSpan) -> Receipt {
+        droppedSpans.append(span)
+        report.losses.queueFull += span.count
+        return Receipt(.queueFull, rows: span.count, bytes: span.bytes, isStored: true)
+    }
+
+    mutating func end(_ row: FailedRow, _ fate: FailedRow.Fate) -> Receipt {
+        let failure = row.failure
+        let isKept = if case .lost = fate { false } else { true }
+        if failure.isExpired {
+            report.losses += RowLosses(expired: 1, keptExpired: isKept ? 1 : 0)
+        } else {
+            report.losses += RowLosses(failed: 1, keptFailed: isKept ? 1 : 0)
+            report.reason = failure.summary
+            if !failure.isRendered { report.error = failure.reason }
+        }
+        return row.withFrame { frame in
+            if var traced = TracedOutcome(frame, isKept ? .deadLetter : .failed, failure.cause) {
+                traced.attempts = failure.attempts
+                traced.status = failure.lastAttempt?.status
+                outcomes.append(traced)
+            }
+            if case .forwarded(let republished) = fate { outcomes += republished }
+            settled.append(frame.place)
+            return Receipt(failure.isExpired ? .expired : .failed, frame)
+        }
+    }
+
+    /// Ends rows that are damaged on disk and have no other copy. Nothing is left of them to trace or to keep.
+    /// - Parameter places: of those that are still in their log.
+    mutating func endDamaged(_ rows: Int, at places: [RowPlace] = []) -> Receipt {
+        for place in places { settled.append(place) }
+        report.losses.failed += rows
+        report.reason = "damaged on disk"
+        report.error = report.reason
+        return Receipt(.failed, rows: rows, bytes: 0, isStored: true)
+    }
+
+    /// Ends rows that could not be rendered, and whose events the action's `on_error` has taken. Their shard has traced both.
+    func endInErrorAction(_ rows: Int) -> Receipt { Receipt(.failed, rows: rows, bytes: 0, isStored: true) }
+}
