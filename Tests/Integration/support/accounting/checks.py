@@ -40,7 +40,13 @@ class Checks:
             self.wait_for(check, stage)
 
     def wait_for(self, check: Callable[[], list[str]], stage: str) -> None:
-        wait_for(lambda: not check(), what=lambda: f"{check.__name__} to agree {stage}:\n{self.report()}")
+        last: list[str] = []
+
+        def agrees() -> bool:
+            last[:] = check()
+            return not last
+
+        wait_for(agrees, what=lambda: f"{check.__name__} to agree {stage}: {last[:3]}\nAfterwards:\n{self.report()}")
 
     def save_counts(self) -> None:
         """A restart resets the counters of sinks, except that of queued rows."""
