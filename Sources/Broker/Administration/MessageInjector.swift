@@ -96,8 +96,9 @@ package struct MessageInjector: Sendable {
                 defer { bytes += message.draft.payload.count }
                 return bytes < Self.batchBytes
             }
+            let maxWait = Int64((deadline - ContinuousClock.now) / Duration.milliseconds(1))
             let call = ShardCall(on: shard) { shard, finish in
-                Self.publish(batch, publisher, stopsAtFailure, on: shard, finish)
+                Self.publish(batch, publisher, stopsAtFailure, maxWait: maxWait, on: shard, finish)
             }
             do throws(ShardTimeout) {
                 let done = try call.wait(milliseconds: 10_000)
@@ -118,12 +119,14 @@ package struct MessageInjector: Sendable {
     }
 
     /// Publishes the leading messages that are admitted.
+    /// - Parameter maxWait: milliseconds for which the first one may wait for its turn.
     private static func publish(
-        _ batch: ArraySlice<Prepared>, _ publisher: Publisher, _ stopsAtFailure: Bool, on shard: Shard,
+        _ batch: ArraySlice<Prepared>, _ publisher: Publisher, _ stopsAtFailure: Bool, maxWait: Int64, on shard: Shard,
         _ finish: @escaping @Sendable ([Outcome]) -> Void
     ) {
         guard let first = batch.first else { return finish([]) }
-        shard.admission.request({ test(first.draft, publisher, on: shard).obstacle }) { isAdmitted in
+        let deadline = shard.context.now + maxWait
+        shard.admission.request(until: deadline, { test(first.draft, publisher, on: shard).obstacle }) { isAdmitted in
             guard isAdmitted, !shard.context.isDraining, shard.persistence?.acceptsClients ?? true else {
                 return finish([])
             }

@@ -29,6 +29,8 @@ package struct MessageReplayer: Sendable {
         }
     }
 
+    /// Milliseconds for which one request waits for its turn.
+    private static let maxWait: Int64 = 5000
     private static let everything = CompiledRule.compile(sql: "SELECT * FROM \"#\"", id: "replay").rule
 
     private let node: BrokerNode
@@ -53,10 +55,11 @@ package struct MessageReplayer: Sendable {
         let call = ShardCall<Bool>(on: shard) { shard, finish in
             let admission = shard.admission
             admission.request(
+                until: shard.context.now + Self.maxWait,
                 { admission.obstacle(to: admission.demand(), of: target.producer) }, answer: finish)
         }
         // The caller asks again.
-        return (try? call.wait()) ?? false
+        return (try? call.wait(milliseconds: 10_000)) ?? false
     }
 
     /// Whether the target is an enabled rule without state, or a sink, that does not write to an archive.

@@ -78,9 +78,11 @@ package struct RuleLetterReplay {
         let clock = sinks.queues.runtime
         let deadline = clock.now + Self.maxWait
         while clock.now < deadline, let shard = node.shards.first {
+            let left = deadline - clock.now
             let call = ShardCall<Step>(on: shard) { shard, finish in
                 let demand = { shard.admission.demand(sinks: rule.directWorkers) }
-                shard.admission.request({ shard.admission.obstacle(to: demand(), of: .replay(ruleID: rule.id)) }) {
+                let test = { shard.admission.obstacle(to: demand(), of: .replay(ruleID: rule.id)) }
+                shard.admission.request(until: shard.context.now + left, test) {
                     if $0 { Self.run(letters, through: rule, on: shard, finish) } else { finish(.postponed) }
                 }
             }

@@ -34,7 +34,7 @@ final class FlowControl {
     {
         var demand = admission.demand(of: route, topic: topic, qos: packet.qos.rawValue, isRetained: packet.isRetained)
         // Other clients' messages have caused broadcasts by these rules, which this one's may not.
-        if beginsFlow || congestion.isBroadcastQueueLong, admission.charge(of: .init(demand.rules)) == .broadcasts {
+        if beginsFlow || congestion.isBroadcastQueueLong, admission.isChargedForBroadcasts(.init(demand.rules)) {
             demand.isBroadcast = true
         }
         demand.rules = nil

@@ -279,6 +279,10 @@ final class PublishHandler {
             let outcome = pipeline.publishDeferred(after: publication.storage)
             publication.storage.formUnion(outcome.storage)
             if let obstacle = outcome.obstacle { charge(obstacle, to: connection, topic: message.topic) }
+            // Only this pause stops the parsing of what has been read, so no other obstacle replaces it.
+            if outcome.storage.contains(.broadcast), congestion.isBroadcastBehind {
+                charge(.broadcasts, to: connection, topic: message.topic)
+            }
         }
         return hadSubscribers
     }
@@ -320,7 +324,7 @@ final class PublishHandler {
     /// - Returns: whether the message was accepted earlier; it is acknowledged again then.
     private func acknowledgeDuplicate(_ packet: PublishView, _ session: Session, _ connection: Connection) -> Bool {
         guard session.awaitingRelease.contains(packet.packetIdentifier) else { return false }
-        if session.isFlowPending?.withLock({ $0 }) == true {
+        if session.pendingFlowShard != nil {
             flow.retry(connection)
             return true
         }

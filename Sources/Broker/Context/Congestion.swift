@@ -4,6 +4,16 @@ import Topics
 /// The destinations that cannot keep up with one shard's publishers. Each destination's owner writes its field, and
 /// ``PublishAdmission`` tests them. Confined to its shard.
 final class Congestion {
+    /// Whether a message's command for the session log goes through the shard's ``BroadcastQueue``.
+    enum Queuing {
+        /// If it is a broadcast that the log has no room for.
+        case paced
+        /// It has the same cause as a queued broadcast, which it must not overtake.
+        case always
+        /// It is a will, which the client's next messages must not overtake on another shard or node.
+        case unpaced
+    }
+
     /// Shards whose mailbox is above its high-water mark.
     var shards: UInt64 = 0
     /// Nodes whose link is above its high-water mark, by slot.
@@ -24,8 +34,8 @@ final class Congestion {
     var isBroadcastBehind = false { didSet { update() } }
     /// The queue of broadcasts is half full, so publishers whose rules have caused some wait before their messages.
     var isBroadcastQueueLong = false
-    /// The message that is being published has the same cause as a queued broadcast, which it must not overtake.
-    var followsQueuedBroadcast = false
+    /// Of the message that is being published. In any case it follows the queued messages of its topic.
+    var queuing = Queuing.paced
     /// The one test before a client's message: whether some messages have to wait.
     private(set) var holdsMessages = false
 

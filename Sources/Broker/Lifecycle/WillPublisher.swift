@@ -8,17 +8,19 @@ final class WillPublisher {
     private let access: AccessControl?
     private let topics: SpecialTopics
     private let pipeline: PublishPipeline
+    private let admission: PublishAdmission
     private let scheduler: TaskScheduler
     private let persistence: (any SessionPersistence)?
 
     init(
-        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, scheduler: TaskScheduler,
-        persistence: (any SessionPersistence)?, context: ShardContext
+        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, admission: PublishAdmission,
+        scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
         self.topics = topics
         self.pipeline = pipeline
+        self.admission = admission
         self.scheduler = scheduler
         self.persistence = persistence
     }
@@ -53,22 +55,39 @@ final class WillPublisher {
     func publishWill(of session: Session) {
         guard let will = session.will else { return }
         session.will = nil
-        guard let persistence, session.isPersistent else { return authorizeAndPublish(will, of: session) {} }
+        guard let persistence, session.isPersistent else { return authorizeAndPublish(will, of: session) { _ in } }
         session.leavingWill = will
-        authorizeAndPublish(will, of: session) { [context] in
-            guard session.attachedShard == context.index, session.leavingWill?.message === will.message else { return }
+        publishStored(will, of: session, connectedAt: session.connectedAt, persistence)
+    }
+
+    /// A will that the storage has no room for is published again when it has, unless the client has come back.
+    private func publishStored(
+        _ will: Will, of session: Session, connectedAt: Int64, _ persistence: any SessionPersistence
+    ) {
+        let isStored = { [context] in
+            session.attachedShard == context.index && session.leavingWill?.message === will.message
+        }
+        let remove = {
+            guard isStored() else { return }
             session.leavingWill = nil
             persistence.saveRecord(of: session)
+        }
+        authorizeAndPublish(will, of: session) { [self] effects in
+            guard effects.contains(.noRoom) else { return persistence.after(effects, run: remove) }
+            admission.wait(for: .unwritableStorage) { [self] in
+                guard isStored(), !session.isTerminated, session.connection == nil, session.connectedAt == connectedAt
+                else { return remove() }
+                publishStored(will, of: session, connectedAt: connectedAt, persistence)
+            }
         }
     }
 
     /// A will is authorized when it is published, like any PUBLISH.
     /// - Parameter done: called after the will has been published or denied.
-    private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping () -> Void) {
+    private func authorizeAndPublish(_ will: Will, of session: Session, done: @escaping (StorageEffect) -> Void) {
         func finish(isAllowed: Bool) {
             if !isAllowed { context.counters.willsDenied.add(1) }
-            let effects = isAllowed ? publish(will, of: session) : []
-            if let persistence { persistence.after(effects, run: done) } else { done() }
+            done(isAllowed ? publish(will, of: session) : [])
         }
         let view = will.message.view
         let mounted = topics.authorizedTopic(view.topic)
@@ -100,7 +119,7 @@ final class WillPublisher {
             } else if context.settings.messageExpiryInterval != .max {
                 view.traits.expiresAt = context.wall + context.settings.messageExpiryInterval
             }
-            return pipeline.publish(Message.make(copying: view)).storage
+            return pipeline.publish(Message.make(copying: view), queuing: .unpaced).storage
         }
     }
 }

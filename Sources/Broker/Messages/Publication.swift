@@ -14,6 +14,12 @@ struct StorageEffect: OptionSet {
     static let broadcast = StorageEffect(rawValue: 16)
     /// Some of it is in the shard's queue of broadcasts, and is committed with a later tick.
     static let queued = StorageEffect(rawValue: 32)
+
+    var refusalReason: String {
+        contains(.noRoom)
+            ? "the session log or the disk is full or too far behind; run sluice ctl alarms activated"
+            : "the message is too large, or the disk has failed"
+    }
 }
 
 /// The state of one message on its way through the publish pipeline. It lives on the publisher's stack.

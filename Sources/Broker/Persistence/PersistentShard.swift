@@ -375,8 +375,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     /// A recorded flow makes a resent message a duplicate, so the record follows the message's queued broadcasts.
     private func recordFlowLater(_ identifier: UInt16, of session: Session) {
         guard let epoch = HeldSession.of(session)?.epoch else { return }
-        let isPending = Guarded(true)
-        session.isFlowPending = isPending
+        let pending = Guarded<Int?>(context.index)
+        session.pendingFlow = pending
         afterQueuedBroadcasts(
             { [unowned self] in
                 // The flow may have timed out. A session that has moved to another shard cannot be asked.
@@ -384,7 +384,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
                     writer.append(.beginFlow(epoch: epoch, identifier: identifier))
                     writer.followsWAL = true
                 }
-                whenCommitted { _ in isPending.withLock { $0 = false } }
+                whenCommitted { _ in pending.withLock { $0 = nil } }
             }, ifLost: nil)
     }
 

@@ -1,7 +1,18 @@
 import Access
+import DequeModule
 
 /// Publishes the node's delayed messages when they are due, at the pace that ``PublishAdmission`` allows. Confined to its shard.
 final class DelayedPublisher {
+    /// The held messages that follow no other and wait for one obstacle. They take one turn together.
+    private final class Line {
+        let obstacle: PublishAdmission.Obstacle
+        var waiting: Deque<HeldMessages.Entry> = []
+        /// They followed messages that have left this line, and have not been tested yet.
+        var freed: Deque<HeldMessages.Entry> = []
+
+        init(_ obstacle: PublishAdmission.Obstacle) { self.obstacle = obstacle }
+    }
+
     private let context: ShardContext
     private let store: DelayedStore
     private let registry: ClientRegistry
@@ -13,6 +24,7 @@ final class DelayedPublisher {
     private let scheduler: TaskScheduler
     private let persistence: (any SessionPersistence)?
     private var held = HeldMessages()
+    private var lines: [Line] = []
 
     init(
         store: DelayedStore, registry: ClientRegistry, access: AccessControl?, routes: RouteResolver,
@@ -45,32 +57,51 @@ final class DelayedPublisher {
         pipeline.publishEvents()
         for delayed in due {
             let entry = HeldMessages.Entry(delayed.message)
-            guard !held.appendIfFollowing(entry), let obstacle = release(delayed) else { continue }
-            if let line = held.append(entry, waitingFor: obstacle) { wait(line) }
+            if held.precedes(entry) {
+                held.append(entry)
+            } else if let obstacle = release(delayed) {
+                held.append(entry)
+                add(entry, toLineOf: obstacle)
+            }
         }
         admission.endStep()
         scheduler.resume { self.publishDue() }
     }
 
-    private func wait(_ line: HeldMessages.Line) { admission.wait(for: line.obstacle) { self.resume(line) } }
+    private func add(_ entry: HeldMessages.Entry, toLineOf obstacle: PublishAdmission.Obstacle) {
+        if let line = lines.first(where: { $0.obstacle == obstacle }) { return line.waiting.append(entry) }
+        let line = Line(obstacle)
+        line.waiting.append(entry)
+        lines.append(line)
+        wait(line)
+    }
 
-    private func resume(_ line: HeldMessages.Line) {
+    private func wait(_ line: Line) { admission.wait(for: line.obstacle) { self.resume(line) } }
+
+    private func resume(_ line: Line) {
         pipeline.publishEvents()
         defer { admission.endStep() }
         var left = batchLimits
-        while let entry = line.entries.first {
-            guard left.messages > 0, left.bytes > 0 else { return scheduler.resume { self.resume(line) } }
+        while left.messages > 0, left.bytes > 0 {
+            let hasWaited = line.freed.isEmpty
+            guard let entry = line.freed.popFirst() ?? line.waiting.popFirst() else {
+                return lines.removeAll { $0 === line }
+            }
             left.messages -= 1
             // It may have been deleted meanwhile, or have gone to another node.
-            if let delayed = store.message(entry.id) {
-                if let obstacle = release(delayed) {
-                    line.obstacle = obstacle
-                    return wait(line)
-                }
-                left.bytes -= delayed.message.byteCount
+            let delayed = store.message(entry.id)
+            guard let obstacle = delayed.flatMap(release) else {
+                left.bytes -= delayed?.message.byteCount ?? 0
+                line.freed += held.remove(entry)
+                continue
             }
-            held.removeFirst(of: line)
+            if hasWaited, obstacle == line.obstacle {
+                line.waiting.prepend(entry)
+                return wait(line)
+            }
+            add(entry, toLineOf: obstacle)
         }
+        scheduler.resume { self.resume(line) }
     }
 
     /// Publishes a due message and deletes it.

@@ -1,7 +1,7 @@
 import DequeModule
 
-/// The due delayed messages that wait for an obstacle. They stay in the ``DelayedStore``, which bounds them. A message
-/// follows the held messages of its publisher and of its topic, and others pass them. Confined to its shard.
+/// The order of the due delayed messages that have to wait. They stay in the ``DelayedStore``, which bounds them. A message
+/// follows the held messages of its publisher and of its topic, and no others. Confined to its shard.
 struct HeldMessages {
     struct Entry {
         let id: MessageID
@@ -16,54 +16,34 @@ struct HeldMessages {
         }
     }
 
-    /// Messages in the order in which they were due.
-    final class Line {
-        /// What its first message waits for.
-        var obstacle: PublishAdmission.Obstacle
-        fileprivate(set) var entries: Deque<Entry> = []
-
-        fileprivate init(_ obstacle: PublishAdmission.Obstacle) { self.obstacle = obstacle }
-    }
-
     fileprivate enum Key: Hashable {
         case publisher(UInt64)
         case topic(UInt64)
     }
 
-    private var lines: [Line] = []
-    /// The last held message of each publisher and topic.
-    private var last: [Key: (line: Line, id: MessageID)] = [:]
+    /// Each message is in two queues. None is empty.
+    private var queues: [Key: Deque<Entry>] = [:]
 
-    /// If its publisher and its topic are in different lines, the publisher's order is the one that is kept.
-    /// - Returns: false if no held message must precede it.
-    mutating func appendIfFollowing(_ entry: Entry) -> Bool {
-        guard let line = (last[entry.publisher] ?? last[entry.topic])?.line else { return false }
-        append(entry, to: line)
-        return true
+    /// Whether a held message must precede this new one.
+    func precedes(_ entry: Entry) -> Bool { queues[entry.publisher] != nil || queues[entry.topic] != nil }
+
+    mutating func append(_ entry: Entry) {
+        for key in [entry.publisher, entry.topic] { queues[key, default: []].append(entry) }
     }
 
-    /// - Returns: the line, if it is new.
-    mutating func append(_ entry: Entry, waitingFor obstacle: PublishAdmission.Obstacle) -> Line? {
-        if let line = lines.first(where: { $0.obstacle == obstacle }) {
-            append(entry, to: line)
-            return nil
+    /// - Returns: the messages that followed only this one.
+    mutating func remove(_ entry: Entry) -> [Entry] {
+        assert(isFirst(entry), "A message leaves after those that it follows.")
+        let keys = [entry.publisher, entry.topic]
+        for key in keys {
+            queues[key]?.removeFirst()
+            if queues[key]?.isEmpty == true { queues[key] = nil }
         }
-        let line = Line(obstacle)
-        lines.append(line)
-        append(entry, to: line)
-        return line
+        let next = keys.compactMap { queues[$0]?.first }.filter(isFirst)
+        return next.count == 2 && next[0].id == next[1].id ? [next[0]] : next
     }
 
-    mutating func removeFirst(of line: Line) {
-        let entry = line.entries.removeFirst()
-        for key in [entry.publisher, entry.topic] where last[key]?.id == entry.id { last[key] = nil }
-        if line.entries.isEmpty { lines.removeAll { $0 === line } }
-    }
-
-    private mutating func append(_ entry: Entry, to line: Line) {
-        assert(lines.contains { $0 === line }, "A line that takes messages is being released.")
-        line.entries.append(entry)
-        last[entry.publisher] = (line, entry.id)
-        last[entry.topic] = (line, entry.id)
+    private func isFirst(_ entry: Entry) -> Bool {
+        queues[entry.publisher]?.first?.id == entry.id && queues[entry.topic]?.first?.id == entry.id
     }
 }

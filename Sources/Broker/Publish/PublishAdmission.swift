@@ -65,9 +65,15 @@ final class PublishAdmission {
         }
     }
 
+    private struct Waiter {
+        /// Monotonic milliseconds from which it runs although the obstacle persists.
+        let deadline: Int64
+        let task: () -> Void
+    }
+
     private final class Waiters {
         let obstacle: Obstacle
-        var tasks: Deque<() -> Void> = []
+        var tasks: Deque<Waiter> = []
 
         init(_ obstacle: Obstacle) { self.obstacle = obstacle }
     }
@@ -86,6 +92,8 @@ final class PublishAdmission {
     private var waiting: [Waiters] = []
     /// A charge ends with its obstacle.
     private var charges: [Producer: Obstacle] = [:]
+    /// Those that are charged with `broadcasts`, which neither replaces another charge nor is replaced by one.
+    private var broadcasters: Set<Producer> = []
 
     init(
         rules: RuleStage, outboxes: Outboxes, scheduler: TaskScheduler, persistence: (any SessionPersistence)?,
@@ -115,7 +123,8 @@ final class PublishAdmission {
             return .shard(shards.trailingZeroBitCount)
         }
         if let charged = charge(of: producer) { return charged }
-        return demand.isBroadcast && congestion.isBroadcastBehind ? .broadcasts : nil
+        return isChargedForBroadcasts(producer) || demand.isBroadcast && congestion.isBroadcastBehind
+            ? .broadcasts : nil
     }
 
     private func persists(_ obstacle: Obstacle) -> Bool {
@@ -176,10 +185,17 @@ final class PublishAdmission {
 
     /// Makes the producer wait for an obstacle that its derived messages have met.
     func charge(_ obstacle: Obstacle?, to producer: Producer?) {
-        if let obstacle, let producer { charges[producer] = obstacle }
+        guard let obstacle, let producer else { return }
+        if obstacle == .broadcasts { broadcasters.insert(producer) } else { charges[producer] = obstacle }
     }
 
-    func charge(of producer: Producer?) -> Obstacle? {
+    func isChargedForBroadcasts(_ producer: Producer?) -> Bool {
+        guard !broadcasters.isEmpty, let producer else { return false }
+        if !congestion.isBroadcastBehind { broadcasters.remove(producer) }
+        return broadcasters.contains(producer)
+    }
+
+    private func charge(of producer: Producer?) -> Obstacle? {
         guard !charges.isEmpty, let producer, let obstacle = charges[producer] else { return nil }
         if persists(obstacle) { return obstacle }
         charges[producer] = nil
@@ -202,20 +218,27 @@ final class PublishAdmission {
     // MARK: Waiting
 
     /// Runs a task at the end of a tick in which the obstacle is gone. Tasks run in order for as long as it stays so.
-    func wait(for obstacle: Obstacle, then task: @escaping () -> Void) {
-        if let waiters = waiting.first(where: { $0.obstacle == obstacle }) { return waiters.tasks.append(task) }
+    /// - Parameter deadline: monotonic milliseconds after which a timer tick runs the task regardless.
+    func wait(for obstacle: Obstacle, until deadline: Int64 = .max, then task: @escaping () -> Void) {
+        let waiter = Waiter(deadline: deadline, task: task)
+        if let waiters = waiting.first(where: { $0.obstacle == obstacle }) { return waiters.tasks.append(waiter) }
         let waiters = Waiters(obstacle)
-        waiters.tasks.append(task)
+        waiters.tasks.append(waiter)
         waiting.append(waiters)
     }
 
     /// Answers a producer on another thread, which asks again if it is not admitted. If it asked again for its turn among
     /// broadcasters, clients would always take that turn first, so the answer waits for it.
-    func request(_ test: @escaping () -> Obstacle?, answer: @escaping (_ isAdmitted: Bool) -> Void) {
+    /// - Parameter deadline: monotonic milliseconds from which the answer is false. A caller that stops waiting must set it.
+    func request(
+        until deadline: Int64 = .max, _ test: @escaping () -> Obstacle?, answer: @escaping (_ isAdmitted: Bool) -> Void
+    ) {
         refresh()
         let obstacle = test()
         guard obstacle == .broadcasts else { return answer(obstacle == nil) }
-        wait(for: .broadcasts) { [unowned self] in request(test, answer: answer) }
+        wait(for: .broadcasts, until: deadline) { [unowned self] in
+            if context.now < deadline { request(until: deadline, test, answer: answer) } else { answer(false) }
+        }
     }
 
     /// Resumes the producers that may go on. The last step of a tick.
@@ -223,6 +246,8 @@ final class PublishAdmission {
     func endTick() { if !waiting.isEmpty { resumeWaiting() } }
 
     func timerTick() {
+        runOverdue()
+        if !congestion.isBroadcastBehind { broadcasters.removeAll() }
         guard !charges.isEmpty else { return }
         refresh()
         charges = charges.filter { persists($0.value) }
@@ -231,6 +256,17 @@ final class PublishAdmission {
     func removeAll() {
         waiting = []
         charges = [:]
+        broadcasters = []
+    }
+
+    private func runOverdue() {
+        let now = context.now
+        for waiters in waiting {
+            let overdue = waiters.tasks.filter { $0.deadline <= now }
+            guard !overdue.isEmpty else { continue }
+            waiters.tasks.removeAll { $0.deadline <= now }
+            for waiter in overdue { waiter.task() }
+        }
     }
 
     private func resumeWaiting() {
@@ -241,8 +277,8 @@ final class PublishAdmission {
             for _ in 0..<waiters.tasks.count {
                 guard !persists(waiters.obstacle) else { break }
                 hasResumed = true
-                let task = waiters.tasks.removeFirst()
-                task()
+                let waiter = waiters.tasks.removeFirst()
+                waiter.task()
             }
         }
         waiting.removeAll { $0.tasks.isEmpty }

@@ -13,7 +13,7 @@ final class PublishPipeline {
         /// What a derived message has met, and its producer has to wait for.
         var obstacle: PublishAdmission.Obstacle?
         var storage: StorageEffect = []
-        var rejection: SpecialTopics.Rejection?
+        var rejection: TopicRejection?
 
         mutating func add(derived: Outcome) {
             if let met = derived.obstacle { obstacle = PublishAdmission.Obstacle.longer(obstacle, met) }
@@ -98,12 +98,16 @@ final class PublishPipeline {
     /// Publishes a will, a `$SYS` value, or a delayed or injected message.
     /// - Parameters:
     ///   - isRewritable: whether `rewrite` rules apply.
+    ///   - queuing: of the message itself. Its derived messages are paced.
     ///   - producer: waits for what the derived messages meet.
     @discardableResult
-    func publish(_ message: Message, isRewritable: Bool = true, chargedTo producer: PublishAdmission.Producer? = nil)
-        -> Outcome
-    {
+    func publish(
+        _ message: Message, isRewritable: Bool = true, queuing: Congestion.Queuing = .paced,
+        chargedTo producer: PublishAdmission.Producer? = nil
+    ) -> Outcome {
+        let outer = exchange(&congestion.queuing, with: queuing)
         var outcome = publishOne(message, isRewritable: isRewritable)
+        congestion.queuing = outer
         // The test of its own route finds that again.
         outcome.obstacle = nil
         if hasDeferred { outcome.add(derived: publishDeferred(after: outcome.storage)) }
@@ -123,13 +127,18 @@ final class PublishPipeline {
     @discardableResult @inline(never)
     func publishDeferred(after earlier: StorageEffect = []) -> Outcome {
         var total = Outcome()
-        congestion.followsQueuedBroadcast = earlier.contains(.queued)
-        deferred.drain { message in
+        congestion.queuing = earlier.contains(.queued) ? .always : .paced
+        deferred.drain { message, republish in
+            if let rejection = republish?.rejection { return topics.report(rejection, of: message) }
             let outcome = publishOne(message, isRewritable: true)
-            if outcome.storage.contains(.queued) { congestion.followsQueuedBroadcast = true }
+            if outcome.storage.contains(.queued) { congestion.queuing = .always }
+            if let republish {
+                if republish.hasReservation { topics.endReservation(of: message) }
+                republish.count(outcome.storage, rejection: outcome.rejection, at: context.wall)
+            }
             total.add(derived: outcome)
         }
-        congestion.followsQueuedBroadcast = false
+        congestion.queuing = .paced
         return total
     }
 
@@ -142,13 +151,9 @@ final class PublishPipeline {
     /// Its producer may be a QoS 0 message, an event or a will, which nobody sends again.
     @inline(never)
     private func reportRefusal(of message: Message, _ storage: StorageEffect) {
-        let reason =
-            storage.contains(.noRoom)
-            ? "the session log or the disk is full or too far behind; run sluice ctl alarms activated"
-            : "the message is too large, or the disk has failed"
         context.lines.warning(
             "Cannot store a message that the broker has published.",
-            metadata: ["client.id": "\(message.view.publisher?.clientID ?? "")", "error": "\(reason)"])
+            metadata: ["client.id": "\(message.view.publisher?.clientID ?? "")", "error": "\(storage.refusalReason)"])
     }
 
     @inline(__always)

@@ -3,20 +3,18 @@ import Buffers
 import Topics
 
 /// Topics that need more than routing: `$delayed/…`, `$SYS/…`, and those that `rewrite` rules or a mountpoint change. Confined to its shard.
-final class SpecialTopics {
+final class SpecialTopics: TopicCheck {
     enum Resolution {
         /// - dueAt: for a delayed message, in milliseconds since 1970.
         case topic(Bytes, dueAt: Int64?)
         case refused
     }
 
-    enum Rejection { case invalidTopic, delayedStoreFull }
-
     /// What becomes of a message of the broker itself.
     enum Preparation {
         case publish(Message)
         case delayed(StorageEffect)
-        case rejected(Rejection)
+        case rejected(TopicRejection)
     }
 
     private let context: ShardContext
@@ -173,14 +171,38 @@ final class SpecialTopics {
         return result
     }
 
+    func reserve(for message: Message) throws(TopicRejection) -> Bool {
+        guard applies(to: message.view.topic) else { return false }
+        var isDelayed = false
+        try resolve(message.view.topic, publisher: message.view.publisher) { resolution throws(TopicRejection) in
+            guard case .topic(_, let dueAt) = resolution else { throw .invalidTopic }
+            isDelayed = dueAt != nil
+        }
+        guard !isDelayed || delayed.reserve(for: message) else { throw .delayedStoreFull }
+        return isDelayed
+    }
+
+    func endReservation(of message: Message) { delayed.endReservation(of: message) }
+
+    /// Counts a message that ``reserve(for:)`` has rejected, and raises its event.
+    @inline(never)
+    func report(_ rejection: TopicRejection, of message: Message) {
+        var view = message.view
+        defer { withExtendedLifetime(message) {} }
+        guard rejection == .delayedStoreFull else { return reportRefused(view) }
+        resolve(view.topic, publisher: view.publisher) { resolution in
+            if case .topic(let topic, _) = resolution { view.topic = topic }
+            reportDelayedFull(view)
+        }
+    }
+
     /// Stores a message until it is due.
     /// - Returns: nil if the store of delayed messages is full, which is counted.
     @inline(never)
     func delay(_ message: MessageView, until dueAt: Int64) -> StorageEffect? {
         let entry = DelayedMessage(message: Message.make(copying: message), dueAt: dueAt)
         guard delayed.add(entry) else {
-            context.counters.delayedFull.add(1)
-            if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "delayed_full") }
+            reportDelayedFull(message)
             return nil
         }
         let effect = persistence?.save(delayed: entry) ?? []
@@ -192,6 +214,11 @@ final class SpecialTopics {
     func reportRefused(_ message: MessageView) {
         context.counters.topicsRefused.add(1)
         if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "topic_refused") }
+    }
+
+    private func reportDelayedFull(_ message: MessageView) {
+        context.counters.delayedFull.add(1)
+        if rules.events.wantsDropped { rules.events.messageDropped(message, reason: "delayed_full") }
     }
 
     private func rewrite(_ action: TopicRewriter.Action, _ topic: Bytes, publisher: Publisher?) -> TopicRewriter.Outcome

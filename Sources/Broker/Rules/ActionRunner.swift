@@ -51,8 +51,7 @@ final class ActionRunner {
             if context.actionFailure != nil { templateFailed(at: place, runner, event: event) }
         case .republish(let action):
             do throws(EvaluationError) {
-                try republisher.publish(row, by: action, runner, event: event, message: message)
-                runner.counters.republished[place.action].success.add(1)
+                try republisher.publish(row, by: action, at: place.action, runner, event: event, message: message)
             } catch {
                 failures.rowFailed(error, in: .republish, at: place, runner, event: event)
             }

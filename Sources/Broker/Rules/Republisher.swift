@@ -15,6 +15,12 @@ final class Republisher {
 
     /// Milliseconds between two log lines for one rule.
     private static let reportInterval: Int64 = 60_000
+    /// A payload may have this size or that of the largest packet. The next rule's limits grow with it, so it needs a bound
+    /// that does not grow with them.
+    private static let payloadAllowance = EvaluationLimits.outputBytes
+
+    /// Set once by the shard, which owns it.
+    unowned var topics: (any TopicCheck)?
 
     private let writer: RowWriter
     private let deferred: DeferredMessages
@@ -36,8 +42,10 @@ final class Republisher {
     }
 
     /// A message that this same rule has published is not published again. That is a success, as in EMQX.
+    /// - Parameter index: the action's position in the rule.
     func publish(
-        _ row: Value, by action: RepublishAction, _ runner: RuleRunner, event: any EventColumns, message: MessageView?
+        _ row: Value, by action: RepublishAction, at index: Int, _ runner: RuleRunner, event: any EventColumns,
+        message: MessageView?
     ) throws(EvaluationError) {
         do throws(EvaluationError) {
             let hops = (message?.traits.hops ?? 0) &+ 1
@@ -48,11 +56,16 @@ final class Republisher {
             // A message from the disk or another node has the rule's id as its client id.
             if hops > 1 { origin.republishedBy = message?.publisher.map { $0.ruleID ?? $0.clientID } }
             guard let made = try action.message(row: row, event: origin, context: writer.templates(for: runner.rule))
-            else { return noteFailure(of: runner, "the message came from this rule") }
+            else {
+                runner.counters.republished[index].success.add(1)
+                return noteFailure(of: runner, "the message came from this rule")
+            }
             if let problem = made.problem(maxTopicLevels: shard.settings.maxTopicLevels) {
                 throw .badArgument(function: "republish", reason: problem)
             }
-            enqueue(made.message(by: runner.publisher, hops: hops, on: shard), of: message, runner.rule)
+            try checkSize(made.payload.count)
+            let child = made.message(by: runner.publisher, hops: hops, on: shard)
+            try enqueue(child, PendingRepublish(counters: runner.counters, action: index), of: message, runner.rule)
         } catch {
             noteFailure(of: runner, error.explanation)
             throw error
@@ -70,13 +83,37 @@ final class Republisher {
         }
     }
 
-    private func enqueue(_ child: Message, of parent: MessageView?, _ rule: InstalledRule) {
+    private func checkSize(_ bytes: Int) throws(EvaluationError) {
+        let limit = max(shard.settings.maxPacketSize, Self.payloadAllowance)
+        guard bytes > limit else { return }
+        throw .badArgument(
+            function: "republish",
+            reason: "the payload has \(bytes) bytes, over the limit of \(limit); raise mqtt.max_packet_size")
+    }
+
+    /// A special topic is checked here, while the parent can still become a dead letter.
+    private func enqueue(
+        _ child: Message, _ republish: PendingRepublish, of parent: MessageView?, _ rule: InstalledRule
+    )
+        throws(EvaluationError)
+    {
+        var republish = republish
+        let isChained = parent?.traits.hops ?? 0 > 0
+        if let topics {
+            do throws(TopicRejection) {
+                republish.hasReservation = try topics.reserve(for: child)
+            } catch {
+                republish.rejection = error
+                deferred.append(child, from: republish, isChained: isChained)
+                throw .badArgument(function: "republish", reason: error.explanation)
+            }
+        }
         let id = child.header.id
         if repeats.hasJournaled, writer.kind != .delivery { repeats.note(id, storedIn: repeats.sinks(having: parent)) }
         if writer.record.isExactlyOnce { repeats.noteExactlyOnce(id) }
         presence.note(republished: id, of: parent, clientID: writer.record.clientID)
         withExtendedLifetime(child) { writer.tracer.note(rule, republished: child.view, of: parent?.id) }
-        deferred.append(child, isChained: parent?.traits.hops ?? 0 > 0)
+        deferred.append(child, from: republish, isChained: isChained)
     }
 
     private func noteFailure(of runner: RuleRunner, _ reason: @autoclosure () -> String) {

@@ -18,7 +18,7 @@ final class RuleStage {
     let replayer: RuleReplayer
     /// The messages that republish actions have made.
     let deferred = DeferredMessages()
-    private let republisher: Republisher
+    let republisher: Republisher
 
     /// Rises with each tick, after which a sink's congestion may have changed.
     var tick = 0

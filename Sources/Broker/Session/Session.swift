@@ -49,8 +49,9 @@ final class Session: @unchecked Sendable {
     /// Subscriptions that asked for more of them while too many waited.
     var retainedRequests: Deque<Subscription> = []
     var awaitingRelease = AwaitingRelease()
-    /// True while the broadcasts of its last QoS 2 message are not committed. The shard that queued them clears it.
-    var isFlowPending: Guarded<Bool>?
+    /// The shard that has queued the broadcasts of its last QoS 2 message, which clears it when they are committed.
+    var pendingFlow: Guarded<Int?>?
+    var pendingFlowShard: Int? { pendingFlow?.withLock { $0 } }
     var will: Will?
     /// Monotonic milliseconds at which the will of an absent client is published.
     var willAt: Int64?

@@ -78,6 +78,7 @@ final class Shard: @unchecked Sendable {
         routes = RouteResolver(shard: context.index, router: router, rules: rules.sets)
         topics = try SpecialTopics(
             delayed: node.delayed, access: access, rules: rules, persistence: persistence, context: context)
+        rules.republisher.topics = topics
         retained = RetainedPublisher(
             store: node.retained, scheduler: scheduler, persistence: persistence, forwarding: forwarding,
             context: context)
@@ -94,8 +95,8 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, persistence: persistence, context: context)
 
         let wills = WillPublisher(
-            access: access, topics: topics, pipeline: pipeline, scheduler: scheduler, persistence: persistence,
-            context: context)
+            access: access, topics: topics, pipeline: pipeline, admission: admission, scheduler: scheduler,
+            persistence: persistence, context: context)
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,
             persistence: persistence, context: context)

@@ -25,6 +25,9 @@ final class DelayedStore: Sendable {
         var messages: [MessageID: DelayedMessage] = [:]
         var bytes = 0
         var lastNumber: UInt64 = 0
+        /// The messages that are about to be added, and count towards the bounds.
+        var reserved: Set<MessageID> = []
+        var reservedBytes = 0
 
         mutating func take(_ id: MessageID) -> DelayedMessage? {
             guard let delayed = messages.removeValue(forKey: id) else { return nil }
@@ -55,6 +58,28 @@ final class DelayedStore: Sendable {
     /// - Returns: false when there are as many as may be.
     func add(_ delayed: DelayedMessage) -> Bool { insert(delayed, isBounded: true) }
 
+    /// Keeps room for a message, so that ``add(_:)`` takes it.
+    /// - Returns: false if there is none.
+    func reserve(for message: Message) -> Bool {
+        let (id, size) = (message.header.id, message.byteCount)
+        return state.withLock { state in
+            guard hasRoom(for: size, in: state) else { return false }
+            state.reserved.insert(id)
+            state.reservedBytes += size
+            return true
+        }
+    }
+
+    func endReservation(of message: Message) {
+        let (id, size) = (message.header.id, message.byteCount)
+        state.withLock { if $0.reserved.remove(id) != nil { $0.reservedBytes -= size } }
+    }
+
+    private func hasRoom(for size: Int, in state: State) -> Bool {
+        (limit <= 0 || state.messages.count + state.reserved.count < limit)
+            && (byteLimit <= 0 || state.bytes + state.reservedBytes + size <= byteLimit)
+    }
+
     func removeAll() { state.withLock { $0 = State() } }
 
     /// Takes what the session log has granted, whatever the bounds say now.
@@ -65,11 +90,8 @@ final class DelayedStore: Sendable {
     private func insert(_ delayed: DelayedMessage, isBounded: Bool) -> Bool {
         let size = delayed.message.byteCount
         return state.withLock { state in
-            if isBounded {
-                if limit > 0, state.messages.count >= limit { return false }
-                if byteLimit > 0, state.bytes + size > byteLimit { return false }
-            }
             let id = delayed.message.header.id
+            guard !isBounded || state.reserved.contains(id) || hasRoom(for: size, in: state) else { return false }
             guard state.messages.updateValue(delayed, forKey: id) == nil else { return true }
             state.bytes += size
             state.lastNumber += 1

@@ -9,7 +9,7 @@ import pytest
 from support.api import brokers, serve
 from support.cluster import alarms, cores, wait_for_session_log
 from support.mosquitto import Mosquitto
-from support.mqtt import PUBACK, PUBREC, Client, Will, unique
+from support.mqtt import CONNACK, PUBACK, PUBREC, Client, Will, unique
 from support.replication import PERSISTENT, UNLIMITED, log_leader
 from support.servers import FAST
 from support.sessions import leave_sessions
@@ -30,6 +30,7 @@ RULES = {
     "direct": republish('SELECT payload FROM "rule"'),
     "chain": republish('SELECT payload FROM "chain"', "rule"),
     "each": republish('FOREACH payload.items DO item FROM "each"', payload="${item}"),
+    "routed": republish('FOREACH payload.items DO item.topic AS t, item.text AS text FROM "routed"', "${t}", "${text}"),
     "event": republish(
         "SELECT nth(2, tokens(topic, '/')) AS payload FROM \"$events/session/subscribed\" WHERE topic =~ 'event/+'"
     ),
@@ -132,6 +133,81 @@ def test_broadcasts_of_all_producers_are_paced_and_stay_in_order(fleet):
             second.publish("orders", "order", qos=1)
     messages += observer.receive(BURST, deadline=120)
     assert [message.payload.decode() for message in messages] == [*NUMBERS, "order"]
+
+
+@pytest.mark.soak
+def test_queued_broadcasts_neither_reorder_a_topic_nor_hold_a_will(cluster, client):
+    nodes = cores(cluster, "n1", "n2", config={**UNLIMITED, "node": {"shards": 1}}, rules=files(RULES))
+    node = log_leader(nodes)
+    follower = next(other for other in nodes if other is not node)
+    leave_sessions([node], "all", 1000)
+    items = [{"topic": "all", "text": number} for number in NUMBERS] + [{"topic": "orders", "text": "first"}]
+    with watching(node, node) as (observer, bystander):
+        wait_for(
+            lambda: is_passed(node, observer, bystander, lambda _, sender: send_burst(sender, "all")), 120, "pacing"
+        )
+        watcher, sender, device = client(node), client(node), client(node, will=Will("all", b"will", qos=1))
+        watcher.subscribe("all", "orders")
+        # Nothing is confirmed meanwhile, so the queue stays.
+        with follower.stopped():
+            sender.send(sender.publish_packet("routed", json.dumps({"items": items}), 1, identifier=1))
+            watcher.receive(BURST + 1)
+            bystander.send(bystander.publish_packet("orders", "second", 1, identifier=1))
+            device.close()
+            watcher.receive(2)
+        payloads = [message.payload.decode() for message in observer.receive(BURST + 3, deadline=120)]
+    assert payloads.index("first") < payloads.index("second")
+    assert payloads.index("will") < payloads.index(NUMBERS[-1])
+
+
+@pytest.mark.soak
+def test_a_qos_2_message_with_queued_broadcasts_is_published_once_after_a_change_of_node(cluster):
+    nodes = cores(cluster, "n1", "n2", config=SMALL_SHARES, rules=files(RULES))
+    leave_sessions(nodes, "all", 600)
+    name, array = unique(), json.dumps({"items": NUMBERS})
+
+    def reconnect():
+        # The server is unavailable while the session log is busy with the whole queue.
+        second = Client(nodes[1].port, name, connect=False)
+        second.send(second.connect_packet(clean=False))
+        if second.expect_other(CONNACK, deadline=120)[1][1] == 0:
+            return second
+        return second.close()
+
+    with watching(*nodes) as (observer, bystander):
+        wait_for(lambda: is_passed(nodes[0], observer, bystander, PRODUCERS["foreach"]), 120, "pacing")
+        with Client(nodes[0].port, name, clean=False) as first:
+            first.send(first.publish_packet("each", array, 2, identifier=1))
+            messages = observer.receive(1, deadline=120)
+            with wait_for(reconnect, 120, "a CONNACK") as second:
+                second.send(second.publish_packet("each", array, 2, identifier=1, duplicate=True))
+                second.reply(PUBREC, 1)
+                second.publish("orders", "order", qos=1)
+        messages += observer.receive(BURST, deadline=120)
+    assert [message.payload.decode() for message in messages] == [*NUMBERS, "order"]
+
+
+def test_a_republish_that_cannot_be_published_fails_its_rule(sluice, client):
+    rules = {
+        "invalid": republish('SELECT payload FROM "invalid"', "$delayed/soon/t"),
+        "full": republish('FOREACH payload.items DO item FROM "full"', "$delayed/999/t", "${item}"),
+        "large": republish('SELECT payload FROM "large"', "t", "${payload}" * 5),
+        "dropped": republish(
+            "SELECT reason FROM \"$events/message/dropped\" WHERE reason != 'no_subscribers'", "drops", "${reason}"
+        ),
+    }
+    node = sluice({"delayed": {"max_delayed_messages": 2}, "mqtt": {"max_packet_size": "2MB"}}, files(rules))
+    sender, watcher = client(node), client(node)
+    watcher.subscribe("drops")
+    sender.publish("invalid", "x", qos=1)
+    sender.publish("full", json.dumps({"items": NUMBERS[:3]}), qos=1)
+    sender.publish("large", "x" * 1_800_000, qos=1)
+    assert [message.payload for message in watcher.receive(2)] == [b"topic_refused", b"delayed_full"]
+    for name, success in {"invalid": 0, "full": 2, "large": 0}.items():
+        counts = node.rule(name)
+        assert (counts["actions.success"], counts["actions.failed"]) == (success, 1), name
+    letters = {group["sink"]: group["count"] for group in node.ask("dlq list")}
+    assert letters == {"rule:invalid": 1, "rule:full": 1, "rule:large": 1}
 
 
 @pytest.mark.soak

@@ -50,8 +50,9 @@ final class BroadcastPacer {
         if !hasRoom { congestion.isBroadcastBehind = true }
     }
 
-    func enqueue(_ command: Command, entries: Int) {
-        queue.append(.command(OutputBuffer.encode { command.append(to: $0) }, entries: entries))
+    func enqueue(_ command: Command, entries: Int, topic: Bytes) {
+        let encoded = OutputBuffer.encode { command.append(to: $0) }
+        queue.append(.command(encoded, entries: entries, topic: entries > 0 ? nil : topicHash(topic)))
         congestion.isBroadcastBehind = true
         congestion.isBroadcastQueueLong = queue.isHalfFull
     }

@@ -106,44 +106,46 @@ final class CommandWriter {
             hasClient: message.traits.publisherID != 0,
             settings: context.settings)
         publish.epoch = flowEpoch
-        guard let group else { return append(publish, on: message.topic) }
+        guard let group else { return append(publish, on: message.topic, isShared: false) }
         (publish.choice, publish.turn) = choice(in: group, for: message)
         return group.name.withUnsafeBytes { name in
             publish.group = name
-            return append(publish, on: nil)
+            return append(publish, on: message.topic, isShared: true)
         }
     }
 
-    /// - Parameter topic: nil for a shared group's message, which one session gets.
+    /// - Parameter isShared: it is for a shared group, so one session gets it.
     @inline(__always)
-    private func append(_ publish: Publish, on topic: Bytes?) -> StorageEffect {
-        guard context.congestion.broadcasts == nil else { return pace(publish, on: topic) }
+    private func append(_ publish: Publish, on topic: Bytes, isShared: Bool) -> StorageEffect {
+        guard context.congestion.broadcasts == nil else { return pace(publish, on: topic, isShared: isShared) }
         append(.publish(publish))
         return [.written, .logged]
     }
 
     @inline(never)
-    private func pace(_ publish: Publish, on topic: Bytes?) -> StorageEffect {
-        let congestion = context.congestion
-        let entries = topic.map { congestion.broadcastSessions(on: $0) } ?? 0
+    private func pace(_ publish: Publish, on topic: Bytes, isShared: Bool) -> StorageEffect {
+        let queuing = context.congestion.queuing
+        let entries = isShared ? 0 : context.congestion.broadcastSessions(on: topic)
         var effect: StorageEffect = [.written, .logged]
         if entries > 0 { effect.insert(.broadcast) }
-        guard congestion.followsQueuedBroadcast || entries > 0 && broadcasts.mustQueue && !context.isDraining else {
+        let lacksRoom = queuing == .paced && entries > 0 && broadcasts.mustQueue && !context.isDraining
+        guard queuing == .always || lacksRoom || broadcasts.queue.holds(topic: topic) else {
             append(.publish(publish))
             if entries > 0 { broadcasts.count(entries: entries) }
             return effect
         }
-        guard congestion.followsQueuedBroadcast || !broadcasts.queue.isFull else { return refuse(isTemporary: true) }
-        broadcasts.enqueue(.publish(publish), entries: entries)
+        guard queuing == .always || !broadcasts.queue.isFull else { return refuse(isTemporary: true) }
+        broadcasts.enqueue(.publish(publish), entries: entries, topic: topic)
         return effect.union(.queued)
     }
 
     /// Moves queued broadcasts to the tick's batch while the session log has room, or all of them if the node is stopping.
     /// Not while a message is being published.
-    func releaseBroadcasts() {
-        while let item = broadcasts.queue.next(hasRoom: broadcasts.hasRoom || context.isDraining) {
+    /// - Parameter all: whatever room the log has.
+    func releaseBroadcasts(all: Bool = false) {
+        while let item = broadcasts.queue.next(hasRoom: all || broadcasts.hasRoom || context.isDraining) {
             switch item {
-            case .command(let command, let entries):
+            case .command(let command, let entries, _):
                 if hasDeferred { appendAcknowledgements() }
                 command.withUnsafeBytes { commands.append($0) }
                 broadcasts.count(entries: entries)

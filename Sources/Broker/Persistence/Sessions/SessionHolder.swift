@@ -234,10 +234,18 @@ final class SessionHolder {
         guard !session.isTerminated else {
             return writer.append(.handOver(epoch: 0, client: Array(client), to: holder))
         }
+        // The next holder would publish the resent QoS 2 message again, unless its flow is recorded first.
+        if let owner = session.pendingFlowShard { return flushBroadcasts(of: owner) }
         if session.leavingWill.take() != nil { save(session) }
         relay.send(queueOf: session, to: holder)
         writer.append(.handOver(epoch: epoch, client: Array(client), to: holder))
         drop(session)
+    }
+
+    /// A session that is not handed over within a second is taken by force, so its flow's record cannot wait for its turn.
+    private func flushBroadcasts(of owner: Int) {
+        guard owner != context.index else { return writer.releaseBroadcasts(all: true) }
+        shard.outboxes.send(to: owner) { [peer = node.shards[owner]] in peer.holder.flushBroadcasts(of: owner) }
     }
 
     /// - Parameter client: unless it is empty, the machine remembers the loss until it hears from this node.

@@ -5,7 +5,7 @@ final class DeferredMessages {
     /// hop limit bounds the depth of a chain, and this bounds its width.
     private static let maxChained = 10_000
 
-    private var messages: [Message] = []
+    private var messages: [(message: Message, republish: PendingRepublish?)] = []
     private(set) var chainedCount = 0
 
     @inline(__always)
@@ -14,17 +14,18 @@ final class DeferredMessages {
     var hasRoomForChained: Bool { chainedCount < Self.maxChained + messages.count - chainedCount }
 
     /// - Parameter isChained: a rule derived it from a rule's message.
-    func append(_ message: Message, isChained: Bool = false) {
-        messages.append(message)
+    func append(_ message: Message, from republish: PendingRepublish? = nil, isChained: Bool = false) {
+        messages.append((message, republish))
         if isChained { chainedCount += 1 }
     }
 
     /// Passes every message to `body` in order, including those that `body` appends.
     @inline(__always)
-    func drain(_ body: (Message) -> Void) {
+    func drain(_ body: (Message, PendingRepublish?) -> Void) {
         var position = 0
         while position < messages.count {
-            body(messages[position])
+            let (message, republish) = messages[position]
+            body(message, republish)
             position += 1
         }
         messages.removeAll(keepingCapacity: true)
