@@ -48,7 +48,9 @@ package struct RuleLetterReplay {
     private mutating func replay(_ letters: [DeadLetter], isDryRun: Bool) throws(SinkFailure) -> Int {
         let id = letters[0].ruleID
         guard let rule = node.activeRules.rule(id), rule.isEnabled else {
-            return skip(letters.count, "the rule \(id) is not running; define or enable it, then replay again")
+            return skip(
+                letters.count,
+                "the rule \(id) is not running; enable it or define a rule with that id, then replay again")
         }
         guard !isDryRun else {
             replayed += letters.count
@@ -80,7 +82,7 @@ package struct RuleLetterReplay {
         while clock.now < deadline, let shard = node.shards.first {
             let left = deadline - clock.now
             let call = ShardCall<Step>(on: shard) { shard, finish in
-                let demand = { shard.admission.demand(sinks: rule.directWorkers) }
+                let demand = { shard.admission.demand(sinks: rule.workers) }
                 let test = { shard.admission.obstacle(to: demand(), of: .replay(ruleID: rule.id)) }
                 shard.admission.request(until: shard.context.now + left, test) {
                     if $0 { Self.run(letters, through: rule, on: shard, finish) } else { finish(.postponed) }
@@ -103,8 +105,8 @@ package struct RuleLetterReplay {
         _ finish: @escaping @Sendable (Step) -> Void
     ) {
         let stage = shard.rules
-        var room = rule.directWorkers.map(\.roomForReplay).min() ?? .max
-        guard room > 0 else { return finish(.postponed) }
+        var room = rule.workers.map(\.roomForReplay).min() ?? .max
+        guard room > 0, rule.state?.refusesMessages != true else { return finish(.postponed) }
         shard.pipeline.publishEvents()
         var outcomes: [RuleReplayer.Outcome] = []
         for letter in letters where room > 0 {
@@ -113,7 +115,7 @@ package struct RuleLetterReplay {
         }
         let derived = shard.pipeline.publishDeferred()
         shard.admission.charge(derived.obstacle, to: .replay(ruleID: rule.id))
-        stage.pending.awaitCommit(replicated: rule.directWorkers.contains(where: \.requiresReplication))
+        stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.handOver()
         guard !derived.storage.contains(.refused) else { return finish(.unknown) }
         guard let persistence = shard.persistence else { return finish(.committed(outcomes)) }

@@ -229,7 +229,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     func store(_ letters: RuleLetterBatch, areAwaited: Bool) {
-        if let sequence = letters.storeLocal() { local?.follow(sequence) }
+        if let sequence = letters.storeLocal() {
+            local?.follow(sequence)
+        } else if areAwaited {
+            holds.isTickRefused = true
+        }
         guard !letters.sharedCommands.isEmpty else { return }
         commands.append(letters.sharedCommands)
         if areAwaited { holds.awaitsSessionLog = true }

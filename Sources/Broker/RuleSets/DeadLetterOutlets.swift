@@ -8,7 +8,7 @@ enum DeadLetterOutlets {
     private static let alarm = "dead_letters_dropped"
 
     static func apply(_ limits: DeadLetterSettings, to node: NodeCore) {
-        node.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule
+        node.queues.deadLetters.rules.maxBytes = limits.maxBytesPerRule(maxPacketSize: node.maxPacketSize)
         node.queues.deadLetters.limit(maxAge: limits.maxAge, maxBytes: limits.maxBytes) {
             [alarms = node.alarms] losses in
             guard let losses else {

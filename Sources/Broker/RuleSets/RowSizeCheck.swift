@@ -29,6 +29,9 @@ struct RowSizeCheck {
                 ])
         }
         check(deadLetters.maxBytes, key: "rules.dead_letters.max_bytes", [:])
+        if case let limit = deadLetters.maxBytesPerRule(maxPacketSize: maxPacketSize), limit > 0 {
+            check(limit, holds: maxPacketSize, key: "rules.dead_letters.max_bytes_per_rule", [:])
+        }
     }
 
     /// The buffers of the actions that are new or changed.
@@ -42,9 +45,10 @@ struct RowSizeCheck {
         }
     }
 
-    private func check(_ limit: Int, key: String, _ metadata: Logger.Metadata) {
-        guard limit < largestRowBytes else { return }
-        let needed = ByteSize.megabytes((largestRowBytes - 1) >> 20 + 1)
+    private func check(_ limit: Int, holds size: Int? = nil, key: String, _ metadata: Logger.Metadata) {
+        let size = size ?? largestRowBytes
+        guard limit < size else { return }
+        let needed = ByteSize.megabytes((size - 1) >> 20 + 1)
         var metadata = metadata
         metadata["limit.next"] = "raise \(key) from \(ByteSize(bytes: limit)) to \(needed)"
         logger.warning(

@@ -72,9 +72,13 @@ final class RuleEvaluator {
     }
 
     /// Evaluates one rule for the event that the writer has begun.
-    func run(_ runner: RuleRunner, event: any EventColumns, message: MessageView) {
+    /// - Returns: false if `throttle` has held back rows, and none has passed.
+    func run(_ runner: RuleRunner, event: any EventColumns, message: MessageView) -> Bool {
+        let throttled = runner.counters.gate?.totals.throttled
+        let passed = runner.counters.rows.current
         rows.removeAll()
         finish(runner, runner.rule.compiled.evaluate(event, in: context, rows: rows), event: event, message: message)
+        return runner.counters.gate?.totals.throttled == throttled || runner.counters.rows.current > passed
     }
 
     /// Runs the actions for a result of a rule's state, or `on_error` for a rejection.

@@ -79,16 +79,19 @@ final class RuleFailures {
         hasFailedRows = true
         if error.isBound { hasHitBound = true }
         note(error, in: part, runner)
-        let isTaken = runner.actionLetters[place.action].map { send(error, to: $0, runner, event: event) } ?? false
-        // The sink has counted and traced a row that it could not render, and keeps it as its own dead letter.
-        guard part != .template else { return }
+        let target = runner.actionLetters[place.action]
+        let isTaken = target.map { send(error, to: $0, runner, event: event) } ?? false
         if part == .condition {
             runner.counters.guards[place.action]?.failed.add(1)
-        } else {
+        } else if part != .template {
             runner.counters.republished[place.action].failed.add(1)
         }
-        writer.tracer.note(runner.rule, action: place.action, .failed, part == .action ? error.explanation : error.name)
-        guard !isTaken else { return }
+        // A sink counts and traces a row that it cannot render. Without an `on_error`, it keeps the row itself.
+        if part != .template {
+            let detail = part == .action ? error.explanation : error.name
+            writer.tracer.note(runner.rule, action: place.action, .failed, detail)
+        }
+        guard !isTaken, part != .template || target != nil else { return }
         if let known = failedRows.firstIndex(where: { $0.action == place.action }) {
             failedRows[known].rows.append(place.row)
         } else {
@@ -178,7 +181,7 @@ final class RuleFailures {
         }
         var record = writer.record
         record.archives = writer.archives
-        let id = DeliveryID(high: rule.letters.store.makeID(), low: 0)
+        let id = Self.letterID(of: message, rule, rows)
         do throws(EvaluationError) {
             var letter = try encoder.letter(
                 id, of: event, writer.kind, record, message, rows, rule: rule, cause: error.name)
@@ -189,6 +192,18 @@ final class RuleFailures {
             rule.letters.store.countUnstored(1)
             writer.tracer.note(rule, letter: nil, error.name)
         }
+    }
+
+    /// The same for a QoS 2 message that is published again after a crash, so that the rows of both replays have the same ids.
+    private static func letterID(of message: MessageView, _ rule: InstalledRule, _ rows: FailedEvent.Rows?)
+        -> DeliveryID
+    {
+        let parts = OutputBuffer(capacity: 128)
+        parts.append(littleEndian: message.id.high)
+        parts.append(littleEndian: message.id.low)
+        parts.append(counted: rule.id)
+        for number in rows.map({ [$0.action] + $0.numbers }) ?? [] { parts.append(littleEndian: number) }
+        return withExtendedLifetime(parts) { DeliveryID(high: stableHash(parts.bytes), low: 0) }
     }
 }
 

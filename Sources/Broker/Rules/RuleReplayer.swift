@@ -94,12 +94,7 @@ final class RuleReplayer {
             return "the rule \(rule.id) no longer reads this topic; restore its FROM, or purge the dead letters"
         }
         writer.begin(event.record, kind: .message)
-        guard let failed = event.rows else {
-            let error = failures.replaying(rows: nil) {
-                evaluator.run(sets.runner(of: rule), event: event, message: event.message)
-            }
-            return error.map { stillFails(rule, $0) }
-        }
+        guard let failed = event.rows else { return evaluate(event, by: rule) }
         guard rule.state == nil else {
             return "the rule \(rule.id) has become stateful, so it has no rows for a single message"
         }
@@ -114,6 +109,22 @@ final class RuleReplayer {
             let numbers = if case .selected(count) = failed.source { failed.numbers } else { Array(0..<count) }
             return replay(numbers.map { ($0, rows[$0]) }, of: event, failed, .selected(count: count), through: rule)
         }
+    }
+
+    /// For a failed statement. The dead letter stays if the rows would be discarded only because of the time of the replay.
+    private func evaluate(_ event: FailedEvent, by rule: InstalledRule) -> String? {
+        let isOff = rule.actions.allSatisfy { if case .disabled = $0 { true } else { false } }
+        guard rule.actions.isEmpty || !isOff else {
+            return "the actions of the rule \(rule.id) are disabled; enable them, then replay again"
+        }
+        var isAdmitted = true
+        let error = failures.replaying(rows: nil) {
+            isAdmitted = evaluator.run(sets.runner(of: rule), event: event, message: event.message)
+        }
+        guard isAdmitted else {
+            return "the throttle of the rule \(rule.id) has held them back; replay again, or raise it for the replay"
+        }
+        return error.map { stillFails(rule, $0) }
     }
 
     /// The rows have passed the rule's filters already, and the rule has counted them.

@@ -170,7 +170,11 @@ package enum DeadLetterOperations {
         try forEachPage(query, plane) { page in
             let page = page.filter { $0.number < query.before?[plane.node.name] ?? .max }
             count += page.count
-            latest = (latest + page).sorted { $0.number < $1.number }.suffix(limit)
+            // Pages follow the numbers, which rise with time only within one queue.
+            func rank(_ letter: DeadLetter) -> (Int64, UInt64) {
+                (query.before == nil ? letter.time : 0, letter.number)
+            }
+            latest = (latest + page).sorted { rank($0) < rank($1) }.suffix(limit)
             var bytes = latest.reduce(0) { $0 + ($1.request.body?.count ?? 0) }
             while latest.count > 1, bytes > maxShownBytes { bytes -= latest.removeFirst().request.body?.count ?? 0 }
         }
@@ -215,7 +219,8 @@ package enum DeadLetterOperations {
         } else if replayed == 0, reasons.isEmpty, query.id != nil || query.sink != nil {
             // No statement has selected these messages, so another action must not get them.
             try forEachPage(query, plane) { page in
-                reasons["the dead letters of a rule go to that rule alone; replay them without --to", default: 0] +=
+                reasons[
+                    "the dead letters of a rule go only to the rule with its id, so --to does not apply", default: 0] +=
                     page.count
             }
         }

@@ -192,7 +192,7 @@ final class DeadLetterRouter {
         let origin = RowOrigin(frame)
         let json = OutputBuffer()
         guard let row = try? origin.row(in: arena),
-            (try? JSON.append(row, to: json, undefinedAs: origin.undefinedAs)) != nil
+            (try? JSON.append(row, to: json, undefinedAs: origin.undefinedAs, limit: arena.limit)) != nil
         else { return nil }
         return RequestPreview(body: Array(json.bytes.prefix(Self.maxShownBytes)))
     }

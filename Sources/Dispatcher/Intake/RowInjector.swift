@@ -42,9 +42,14 @@ final class RowInjector: @unchecked Sendable {
         self.runtime = runtime
     }
 
-    func use(ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding) -> RuleUse {
+    func use(
+        ruleID: String, undefinedAs: JSON.UndefinedEncoding, payloadEncoding: PayloadEncoding,
+        hasErrorAction: Bool = false
+    ) -> RuleUse {
         let index = inbox.withBuffer { $0.uses.index(of: UseKey(ruleID: ruleID, place: Self.place)) }
-        return RuleUse(ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, index: index)
+        return RuleUse(
+            ruleID: ruleID, undefinedAs: undefinedAs, payloadEncoding: payloadEncoding, hasErrorAction: hasErrorAction,
+            index: index)
     }
 
     var archiveKey: UInt64 { version.definition.archiveKey }

@@ -92,6 +92,8 @@ final class SinkInbox: Sendable {
             publishCongestion(&state)
             // While it reports drops, it checks for more by itself.
             if state.buffer.exit.report.losses.queueFull > 0, !state.isReportingDrops { state.hasNews = true }
+            // Until it has recorded the drops, their traces say that the rows are queued.
+            if !state.buffer.exit.outcomes.isEmpty { state.hasNews = true }
             return (added, Self.shouldWake(state) && Self.wake(&state))
         }
         chunk = added.empty

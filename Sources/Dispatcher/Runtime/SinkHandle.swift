@@ -60,7 +60,9 @@ package final class SinkHandle: Sendable {
 
     /// For a rule's rows that are given to the sink again, and are counted apart from its own.
     package func replayUse(like use: RuleUse) -> RuleUse {
-        injector.use(ruleID: use.ruleID, undefinedAs: use.undefinedAs, payloadEncoding: use.payloadEncoding)
+        injector.use(
+            ruleID: use.ruleID, undefinedAs: use.undefinedAs, payloadEncoding: use.payloadEncoding,
+            hasErrorAction: use.hasErrorAction)
     }
 
     /// While it is set, no batch waits for more rows.

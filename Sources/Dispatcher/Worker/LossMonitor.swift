@@ -88,11 +88,13 @@ package struct LossMonitor {
             (total.failed, "failed permanently"),
         ]
         let sum = parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
+        // Failed rows have a cause of their own, whatever keeps others queued.
+        let cause = total.failed == total.total ? failure ?? reason : reason ?? failure
         let isLost = total.kept < total.total
         let hint = total.kept > 0 ? "; see the dead letters: sluice ctl dlq list" : ""
         lossProblem = QueueHealth.Problem(
             kind: "rows_lost", flag: isLost ? "losing rows" : "losing rows to dead letters",
-            message: "rows \(isLost ? "are lost" : "failed"): \(sum)" + ((reason ?? failure).map { " (\($0))" } ?? "")
+            message: "rows \(isLost ? "are lost" : "failed"): \(sum)" + (cause.map { " (\($0))" } ?? "")
                 + hint)
         log(reason, logger)
     }

@@ -49,7 +49,13 @@ package struct RuleFileSettings: Sendable {
 package struct DeadLetterSettings: Sendable {
     package var maxAge: Duration
     package var maxBytes: Int
-    package var maxBytesPerRule: Int
+    private var ruleBytes: Int
+    private var isRuleLimitSet: Bool
+
+    /// By default, a few of the largest messages fit.
+    package func maxBytesPerRule(maxPacketSize: Int) -> Int {
+        isRuleLimitSet ? ruleBytes : max(ruleBytes, 4 * maxPacketSize)
+    }
 
     /// - Parameters: nil stands for the key's default.
     package init(maxAge: Duration? = nil, maxBytes: Int? = nil) {
@@ -67,12 +73,13 @@ package struct DeadLetterSettings: Sendable {
                 "max_bytes", .byteSize(.kilobytes(64) ... .gigabytes(1024)), default: .gigabytes(1),
                 doc: "Maximum size on this node's disk. Above it, the oldest are deleted and counted."
             ).bytes
-        maxBytesPerRule =
+        ruleBytes =
             keys.declare(
                 "max_bytes_per_rule", .byteSize(.kilobytes(0) ... .gigabytes(1024)), default: .megabytes(8),
                 emqx: .absent,
                 doc: "Maximum size of the messages on which one rule has failed, apart from `max_bytes`. "
-                    + "Above it, they are deleted and counted. With 0, none are kept."
+                    + "Above it, they are deleted and counted. With 0, none are kept. Unless it is set, it is at least four times `mqtt.max_packet_size`."
             ).bytes
+        isRuleLimitSet = keys.isSet("max_bytes_per_rule")
     }
 }

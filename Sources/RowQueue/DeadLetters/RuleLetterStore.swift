@@ -19,8 +19,6 @@ package final class RuleLetterStore: Sendable {
         set { limit.store(newValue, ordering: .relaxed) }
     }
 
-    package func makeID() -> UInt64 { logs.runtime.random() }
-
     package func countUnstored(_ count: Int) {
         unstored.add(count, ordering: .relaxed)
         noteChange()
@@ -69,8 +67,9 @@ package final class RuleLetterBudget: Sendable {
         guard limit > 0, store.logs.local.isOpen else { return .disabled }
         let now = store.logs.runtime.now
         let isAccepted = used.withLock { used in
-            used.bytes = max(0, used.bytes - min(now - used.at, Self.refillTime) * limit / Self.refillTime)
-            used.at = now
+            if case let refill = min(now - used.at, Self.refillTime) * limit / Self.refillTime, refill > 0 {
+                used = (max(0, used.bytes - refill), now)
+            }
             guard used.bytes < limit else { return false }
             used.bytes += min(Int64(bytes + Self.overhead), limit / 2)
             return true
@@ -105,9 +104,9 @@ package final class RuleLetterBatch {
     }
 
     /// Writes the others to the node's WAL. It does not wait for the disk, and counts those that the WAL refuses.
-    /// - Returns: the WAL's sequence number to wait for; nil if nothing was written.
+    /// - Returns: the WAL's sequence number to wait for; nil if it has refused them.
     package func storeLocal() -> UInt64? {
-        guard localCount > 0 else { return nil }
+        guard localCount > 0 else { return 0 }
         let sequence = store.logs.local.write(local)
         if sequence == nil { store.countUnstored(localCount) } else { store.noteChange() }
         return sequence

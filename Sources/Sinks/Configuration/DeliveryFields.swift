@@ -75,7 +75,7 @@ package enum DeliveryFields {
         package static let maximumBytes = Field(
             "max_bytes", .byteSize(.kilobytes(64)...(.gigabytes(1024))),
             doc:
-                "Defaults to 1GB on disk, 256MB in memory, or 64MB for a file sink; more with a large mqtt.max_packet_size."
+                "Defaults to 1GB on disk, or 256MB in memory and for a file sink; more with a large mqtt.max_packet_size."
         )
         package static let maximumAge = Field(
             "max_age",

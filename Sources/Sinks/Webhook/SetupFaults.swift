@@ -81,6 +81,8 @@ struct SetupFaults {
             certificateRefusal = advise(certificateExpiry() ?? step)
             return certificateRefusal
         case .closedAfterHandshake:
+            // A receiver that has accepted the certificate may be restarting.
+            guard !hasSucceeded || certificateRefusal != nil || certificateExpiry() != nil else { return nil }
             let step = "check whether it requires a client certificate, and accepts ssl.certfile"
             certificateRefusal = certificateRefusal ?? advise(certificateExpiry() ?? step)
             return certificateRefusal

@@ -83,7 +83,9 @@ extension HealthSummary {
             }
             return found.isEmpty ? nil : "\(name): \(found.joined(separator: ", "))"
         }
-        guard !parts.isEmpty else { return "" }
+        guard !parts.isEmpty else {
+            return missingNodes.isEmpty ? "" : "Health: \(missingNodes.joined(separator: ", ")) did not report.\n"
+        }
         return "Health of \(parts.joined(separator: "; "))\n"
             + problems.prefix(Self.maxLines).lines {
                 "  \($0.kind.rawValue) \(ShortForm.naming($0.id)) is \($0.health.label): \($0.health.message)".escaped

@@ -2,9 +2,12 @@
 
 import json
 
+import pytest
+
 from support.archive import PUBLISHED, archives, query, trace
 from support.broker import to_yaml
 from support.cluster import KEEPING, alarms, cores, rule_ids
+from support.mqtt import Closed
 from support.replication import destroy, log_leader
 from support.rule_texts import sink_lines
 from support.waiting import wait_for
@@ -157,6 +160,20 @@ def test_failed_conditions_and_results_are_kept_unless_on_error_takes_them(sluic
     assert got == {"out/guarded": 7, "out/stateful": 7}
 
 
+def test_a_replay_keeps_what_a_disabled_action_or_a_throttle_would_discard(sluice, client, faulty_receiver):
+    receiver = faulty_receiver()
+    hook = {"url": receiver.url + "/hook"}
+    broker = sluice(rules={"rules.yaml": text(broken=rule(FAILING, {"webhook": hook}))})
+    publish(client(broker), range(3))
+    edit(broker, broken=rule(CORRECT, {"webhook": {**hook, "enable": False}}))
+    assert broker.ask("dlq replay")["skipped"] == 3
+    edit(broker, broken=rule(CORRECT, {"webhook": hook}, throttle={"rate": "1/h"}))
+    assert broker.ask("dlq replay")["skipped"] == 2
+    edit(broker, broken=rule(CORRECT, {"webhook": hook}))
+    assert broker.ask("dlq replay")["replayed"] == 2
+    wait_for(lambda: numbers(receiver, "/hook") == [0, 1, 2], what=lambda: receiver.accepted)
+
+
 def test_a_rule_that_always_fails_evicts_only_its_own_dead_letters(sluice, client, faulty_receiver):
     hook = {"webhook": faulty_receiver(lambda request, _: 400).url}
     rules = text(
@@ -200,3 +217,19 @@ def test_a_cluster_keeps_them_when_their_node_is_lost(cluster, client, faulty_re
     assert others[-1].ctl_json("dlq", "replay")["replayed"] == 5
     wait_for(lambda: numbers(receiver, "/hook") == list(range(5)), what=lambda: receiver.accepted)
     assert others[0].ctl_json("dlq", "list") == []
+
+
+def test_a_message_whose_dead_letter_does_not_fit_on_the_disk_is_not_acknowledged(small_disk, client):
+    broker = small_disk.broker
+    edit(broker, broken=rule(FAILING, republish("out")))
+    small_disk.fill()
+    acknowledged = 0
+    with pytest.raises((Closed, ConnectionError)):
+        publisher = client(broker)
+        # Less than the rule's bound, and more than the WAL has set aside.
+        for number in range(70):
+            publish(publisher, [number], pad="x" * 100_000)
+            acknowledged += 1
+    small_disk.make_room()
+    # The message that was refused may have been written too.
+    wait_for(lambda: sum(groups(broker).values()) - acknowledged in (0, 1), what=lambda: groups(broker))

@@ -10,21 +10,25 @@ final class SubscriberCensus: Sendable {
     private static let reuseFactor: Int64 = 50
 
     private let clients: ClientAdministration
-    private let latest = Mutex<(counts: [String: Int], validUntil: Int64)>(([:], .min))
+    private let latest = Mutex<(counts: Result<[String: Int], any Error>, validUntil: Int64)>((.success([:]), .min))
 
     init(node: BrokerNode) { clients = ClientAdministration(node) }
 
-    /// By ``Health/State``.
+    /// By ``Health/State``. A failure is reused too, so that polls do not queue up for a stalled shard.
     func counts() throws -> [String: Int] {
         try latest.withLock { latest in
             let start = MonotonicClock.milliseconds
             guard start >= latest.validUntil else { return latest.counts }
             var states: [Health.State: Int] = [:]
-            try clients.forEachSubscriber { states[Health.reason(ofSubscriber: $0).state, default: 0] += 1 }
+            let counts = Result {
+                try clients.forEachSubscriber { states[Health.reason(ofSubscriber: $0).state, default: 0] += 1 }
+                return Health.State.counts { states[$0] ?? 0 }
+            }
             let end = MonotonicClock.milliseconds
-            latest = (Health.State.counts { states[$0] ?? 0 }, end + min(60_000, (end - start) * Self.reuseFactor))
-            return latest.counts
-        }
+            let longest: Int64 = if case .success = counts { 60_000 } else { 15_000 }
+            latest = (counts, end + min(longest, (end - start) * Self.reuseFactor))
+            return counts
+        }.get()
     }
 }
 
