@@ -1,6 +1,8 @@
 """The command line, the API, the metrics and the dashboard give the same health verdicts."""
 
+import os
 import re
+import subprocess
 import urllib.request
 
 from playwright.sync_api import expect
@@ -43,6 +45,21 @@ SURFACES = {
 }
 
 
+def on_terminal(node, *arguments: str) -> str:
+    """What `sluice ctl` prints there, which must fit the terminal's buffer."""
+    reader, terminal = os.openpty()
+    with open(reader, "rb", buffering=0) as output:
+        with open(terminal, "wb") as stdout:
+            command = [node.program, "ctl", "--config", str(node.config), *arguments]
+            subprocess.run(command, stdout=stdout, env=node.environment, check=True, timeout=60)
+            stdout.write(b"\0")
+            stdout.flush()
+            text = b""
+            while not text.endswith(b"\0"):
+                text += output.read(4096)
+    return text[:-1].decode()
+
+
 def by_id(listing) -> dict[str, dict]:
     items = listing["data"] if isinstance(listing, dict) else listing
     return {item.get("id") or item["clientid"]: item["health"] for item in items}
@@ -76,7 +93,8 @@ def test_all_surfaces_give_the_same_verdicts(open_tab, receiver):
                 assert codes(verdicts) == expected
                 assert by_id(node.ctl_json(command, "list")) == verdicts
                 states = [state for state, _ in expected.values()]
-                assert re.findall(r"health(?:=| +: )(\w+)", node.ctl(command, "list").stdout) == states
+                assert re.findall(r"health(?:=| +: )(\w+)", on_terminal(node, command, "list")) == states
+                assert kind in ("action", "listener") or "health" not in node.ctl(command, "list").stdout
                 if kind == "subscriber":
                     counts = re.findall(r'^sluice_subscribers_health\{state="(\w+)"\} (\d+)', page, re.M)
                     assert sorted(state for state, count in counts for _ in range(int(count))) == sorted(states)

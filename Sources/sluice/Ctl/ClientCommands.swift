@@ -47,7 +47,7 @@ struct ClientCommands: ParsableCommand {
             ("delivered_msgs", client.deliveredMsgs), ("enqueued_msgs", client.enqueuedMsgs),
             ("dropped_msgs", client.mqueueDropped),
             ("connected", client.connected), ("created_at", client.createdAt), ("connected_at", client.connectedAt),
-            ("node", withNode ? client.node : nil), ("health", client.health.word),
+            ("node", withNode ? client.node : nil), ("health", client.health.wordForTerminal),
         ]
         return
             "Client(\(client.clientid.escaped)\(fields.compactMap { name, value in value.map { ", \(name)=\($0)" } }.joined()))"

@@ -1,5 +1,6 @@
 import Access
 import Control
+import Glibc
 import Management
 import RowQueue
 
@@ -53,6 +54,9 @@ extension ControlClient {
 extension Optional where Wrapped == Health {
     /// For the `health=` of a list.
     var word: String { (self ?? .notReported).state.rawValue }
+
+    /// For the lines that have EMQX's form, which scripts parse: nil unless the output is a terminal.
+    var wordForTerminal: String? { isatty(STDOUT_FILENO) == 1 ? word : nil }
 
     func fields(width: Int) -> String {
         let health = self ?? .notReported

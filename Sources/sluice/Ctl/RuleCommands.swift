@@ -22,7 +22,8 @@ struct RuleCommands: ParsableCommand {
             try node.show(RuleOperations.list, Empty(), completing: judged, json: \.rules) { listing in
                 let shown = ShortForm.naming(among: listing.rules.map(\.id))
                 let rules = listing.rules.map {
-                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description), health=\($0.health.word)}"
+                    "Rule{id=\(shown($0.id)), name=\(ShortForm.naming($0.name)), enabled=\($0.enable), descr=\($0.description)"
+                        + ($0.health.wordForTerminal.map { ", health=\($0)}" } ?? "}")
                 }
                 return
                     (rules
