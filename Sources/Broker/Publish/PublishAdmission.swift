@@ -3,7 +3,7 @@ import DequeModule
 import Dispatcher
 
 /// The one test that paces all producers: clients, the API, sources, rule results, delayed messages and replays.
-/// Confined to its shard. [ADR-0051]
+/// Confined to its shard. [ADR-0045]
 ///
 /// A producer states the ``Demand`` of its next message, and waits while that meets an ``Obstacle``. The demand of the
 /// messages that rules derive from it is known only afterwards, so their obstacle is charged to the producer.

@@ -44,7 +44,7 @@ package struct HealthSummary: ControlMessage {
     package var missingNodes: [String]
 }
 
-/// Each node gives its facts, and the node that is asked judges them. [ADR-0052]
+/// Each node gives its facts, and the node that is asked judges them. [ADR-0046]
 package enum HealthOperations {
     private static let maxProblems = 100
 

@@ -4,7 +4,7 @@ import RowQueue
 import RuleEngine
 
 /// Turns the failed rows of one lease into dead letters, and ends each row once its dead letter is forwarded or stored. It never
-/// waits. Confined to the worker's thread. [ADR-0050]
+/// waits. Confined to the worker's thread. [ADR-0044]
 final class DeadLetterRouter {
     private typealias Entry = (row: FailedRow, letter: DeadLetter)
 

@@ -3,7 +3,7 @@ import RowQueue
 
 /// The only way in which an action's rows end. Each method demands the reason, notes the row's trace, its removal from its log
 /// and its loss, and returns the ``Receipt`` without which ``SinkCounters`` counts no end. A failed row ends only with the
-/// fate of its dead letter. It does no I/O: its owner takes what it has collected. [ADR-0050]
+/// fate of its dead letter. It does no I/O: its owner takes what it has collected. [ADR-0044]
 struct RowExit {
     /// Queued rows that have ended.
     struct Receipt {

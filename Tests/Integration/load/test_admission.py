@@ -1,4 +1,4 @@
-"""Every producer is paced by what its messages cause, and other publishers are not. [ADR-0051]"""
+"""Every producer is paced by what its messages cause, and other publishers are not. [ADR-0045]"""
 
 import contextlib
 import json

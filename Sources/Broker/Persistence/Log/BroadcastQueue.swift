@@ -2,7 +2,7 @@ import Buffers
 import DequeModule
 
 /// The commands of broadcasts that the session log has no room for yet, and the tasks that must follow them, in order.
-/// Confined to its shard. [ADR-0051]
+/// Confined to its shard. [ADR-0045]
 ///
 /// It takes what cannot wait at its producer: the messages that rules derive from events or from one message.
 struct BroadcastQueue {

@@ -1,6 +1,6 @@
 import RowQueue
 
-/// The verdict on a rule, an action, a listener or a subscriber. Every surface shows it as it is. [ADR-0052]
+/// The verdict on a rule, an action, a listener or a subscriber. Every surface shows it as it is. [ADR-0046]
 package struct Health: ControlMessage, Equatable {
     /// The worst first.
     package enum State: String, ControlMessage, CaseIterable {
