@@ -37,6 +37,8 @@ final class RuleFailures {
     private let shard: ShardContext
     private var failedRows: [FailedRows] = []
     private var hasHitBound = false
+    /// The size of the payloads that the failed rows of the current event and rule have given to `on_error`.
+    private var reportedBytes = 0
     private var replay: Replay?
     private lazy var encoder = FailedEventEncoder(node: writer.context.node)
 
@@ -80,7 +82,14 @@ final class RuleFailures {
         if error.isBound { hasHitBound = true }
         note(error, in: part, runner)
         let target = runner.actionLetters[place.action]
-        let isTaken = target.map { send(error, to: $0, runner, event: event) } ?? false
+        var isTaken = false
+        // Each report repeats the payload, and a FOREACH can fail on thousands of rows.
+        if let target, reportedBytes < writer.context.arena.limit,
+            let bytes = send(error, to: target, runner, event: event)
+        {
+            reportedBytes += bytes
+            isTaken = true
+        }
         if part == .condition {
             runner.counters.guards[place.action]?.failed.add(1)
         } else if part != .template {
@@ -116,6 +125,7 @@ final class RuleFailures {
         }
         failedRows.removeAll(keepingCapacity: true)
         hasFailedRows = false
+        reportedBytes = 0
         return exchange(&hasHitBound, with: false)
     }
 
@@ -135,7 +145,7 @@ final class RuleFailures {
         _ error: EvaluationError, in part: RuleFailure.Part, _ runner: RuleRunner, event: any EventColumns
     ) -> Bool {
         note(error, in: part, runner)
-        guard let target = runner.deadLetter, send(error, to: target, runner, event: event) else { return false }
+        guard let target = runner.deadLetter, send(error, to: target, runner, event: event) != nil else { return false }
         runner.counters.deadLetters.add(1)
         return true
     }
@@ -147,20 +157,20 @@ final class RuleFailures {
             metadata: ["rule.id": "\(runner.rule.id)", "rule.part": "\(part.rawValue)", "error": "\(error)"])
     }
 
-    /// - Returns: false if the event is too large for a row.
+    /// - Returns: the size of the event's payload; nil if the event is too large for a row.
     private func send(
         _ error: EvaluationError, to target: RuleRunner.DeadLetter, _ runner: RuleRunner, event: any EventColumns
-    ) -> Bool {
+    ) -> Int? {
         do throws(EvaluationError) {
             let row = try error.row(of: event, ruleID: runner.rule.id, in: writer.context)
             writer.append(row, to: target.appender, target.use, of: runner.rule, detail: "on_error")
             // The target keeps a row that it cannot render. That is no failure of the rule's next action.
             writer.context.actionFailure = nil
-            return true
+            return row.member(Value.string("payload").bytes).bytes.count
         } catch {
             shard.lines.warning(
                 "Cannot give an event to on_error.", metadata: ["rule.id": "\(runner.rule.id)", "error": "\(error)"])
-            return false
+            return nil
         }
     }
 
