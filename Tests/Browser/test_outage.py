@@ -19,7 +19,7 @@ def test_the_overview_does_not_guess(own_nodes, open_tab, receiver):
     tab.go("")
     expect(tab.figure("Queued rows")).to_have_text("70")
     expect(tab.figure("Dead letters")).to_have_text("6")
-    expect(tab.main.locator(".verdict strong")).to_have_text("Rows were not delivered")
+    expect(tab.main.locator(".verdict strong")).to_have_text("A receiver refuses every row")
 
     def rates_without_subscribers():
         api.publish("nobody", "x")
