@@ -93,6 +93,8 @@ package enum DeadLetterOperations {
         /// Of the latest letter, like the next.
         package var error: String
         package var response: String
+
+        package var isOfRule: Bool { sink.hasPrefix(DeadLetter.sink(ofRule: "")) }
     }
 
     package struct Replayed: ControlMessage {

@@ -27,9 +27,19 @@ struct DeadLetterCommands: ParsableCommand {
         static let configuration = command("list", "Count dead letters by sink and cause.")
         @OptionGroup var target: ClusterTarget
         @OptionGroup var filter: Filter
+        @Flag(help: "With --json, include the dead letters of all rules.") var withRules = false
 
         func run(on node: NodeSession) throws {
+            // Scripts take the unfiltered JSON for the list of undelivered rows.
+            let listsRules = !node.isJSON || withRules || filter.sink != nil || filter.id != nil
+            var unlisted = 0
             try node.show(DeadLetterOperations.groups, filter.query(target)) { groups in
+                guard !listsRules else { return groups }
+                unlisted += groups.filter(\.isOfRule).reduce(0) { $0 + $1.count }
+                return groups.filter { !$0.isOfRule }
+            } json: {
+                $0
+            } text: { groups in
                 let lines = groups.lines(or: "No dead letters.") {
                     let example = $0.response.isEmpty ? $0.error : String($0.response.prefix(200))
                     return
@@ -39,6 +49,7 @@ struct DeadLetterCommands: ParsableCommand {
                     + (groups.isEmpty
                         ? "" : "Next: sluice ctl dlq show, dlq replay or dlq purge, with --sink and --cause\n")
             }
+            if unlisted > 0 { Problems.print(line: "Not listed: \(letters(unlisted)) of rules. Add --with-rules.") }
         }
     }
 

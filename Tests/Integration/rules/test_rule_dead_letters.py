@@ -1,12 +1,14 @@
 """A QoS 1 or 2 message on which a rule fails becomes a dead letter of that rule, which a replay evaluates again."""
 
 import json
+import subprocess
 
 import pytest
 
 from support.archive import PUBLISHED, archives, query, trace
-from support.broker import to_yaml
+from support.broker import binary, to_yaml
 from support.cluster import KEEPING, alarms, cores, rule_ids
+from support.disk import fill, lasting_disk
 from support.mqtt import Closed
 from support.replication import destroy, log_leader
 from support.rule_texts import sink_lines
@@ -160,6 +162,29 @@ def test_failed_conditions_and_results_are_kept_unless_on_error_takes_them(sluic
     assert got == {"out/guarded": 7, "out/stateful": 7}
 
 
+def test_failed_rows_repeat_their_payload_for_on_error_up_to_a_limit(sluice, client):
+    sql = 'FOREACH payload.points AS p DO p AS n FROM "t/#"'
+
+    def rules(condition: str) -> str:
+        return to_yaml({
+            "version": 1,
+            "actions": {"file": {"errors": {"path": "errors.jsonl"}}},
+            "rules": {"split": rule(sql, republish("out", when=condition, on_error="dead_letter:file:errors"))},
+        })  # fmt: skip
+
+    broker = sluice(rules={"rules.yaml": rules("1 div (n - n) = 0")})
+    subscriber = client(broker)
+    subscriber.subscribe("out", qos=1)
+    publish(client(broker), [0], points=list(range(100)), padding="x" * 900_000)
+    assert groups(broker) == {("rule:split", "arithmetic"): 1}
+    assert broker.sink("file:errors")["received"] == 10
+
+    broker.write_rules("rules.yaml", rules("n >= 0"))
+    broker.ask("rules reload")
+    assert broker.ask("dlq replay")["replayed"] == 1
+    assert [json.loads(message.payload)["n"] for message in subscriber.receive(90)] == list(range(10, 100))
+
+
 def test_a_replay_keeps_what_a_disabled_action_or_a_throttle_would_discard(sluice, client, faulty_receiver):
     receiver = faulty_receiver()
     hook = {"url": receiver.url + "/hook"}
@@ -210,26 +235,38 @@ def test_a_cluster_keeps_them_when_their_node_is_lost(cluster, client, faulty_re
     destroy(lost)
     others = [node for node in nodes if node is not lost]
     for node in others:
-        assert [(group["sink"], group["count"]) for group in node.ctl_json("dlq", "list")] == [("rule:broken", 5)]
+        listed = node.ctl_json("dlq", "list", "--with-rules")
+        assert [(group["sink"], group["count"]) for group in listed] == [("rule:broken", 5)]
+    assert others[0].ctl_json("dlq", "list", "--sink", "broken") == listed
+    assert "rule:broken" in others[0].ctl("dlq", "list").stdout
+    of_actions = others[0].ctl("dlq", "list", "--json")
+    assert json.loads(of_actions.stdout) == [] and "5 dead letters of rules" in of_actions.stderr
     edit(nodes[0], broken=rule(CORRECT, hook))
     for node in others:
         wait_for(lambda node=node: node.ask("rules show", "broken")["sql"] == CORRECT)
     assert others[-1].ctl_json("dlq", "replay")["replayed"] == 5
     wait_for(lambda: numbers(receiver, "/hook") == list(range(5)), what=lambda: receiver.accepted)
-    assert others[0].ctl_json("dlq", "list") == []
+    assert others[0].ctl_json("dlq", "list", "--with-rules") == []
 
 
-def test_a_message_whose_dead_letter_does_not_fit_on_the_disk_is_not_acknowledged(small_disk, client):
-    broker = small_disk.broker
-    edit(broker, broken=rule(FAILING, republish("out")))
-    small_disk.fill()
-    acknowledged = 0
-    with pytest.raises((Closed, ConnectionError)):
-        publisher = client(broker)
-        # Less than the rule's bound, and more than the WAL has set aside.
-        for number in range(70):
-            publish(publisher, [number], pad="x" * 100_000)
-            acknowledged += 1
-    small_disk.make_room()
-    # The message that was refused may have been written too.
-    wait_for(lambda: sum(groups(broker).values()) - acknowledged in (0, 1), what=lambda: groups(broker))
+def test_a_message_whose_dead_letter_does_not_fit_on_the_disk_is_not_acknowledged(sluice, client, tmp_path):
+    with lasting_disk(tmp_path) as (wrapper, filler):
+        rules = {"rules.yaml": text(broken=rule(FAILING, republish("out")))}
+        broker = sluice({"node": {"data_dir": str(tmp_path / "data")}}, rules=rules, wrapper=wrapper)
+        fill(filler)
+        acknowledged = 0
+        with pytest.raises((Closed, ConnectionError)):
+            publisher = client(broker)
+            # Less than the rule's bound, and more than the WAL has set aside.
+            for number in range(70):
+                publish(publisher, [number], pad="x" * 100_000)
+                acknowledged += 1
+        filler.unlink()
+
+        def kept() -> int:
+            # The admin socket is on that disk.
+            command = [*wrapper, binary(), "ctl", "--config", broker.config, "dlq", "list", "--with-rules", "--json"]
+            return sum(group["count"] for group in json.loads(subprocess.check_output(command, timeout=30)))
+
+        # The message that was refused may have been written too.
+        wait_for(lambda: kept() - acknowledged in (0, 1), what=lambda: (kept(), acknowledged))
