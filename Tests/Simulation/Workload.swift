@@ -66,7 +66,9 @@ final class Workload {
             let reader = readers[node.name] ?? RetainedReader(sample, on: node)
             readers[node.name] = reader
             if let values = reader.values, values.count < sample.count {
-                world.fail("\(node.name) is ready, and has \(values.count) of \(sample.count) retained messages")
+                world.report(
+                    .retainedMissing,
+                    "\(node.name) is ready, and has \(values.count) of \(sample.count) retained messages")
             }
         }
         world.after(20) { [self] in checkReadyNodes() }
@@ -84,7 +86,7 @@ final class Workload {
         for subscriber in subscribers + workers {
             for account in subscriber.accounts {
                 while let missing = account.firstMissing(before: .max) {
-                    try world.wait(for: "\(subscriber.id) has not got \(missing)") {
+                    try world.wait(for: "\(subscriber.id) has not got \(missing)", else: .messageLost) {
                         account.firstMissing(before: .max) != missing
                     }
                 }
@@ -97,7 +99,7 @@ final class Workload {
 
     private func checkRetained(on node: SimulatedNode) throws(Violation) {
         var reader = RetainedReader(RetainedWriter.changing, on: node)
-        try world.wait(for: "\(node.name) has other retained messages than were acknowledged") {
+        try world.wait(for: "\(node.name) has other retained messages than were acknowledged", else: .retainedWrong) {
             guard let values = reader.values else { return false }
             if RetainedWriter.changing.allSatisfy({ retainer.allows(values[$0] ?? "", on: $0) }) { return true }
             reader = RetainedReader(RetainedWriter.changing, on: node)

@@ -5,10 +5,6 @@ import ClusterSimulation
 import Logging
 import Storage
 
-struct Violation: Error, CustomStringConvertible {
-    let description: String
-}
-
 /// Three cores, a replicant, their network and their clients, on one clock and one seed.
 final class World {
     private static let stepMilliseconds: Int64 = 5
@@ -35,12 +31,17 @@ final class World {
     }
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
+    /// The first of each check, in order.
+    private(set) var violations: [Violation] = []
 
     private let isTracing: Bool
     private var random: SplitMix64
+    private var disturbances = 0
+    private var disturbedAt: Int64 = 0
     private var timers: [(due: Int64, body: () -> Void)] = []
+    /// The one that ends the history.
     private var violation: Violation?
-    private var deadline: (at: Int64, goal: String) = (.max, "")
+    private var deadline: (at: Int64, check: Check, goal: String) = (.max, .noProgress, "")
     /// A background task of an ended process may still be asleep.
     private var endedBrokers: [EmbeddedBroker] = []
 
@@ -88,8 +89,10 @@ final class World {
     }
 
     /// Runs until the condition holds, which it must within two minutes.
-    func wait(for goal: @autoclosure () -> String, until condition: () -> Bool) throws(Violation) {
-        deadline = (now + 120_000, goal())
+    func wait(for goal: @autoclosure () -> String, else check: Check = .noProgress, until condition: () -> Bool)
+        throws(Violation)
+    {
+        deadline = (now + 120_000, check, goal())
         defer { deadline.at = .max }
         while violation == nil, !condition() { runtime.sleep(milliseconds: 50) }
         if let violation { throw violation }
@@ -97,7 +100,7 @@ final class World {
 
     private func step() {
         runtime.elapsed += Self.stepMilliseconds
-        if now > deadline.at { fail("no progress: \(deadline.goal)") }
+        if now > deadline.at { fail(deadline.check, "timed out: \(deadline.goal)") }
         // Ending the nodes wakes their background tasks.
         guard violation == nil else { return shutDown() }
         while let index = timers.firstIndex(where: { $0.due <= now }) { timers.remove(at: index).body() }
@@ -116,11 +119,31 @@ final class World {
 
     // MARK: Reporting
 
-    func fail(_ description: String) {
-        guard violation == nil else { return }
-        trace("FAILED", description)
-        violation = Violation(description: "after \(now) ms: \(description)")
+    /// Records a violation. The history goes on, so that it hides no other.
+    func report(_ check: Check, _ detail: @autoclosure () -> String) {
+        guard violation == nil, !violations.contains(where: { $0.check == check }) else { return }
+        violations.append(Violation(check: check, time: now, detail: detail()))
+        trace("FAILED", violations[violations.count - 1].description)
     }
+
+    /// Records a violation, and ends the history.
+    func fail(_ check: Check, _ detail: String) {
+        report(check, detail)
+        violation = violation ?? Violation(check: check, time: now, detail: detail)
+    }
+
+    /// Marks the start of a fault or an operator's command.
+    /// - Returns: what marks its end.
+    func disturb() -> () -> Void {
+        disturbances += 1
+        return { [unowned self] in
+            disturbances -= 1
+            disturbedAt = now
+        }
+    }
+
+    /// Milliseconds since a fault or a command was last active.
+    var calmTime: Int64 { disturbances > 0 ? 0 : now - disturbedAt }
 
     func trace(_ subject: String, _ event: String) {
         note(UInt64(event.utf8.count))

@@ -8,6 +8,7 @@ import Glibc
 func simulate(seed: UInt64, isTracing: Bool) throws(Violation) -> (digest: UInt64, milliseconds: Int64) {
     let world = World(seed: seed, isTracing: isTracing)
     try History(in: world).run()
+    if let violation = world.violations.first { throw violation }
     return (world.digest, world.now)
 }
 
@@ -39,7 +40,7 @@ func main() -> Int32 {
             let run = try simulate(seed: seed, isTracing: arguments.contains("--trace"))
             milliseconds += run.milliseconds
             if arguments.contains("--twice"), try simulate(seed: seed, isTracing: false) != run {
-                throw Violation(description: "a second run differs")
+                throw Violation(check: .notRepeatable, time: run.milliseconds, detail: "a second run differs")
             }
         } catch {
             failures += 1

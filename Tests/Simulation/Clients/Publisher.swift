@@ -87,7 +87,7 @@ final class Publisher: SimulatedClient {
 
     private func handle(_ answer: AckPacket) {
         guard let index = flows.firstIndex(where: { $0.identifier == answer.packetIdentifier }), let node else {
-            return world.fail("\(id) got an acknowledgement of nothing")
+            return world.report(.protocolError, "\(id) got an acknowledgement of nothing")
         }
         let flow = flows[index]
         if !answer.reason.isError {

@@ -142,7 +142,7 @@ class SimulatedClient {
                 world.note(UInt64(size))
                 if case .connack(let connack) = packet { handle(connack) } else { received(packet) }
             }
-        } catch { world.fail("\(id) got a malformed packet: \(error)") }
+        } catch { world.fail(.protocolError, "\(id) got a malformed packet: \(error)") }
     }
 
     private func handle(_ connack: ConnackPacket) {
@@ -151,7 +151,7 @@ class SimulatedClient {
         guard connack.reason == .success else { return world.trace(id, "is refused by \(name): \(connack.reason)") }
         world.trace(id, "is connected to \(name)")
         if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
-            world.fail("\(id) has lost its session, on \(name)")
+            world.report(.sessionLost, "\(id) has lost its session, on \(name)")
         }
         isConnected = true
         needsCleanStart = false

@@ -85,12 +85,16 @@ final class Subscriber: SimulatedClient {
     private func check(_ message: PublishPacket) {
         guard let account = accounts.first(where: { $0.stream.topic == message.topic }),
             let number = Int(String(decoding: message.payload, as: UTF8.self)), number < account.stream.sentAt.count
-        else { return world.fail("\(id) got a message that nobody published for it, on \(message.topic)") }
+        else {
+            return world.report(.protocolError, "\(id) got a message that nobody published for it, on \(message.topic)")
+        }
         guard account.add(number) else {
-            if message.qos == .exactlyOnce { world.fail("\(id) got QoS 2 message \(number) of \(message.topic) twice") }
+            if message.qos == .exactlyOnce {
+                world.report(.messageDuplicated, "\(id) got QoS 2 message \(number) of \(message.topic) twice")
+            }
             return
         }
         guard !isShared, let missing = account.firstMissing(before: account.stream.sentAt[number]) else { return }
-        world.fail("\(id) got message \(number), and has not got \(missing)")
+        world.report(.messageLost, "\(id) got message \(number), and has not got \(missing)")
     }
 }

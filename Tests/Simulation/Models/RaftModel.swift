@@ -249,7 +249,9 @@ final class RaftMember: Consensus, @unchecked Sendable {
 
     private func restoreSnapshot() {
         guard let snapshot = disk.snapshot else { return }
-        do { try machine.restore(snapshot.bytes) } catch { world.fail("\(node.name) cannot read a snapshot: \(error)") }
+        do { try machine.restore(snapshot.bytes) } catch {
+            world.fail(.setup, "\(node.name) cannot read a snapshot: \(error)")
+        }
         applied = snapshot.index
     }
 }

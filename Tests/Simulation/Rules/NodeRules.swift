@@ -19,10 +19,12 @@ final class NodeRules {
         let loaded = RuleFileLoader.load(
             [SourceFile(name: "rules.yaml", bytes: Array(book.text.utf8))],
             .init(environment: Environment(variables: [:])))
-        guard loaded.isValid else { return world.fail("the rules are invalid: \(loaded.problems.map(\.headline))") }
+        guard loaded.isValid else {
+            return world.fail(.setup, "the rules are invalid: \(loaded.problems.map(\.headline))")
+        }
         do {
             _ = try active.install(loaded, as: .init(clusterID: cluster.id, number: book.generation)) { _ in false }
-        } catch { world.fail("the rules cannot be installed: \(error.reason)") }
+        } catch { world.fail(.setup, "the rules cannot be installed: \(error.reason)") }
     }
 
     /// Of the actions that exist, the rows that no other node has.

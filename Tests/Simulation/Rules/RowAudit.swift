@@ -38,9 +38,13 @@ final class RowAudit {
     func receive(_ frames: [RowFrame], at receiver: Int, version: Int, from node: SimulatedNode) -> Verdict {
         for frame in frames {
             let (rendered, row) = Self.parse(frame)
-            if row.receiver != receiver { world.fail("\(node.name) has sent \(row) to receiver \(receiver)") }
+            if row.receiver != receiver {
+                world.report(.rowMisdirected, "\(node.name) has sent \(row) to receiver \(receiver)")
+            }
             if rendered != version {
-                world.fail("\(node.name) has sent \(row) as version \(rendered ?? -1) of its action, not \(version)")
+                world.report(
+                    .rowMisdirected,
+                    "\(node.name) has sent \(row) as version \(rendered ?? -1) of its action, not \(version)")
             }
         }
         switch outage {
@@ -127,7 +131,7 @@ final class RowAudit {
             missing.removeAll { arrivals[$0] != nil || dead.contains($0) || abandoned.contains($0) }
             guard let first = missing.first else { break }
             var nextListing = world.now + 1000
-            try world.wait(for: "\(first) is neither delivered nor a dead letter") {
+            try world.wait(for: "\(first) is neither delivered nor a dead letter", else: .rowLost) {
                 guard world.now >= nextListing else { return arrivals[first] != nil }
                 nextListing = world.now + 5000
                 return world.nodes.filter(\.isMember).flatMap(noteDeadLetters).contains { $0.row == first }
@@ -148,10 +152,11 @@ final class RowAudit {
         where !everDead.contains(row) && !disturbances.contains(where: during.overlaps) {
             guard let (rank, ids) = arrivals[row] else { continue }
             if let before = latest[row.receiver], rank < before.rank {
-                world.fail("\(row), published during \(during) ms, has overtaken \(before.row)")
+                world.report(.rowOrder, "\(row), published during \(during) ms, has overtaken \(before.row)")
             }
             if stream.qos == .exactlyOnce, ids.count > stream.maxRows(of: row.number) {
-                world.fail("\(row), published during \(during) ms, has arrived with the ids \(ids.sorted())")
+                world.report(
+                    .rowTwoIDs, "\(row), published during \(during) ms, has arrived with the ids \(ids.sorted())")
             }
             latest[row.receiver] = (row, rank)
         }
@@ -165,7 +170,7 @@ final class RowAudit {
                 try letters.remove(page)
                 return true
             }
-        } catch { world.fail("\(node.name) cannot purge its dead letters: \(error.reason)") }
+        } catch { world.fail(.setup, "\(node.name) cannot purge its dead letters: \(error.reason)") }
     }
 }
 

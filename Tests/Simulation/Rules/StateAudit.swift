@@ -42,10 +42,10 @@ final class StateAudit {
     func receive(_ frame: RowFrame) {
         let words = String(decoding: frame.body, as: UTF8.self).split(separator: " ")
         guard words.count == 4, let block = Int(words[2]), let digits = Int(words[3]) else {
-            return world.fail("\(words) is not a result")
+            return world.report(.setup, "\(words) is not a result")
         }
         if let known = ids.updateValue(frame.id.text, forKey: words[0]) {
-            if known != frame.id.text { world.fail("the result \(words) has arrived with two ids") }
+            if known != frame.id.text { world.report(.resultTwoIDs, "the result \(words) has arrived with two ids") }
             return
         }
         world.note(UInt64(digits))
@@ -54,7 +54,7 @@ final class StateAudit {
             let count = counts[words[1], default: [:]][number, default: 0] + digits >> (4 * place) & 15
             counts[words[1], default: [:]][number] = count
             if words[1] == streams[1].topic, count > streams[1].maxRows(of: number) {
-                world.fail("\(words[1]) \(number) was counted twice")
+                world.report(.inputCountedTwice, "\(words[1]) \(number) was counted twice")
             }
         }
     }
@@ -63,7 +63,7 @@ final class StateAudit {
     func finish() throws(Violation) {
         for stream in streams {
             for number in stream.acknowledgements.map(\.number) {
-                try world.wait(for: "\(stream.topic) \(number) is in no result") {
+                try world.wait(for: "\(stream.topic) \(number) is in no result", else: .inputLost) {
                     counts[stream.topic[...]]?[number] ?? 0 > 0
                 }
             }
