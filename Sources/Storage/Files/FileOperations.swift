@@ -33,9 +33,18 @@ package protocol FileOperations: Sendable {
     func diskBytes(_ directory: String) -> Int
     /// Takes the directory for this process, until the descriptor is closed.
     func lock(_ descriptor: Int32) -> Int
+
+    /// Whether a write would block. Only a simulated disk knows; a log without threads then postpones its writes, so
+    /// that its owner keeps running as it would beside a blocked writer thread.
+    var isStalled: Bool { get }
+    /// Blocks while ``isStalled``.
+    func waitWhileStalled()
 }
 
 extension FileOperations {
+    package var isStalled: Bool { false }
+    package func waitWhileStalled() {}
+
     /// Writes all of the bytes.
     /// - Parameter path: for the error.
     package func write(

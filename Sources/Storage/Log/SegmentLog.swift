@@ -275,7 +275,7 @@ package final class SegmentLog: @unchecked Sendable {
             return running
         }
         running?.join()
-        if !options.hasThreads { runWriter() }
+        if !options.hasThreads { runWriterBlocking() }
         if isFirst, reserve.isFull || isShort {
             options.onEvent(.closedWhileBlocked(hasUnwritten: admission.contains(.failed)))
         }
