@@ -15,7 +15,7 @@ package struct LogOptions: Sendable {
     /// Each commit ends with a marker, and opening cuts the log back to the last one, so a commit is recovered whole or not
     /// at all. Must not change for a directory.
     package var hasAtomicCommits = false
-    /// False for a simulation: the owner calls ``SegmentLog/runWriter()``, and the store is not compacted.
+    /// False for a Raft log and in a simulation: the owner calls ``SegmentLog/runWriter()``, and the store is not compacted.
     package var hasThreads = true
     /// Called on the writer's or the maintenance thread; must not wait.
     package var onEvent: @Sendable (StorageEvent) -> Void = { _ in }

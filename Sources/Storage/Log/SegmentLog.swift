@@ -235,6 +235,15 @@ package final class SegmentLog: @unchecked Sendable {
         monitor.withLock { (LogLocation(segment: active.number, offset: activeOffset), nextSequence) }
     }
 
+    /// Deletes the file of a full segment, durably. Blocks.
+    package func delete(_ segment: Segment) throws(StorageError) {
+        guard segmentList.remove(segment.number) else {
+            throw .failed(operation: "write", path: options.directory + "/lock", errno: EIO)
+        }
+        try files.check(files.remove(segment.path), "unlink", segment.path)
+        try files.syncParent(of: segment.path)
+    }
+
     package func register(_ waiter: LogWaiter) { monitor.withLock { waiters.append(waiter) } }
     package func unregister(_ waiter: LogWaiter) { monitor.withLock { waiters.removeAll { $0 === waiter } } }
 

@@ -1,0 +1,64 @@
+import Glibc
+
+/// Small files that are read and replaced as a whole.
+extension FileOperations {
+    /// - Returns: nil if there is no such file.
+    package func readFile(_ path: String) throws(StorageError) -> [UInt8]? {
+        let descriptor = open(path, flags: O_RDONLY)
+        if descriptor == -ENOENT { return nil }
+        try check(Int(descriptor), "open", path)
+        defer { close(descriptor) }
+        let size = size(descriptor)
+        try check(size, "fstat", path)
+        var bytes = [UInt8](repeating: 0, count: size)
+        var done = 0
+        while done < size {
+            let count = bytes.withUnsafeMutableBytes { read(descriptor, into: .init(rebasing: $0[done...]), at: done) }
+            if count == -Int(EINTR) { continue }
+            try check(count, "read", path)
+            if count == 0 { break }
+            done += count
+        }
+        bytes.removeLast(size - done)
+        return bytes
+    }
+
+    /// Replaces the file atomically, and syncs it. Only one thread at a time may replace a path.
+    package func replaceFile(_ path: String, with bytes: [UInt8]) throws(StorageError) {
+        let temporary = path + ".new"
+        let descriptor = open(temporary, flags: O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
+        try check(Int(descriptor), "open", temporary)
+        defer { close(descriptor) }
+        do throws(StorageError) {
+            try bytes.withUnsafeBytes { bytes in
+                Result { () throws(StorageError) in try write(bytes, to: descriptor, at: 0, path: temporary) }
+            }.get()
+            try check(sync(descriptor), "fdatasync", temporary)
+            try check(rename(temporary, to: path), "rename", path)
+        } catch {
+            // Frees the space. If that fails too, the next attempt truncates the file.
+            _ = remove(temporary)
+            throw error
+        }
+        try syncParent(of: path)
+    }
+
+    /// Creates the directory and the missing ones above it, and syncs their names.
+    package func makeDirectories(_ path: String) throws(StorageError) {
+        guard !exists(path) else { return }
+        if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try makeDirectories(String(path[..<slash])) }
+        try check(makeDirectory(path), "mkdir", path)
+        try syncParent(of: path)
+    }
+
+    /// Makes the creation, renaming or removal of a path survive a loss of power.
+    package func syncParent(of path: String) throws(StorageError) {
+        let parent = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
+        try check(syncDirectory(parent), "fsync", parent)
+    }
+
+    /// Throws if the result of an operation is a negative errno.
+    package func check(_ result: Int, _ operation: String, _ path: String) throws(StorageError) {
+        if result < 0 { throw .failed(operation: operation, path: path, errno: Int32(-result)) }
+    }
+}
