@@ -19,6 +19,39 @@ package final class ManualRuntime: Runtime, @unchecked Sendable {
         }
     }
 
+    /// Tasks never overlap, so every queue is serial.
+    private struct Queue: TaskQueue {
+        let runtime: ManualRuntime
+
+        func async(_ body: @escaping @Sendable () -> Void) { async(afterMilliseconds: 0, body) }
+
+        func async(afterMilliseconds delay: Int, _ body: @escaping @Sendable () -> Void) {
+            runtime.tasks.append((runtime.now + Int64(delay), Task(body)))
+        }
+
+        func sync<Value>(_ body: () -> Value) -> Value { body() }
+    }
+
+    /// `@unchecked Sendable`: like its runtime.
+    private final class Semaphore: TaskSemaphore, @unchecked Sendable {
+        private let runtime: ManualRuntime
+        private var count = 0
+
+        init(_ runtime: ManualRuntime) { self.runtime = runtime }
+
+        func signal() { count += 1 }
+        func wait() { while !wait(milliseconds: 1) { precondition(!runtime.tasks.isEmpty, "No task could signal.") } }
+
+        func wait(milliseconds: Int) -> Bool {
+            let isSignalled = runtime.wait(until: runtime.now + Int64(milliseconds), every: 1) {
+                if count == 0 { runtime.runTasks() }
+                return count > 0
+            }
+            if isSignalled { count -= 1 }
+            return isSignalled
+        }
+    }
+
     private static let uptimeAtStart: Int64 = 1_000_000
     private static let wallAtStart: Int64 = 1_700_000_000_000
 
@@ -29,7 +62,7 @@ package final class ManualRuntime: Runtime, @unchecked Sendable {
     /// Lets the rest of the world run, and moves the clock, while a task sleeps.
     package var whileSleeping: (() -> Void)?
     private var generator: SplitMix64
-    private var tasks: [Task] = []
+    private var tasks: [(due: Int64, task: Task)] = []
 
     package init(seed: UInt64) { generator = SplitMix64(seed: seed) }
 
@@ -50,10 +83,16 @@ package final class ManualRuntime: Runtime, @unchecked Sendable {
 
     package func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask {
         let task = Task(body)
-        tasks.append(task)
+        tasks.append((now, task))
         return task
     }
 
-    /// Runs the tasks that have been started, in order.
-    package func runTasks() { while !tasks.isEmpty { tasks.removeFirst().wait() } }
+    package func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> Bool { false }
+    package func makeQueue(_ name: String, isConcurrent: Bool) -> any TaskQueue { Queue(runtime: self) }
+    package func makeSemaphore() -> any TaskSemaphore { Semaphore(self) }
+
+    /// Runs the tasks that are due, in the order of their start.
+    package func runTasks() {
+        while let index = tasks.firstIndex(where: { $0.due <= now }) { tasks.remove(at: index).task.wait() }
+    }
 }

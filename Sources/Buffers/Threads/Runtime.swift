@@ -1,6 +1,3 @@
-import Dispatch
-import Glibc
-
 /// Time, random numbers and background work, which a simulation replaces to run nodes in one thread. Thread-safe. [ADR-0035]
 package protocol Runtime: TimeSource {
     /// Never 0. Not for secrets.
@@ -9,6 +6,33 @@ package protocol Runtime: TimeSource {
     func sleep(milliseconds: Int64)
     /// Starts work that may block.
     func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask
+    /// Starts a loop that runs as long as its owner. Nobody waits for its end.
+    /// - Parameter name: at most 15 bytes.
+    /// - Returns: false if the system has no thread for it.
+    func startThread(_ name: String, _ body: @escaping @Sendable () -> Void) -> Bool
+    /// - Parameter isConcurrent: false runs one task at a time, in order.
+    func makeQueue(_ name: String, isConcurrent: Bool) -> any TaskQueue
+    /// Its count starts at 0.
+    func makeSemaphore() -> any TaskSemaphore
+}
+
+extension Runtime {
+    package func makeQueue(_ name: String) -> any TaskQueue { makeQueue(name, isConcurrent: false) }
+
+    /// Seconds since 1970.
+    package var unixSeconds: UInt64 { UInt64(max(0, read().wall / 1000)) }
+
+    /// Polls a condition. Blocks.
+    /// - Parameter deadline: on the monotonic clock.
+    /// - Returns: false if it does not hold by the deadline.
+    @discardableResult
+    package func wait(until deadline: Int64, every milliseconds: Int64, for condition: () -> Bool) -> Bool {
+        while !condition() {
+            guard now < deadline else { return false }
+            sleep(milliseconds: milliseconds)
+        }
+        return true
+    }
 }
 
 package protocol BackgroundTask: Sendable {
@@ -17,31 +41,19 @@ package protocol BackgroundTask: Sendable {
     func wait()
 }
 
-package final class SystemRuntime: Runtime {
-    private struct Task: BackgroundTask {
-        let group = DispatchGroup()
+/// Runs tasks that may block.
+package protocol TaskQueue: Sendable {
+    func async(_ body: @escaping @Sendable () -> Void)
+    func async(afterMilliseconds delay: Int, _ body: @escaping @Sendable () -> Void)
+    /// Runs `body` as a task of the queue, and waits for it. Not for a task of the same serial queue.
+    func sync<Value>(_ body: () -> Value) -> Value
+}
 
-        var isFinished: Bool { group.wait(timeout: .now()) == .success }
-        func wait() { group.wait() }
-    }
-
-    package init() {}
-
-    package func read() -> ClockReading {
-        var wall = timespec()
-        clock_gettime(CLOCK_REALTIME, &wall)
-        return ClockReading(
-            uptimeNanoseconds: MonotonicClock.nanoseconds,
-            wallNanoseconds: Int64(wall.tv_sec) * 1_000_000_000 + Int64(wall.tv_nsec))
-    }
-
-    package var now: Int64 { MonotonicClock.milliseconds }
-    package func random() -> UInt64 { .random(in: 1 ... .max) }
-    package func sleep(milliseconds: Int64) { usleep(UInt32(clamping: milliseconds * 1000)) }
-
-    package func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask {
-        let task = Task()
-        DispatchQueue(label: name).async(group: task.group, execute: body)
-        return task
-    }
+package protocol TaskSemaphore: Sendable {
+    func signal()
+    /// Takes one signal. Blocks.
+    func wait()
+    /// - Returns: false if the time ran out first.
+    @discardableResult
+    func wait(milliseconds: Int) -> Bool
 }
