@@ -7,7 +7,6 @@ final class History {
     private let workload: Workload
     private let admin: Operator
     private let editor: RuleEditor
-    private var isFaulty = false
     private var pendingEdits = 0
 
     init(in world: World) {
@@ -39,12 +38,12 @@ final class History {
             return try workload.loseWorker()
         }
         try admin.perform(world.pick(Operator.Action.allCases) ?? .none) {
-            if !world.chance(oneIn: 4) { scheduleFault() }
+            world.faults.schedule()
             world.after(world.draw(0...6000), workload.addSubscriber)
             scheduleEdits()
         }
         if world.chance(oneIn: 3) { editor.replay() }
-        try world.wait(for: "the fault ends") { !isFaulty }
+        try world.wait(for: "the faults end") { world.faults.isIdle }
         try world.run(for: world.draw(0...2000))
     }
 
@@ -58,25 +57,6 @@ final class History {
             world.after(world.draw(0...6000)) { [self] in
                 pendingEdits -= 1
                 if let edit = world.pick(RuleEditor.Edit.allCases) { editor.perform(edit) }
-            }
-        }
-    }
-
-    /// By timers, since an action or a background task may block the history.
-    private func scheduleFault() {
-        isFaulty = true
-        world.after(world.draw(0...1500)) { [self] in
-            guard let fault = world.pick(Fault.allCases), let node = world.pick(world.nodes.filter(\.isSupervised))
-            else {
-                return isFaulty = false
-            }
-            let duration: Int64 = world.chance(oneIn: 3) ? world.draw(11_000...22_000) : world.draw(200...6000)
-            world.trace("fault", "\(fault) at \(node.name) for \(duration) ms")
-            let end = fault.begin(at: node, for: duration)
-            world.after(duration) { [self] in
-                end()
-                isFaulty = false
-                world.trace("fault", "ends")
             }
         }
     }

@@ -20,6 +20,7 @@ final class World {
     private(set) var cluster: ClusterRecord!
     private(set) var rows: RowAudit!
     private(set) var state: StateAudit!
+    private(set) lazy var faults = FaultInjector(in: self)
     var clients: [SimulatedClient] = []
     /// Pairs of names between which Raft's and the cluster's messages do not pass.
     var cuts: Set<Set<String>> = []

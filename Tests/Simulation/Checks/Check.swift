@@ -3,6 +3,9 @@ enum Check: String, CaseIterable {
     // The history itself.
     case noProgress = "no-progress"
     case notRepeatable = "not-repeatable"
+    /// An assertion failed, or the process trapped.
+    case crash
+    case endlessLoop = "endless-loop"
     /// The simulation's own rules or data were not accepted.
     case setup
     case protocolError = "protocol-error"

@@ -1,0 +1,69 @@
+import Buffers
+import Cluster
+import Storage
+
+/// The faults that delay, interrupt or undo a disk's writes.
+final class DiskFaults {
+    /// Milliseconds for which a crash waits for the disk call that it is to interrupt.
+    private static let maxCrashDelay: Int64 = 150
+
+    private unowned let world: World
+
+    init(in world: World) { self.world = world }
+
+    func stall(_ disk: MemoryDisk, for milliseconds: Int64) {
+        disk.stalls += 1
+        world.after(milliseconds) { disk.stalls -= 1 }
+    }
+
+    /// Lets the waiting calls pass once in each `latency`.
+    func slowDown(_ disk: MemoryDisk, until end: Int64, latency: Int64) {
+        guard world.now < end else { return }
+        stall(disk, for: min(latency, end - world.now))
+        world.after(latency + 10) { [self] in slowDown(disk, until: end, latency: latency) }
+    }
+
+    /// Stops each node's disk between two calls, and kills the nodes together a moment later. What a node acknowledges
+    /// in between is not on its disk.
+    func crash(_ nodes: [SimulatedNode], losesPower: Bool, for duration: Int64) {
+        let delay = min(duration, world.draw(0...Self.maxCrashDelay))
+        let end = world.now + delay
+        for disk in nodes.map(\.disk) {
+            disk.interrupt(afterCalls: world.draw(0...4)) { [self] in
+                if world.now < end { stall(disk, for: end - world.now) }
+            }
+        }
+        world.after(delay) { [self] in
+            for node in nodes {
+                node.kill(for: duration - delay)
+                if losesPower, node.broker == nil { loseUnsyncedWrites(of: node) }
+            }
+        }
+    }
+
+    /// With `durability: process`, a node's own WAL is not promised to survive a power loss, so that is damage.
+    private func loseUnsyncedWrites(of node: SimulatedNode) {
+        guard world.durability == .fsync || admitDamage(on: node) else { return }
+        var random = SplitMix64(seed: world.draw(0 ... .max))
+        node.disk.losePower(using: &random)
+        world.trace(node.name, "loses its unsynced writes")
+    }
+
+    /// A node reads most of its files only when it starts, so it is often restarted.
+    func flipByte(on node: SimulatedNode, restartsAfter duration: Int64) {
+        var random = SplitMix64(seed: world.draw(0 ... .max))
+        guard admitDamage(on: node), let place = node.disk.flipByte(using: &random) else { return }
+        world.trace(node.name, "has a flipped \(place)")
+        if world.chance(oneIn: 2) { node.kill(for: duration) }
+    }
+
+    /// Marks the node's disk as damaged, if the damaged copies remain a minority.
+    private func admitDamage(on node: SimulatedNode) -> Bool {
+        let cores = world.nodes.filter { $0.isMember && $0.role == .core }
+        guard node.isMember, 2 * cores.count(where: { $0 === node || $0.disk.hasDamage }) < cores.count else {
+            return false
+        }
+        node.disk.hasDamage = true
+        return true
+    }
+}

@@ -1,0 +1,128 @@
+/// Draws faults, lets them overlap, and records them for the checks.
+final class FaultInjector {
+    private(set) var records: [FaultRecord] = []
+
+    private unowned let world: World
+    private let disks: DiskFaults
+    private var pendingCount = 0
+    /// By the thing that is broken, the number of active faults that break it.
+    private var holds: [String: Int] = [:]
+
+    init(in world: World) {
+        self.world = world
+        disks = DiskFaults(in: world)
+    }
+
+    /// No fault is scheduled or active.
+    var isIdle: Bool { pendingCount == 0 }
+
+    func wasActive(_ faults: Set<Fault>, at node: String? = nil, during times: ClosedRange<Int64>) -> Bool {
+        records.contains { faults.contains($0.fault) && (node == nil || $0.node == node) && $0.during.overlaps(times) }
+    }
+
+    /// Begins up to three faults within the next seconds.
+    func schedule() {
+        if world.chance(oneIn: 8) { return scheduleSilenceDuringStall() }
+        for index in 0..<(world.pick([0, 1, 1, 2, 2, 3]) ?? 0) {
+            // The long ones outlast the leases and the time after which a node is fenced.
+            let duration: Int64 = world.chance(oneIn: 4) ? world.draw(11_000...16_000) : world.draw(200...6000)
+            schedule(world.pick(Fault.allCases), after: world.draw(0...(index == 0 ? 1500 : 4000)), for: duration)
+        }
+    }
+
+    /// A node falls silent and returns while nothing is committed, so that it sends batches again that are in the log
+    /// already, possibly after the entry that fences it. Independent draws rarely give this.
+    private func scheduleSilenceDuringStall() {
+        let start: Int64 = world.draw(0...1500)
+        let silence: Int64 = world.draw(1600...4500)
+        schedule(.stalledStorage, after: start, for: silence + world.draw(1000...2500))
+        schedule(world.pick([.freeze, .freeze, .isolation]), after: start + 100, for: silence, prefersLeader: false)
+    }
+
+    private func schedule(_ fault: Fault?, after delay: Int64, for duration: Int64, prefersLeader: Bool = true) {
+        pendingCount += 1
+        world.after(delay) { [self] in
+            pendingCount -= 1
+            let nodes = world.nodes.filter(\.isSupervised)
+            let preferred = nodes.filter { leads($0) == prefersLeader }
+            let node = world.pick(preferred.isEmpty || world.chance(oneIn: 2) ? nodes : preferred)
+            if let fault, let node { begin(fault, at: node, for: duration) }
+        }
+    }
+
+    private func leads(_ node: SimulatedNode) -> Bool {
+        node.isRunning && !node.isBusy && node.broker?.sessionLog?.status().leader == node.name
+    }
+
+    func begin(_ fault: Fault, at node: SimulatedNode, for duration: Int64) {
+        let others = world.nodes.filter { $0 !== node && $0.isSupervised }
+        let peers: [SimulatedNode] =
+            switch fault {
+            case .isolation: others
+            case .cutLink, .oneWayCut: world.pick(others).map { [$0] } ?? []
+            default: []
+            }
+        let record = FaultRecord(
+            fault: fault, node: node.name, peers: peers.map(\.name), during: world.now...world.now + duration)
+        records.append(record)
+        world.trace("fault", "\(fault) at \(node.name) \(record.peers) for \(duration) ms")
+        pendingCount += 1
+        let endDisturbance = world.disturb()
+        apply(fault, at: node, peers: peers, for: duration)
+        world.after(duration) { [self] in
+            world.trace("fault", "\(fault) at \(node.name) ends")
+            pendingCount -= 1
+            endDisturbance()
+        }
+    }
+
+    private func apply(_ fault: Fault, at node: SimulatedNode, peers: [SimulatedNode], for duration: Int64) {
+        let world = world
+        let disk = node.disk
+        /// Calls `set(true)` now, and `set(false)` once no fault holds `key`.
+        func hold(_ key: String, _ set: @escaping (_ isBroken: Bool) -> Void) {
+            holds[key, default: 0] += 1
+            set(true)
+            world.after(duration) { [self] in
+                holds[key, default: 0] -= 1
+                if holds[key] == 0 { set(false) }
+            }
+        }
+        let diskName = "\(ObjectIdentifier(disk))"
+        switch fault {
+        case .kill: disks.crash([node], losesPower: false, for: duration)
+        case .powerLoss: disks.crash([node], losesPower: true, for: duration)
+        case .blackout: disks.crash(world.nodes.filter(\.isSupervised), losesPower: true, for: duration)
+        case .freeze:
+            guard node.broker != nil, !node.isBusy else { return }
+            hold("process \(node.name)") {
+                node.isFrozen = $0
+                if $0 { world.network.pause(node.name) } else { world.network.wake(node.name) }
+            }
+        case .cutLink, .oneWayCut, .isolation:
+            for peer in peers {
+                hold("link \([node.name, peer.name].sorted())") { isCut in
+                    if !isCut {
+                        world.cuts.remove([node.name, peer.name])
+                        return world.network.heal(node.name, peer.name)
+                    }
+                    world.cuts.insert([node.name, peer.name])
+                    if fault == .oneWayCut {
+                        world.network.cut(from: node.name, to: peer.name)
+                    } else {
+                        world.network.cut(node.name, peer.name)
+                    }
+                }
+            }
+        case .delay: hold("delay") { world.delay = $0 ? world.draw(20...400) : 0 }
+        case .readErrors: hold("reads \(diskName)") { disk.failsReads = $0 }
+        case .fullDisk: hold("room \(diskName)") { disk.room = $0 ? world.draw(0...4000) : nil }
+        case .slowDisk: disks.slowDown(disk, until: world.now + duration, latency: world.draw(20...400))
+        case .stalledDisk: disks.stall(disk, for: duration)
+        case .stalledStorage: for node in world.nodes { disks.stall(node.disk, for: duration) }
+        case .flippedByte: disks.flipByte(on: node, restartsAfter: duration)
+        case .refusingReceivers: hold("receivers") { world.rows.outage = $0 ? .refusing : nil }
+        case .noWayToReceivers: hold("receivers") { world.rows.outage = $0 ? .unreachable(from: node) : nil }
+        }
+    }
+}
