@@ -25,7 +25,6 @@ package final class ControlPlane: Sendable {
     let archiveCopier: ArchiveCopier?
     let baselines = MetricBaselines()
     let jobs = JobTable()
-    let bufferLoads = BufferLoadReporter()
     let listenerGate = ListenerGate()
     let dataDirectory: String
     let logger: Logger
@@ -66,14 +65,12 @@ package final class ControlPlane: Sendable {
         monitor.start()
         peers?.serve(self)
         guard cluster != nil else { return }
-        bufferLoads.start(self)
         listenerGate.start(self)
     }
 
     /// Waits for the operations that other nodes have asked for.
     package func stop() {
         monitor.stop()
-        bufferLoads.stop()
         listenerGate.stop()
         archive.beginStop()
         jobs.stop()

@@ -158,7 +158,6 @@ package final class SessionService: @unchecked Sendable {
         if view.isJoining { membership.insert(.joining) }
         if view.memberCount > 1 { membership.insert(.hasPeers) }
         if view.cores.count > 1 { membership.insert(.replicated) }
-        if view.featureLevel < ClusterFeatures.rowLeases { membership.insert(.lacksLeases) }
         client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)
     }
 

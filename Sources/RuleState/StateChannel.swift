@@ -23,7 +23,6 @@ package final class StateChannel: Sendable {
     /// Why inputs cannot be stored.
     package enum Obstacle: String, Sendable {
         case noQuorum = "the session log has no leader, no quorum or no disk space"
-        case oldMember = "a member of the cluster runs a version without stateful rules; finish the upgrade"
         case full = "its queue has reached state.max_queue_bytes; check whether its actions are blocked"
     }
 
@@ -50,7 +49,6 @@ package final class StateChannel: Sendable {
         let conditions = log.conditions
         // A set's literal would allocate for each message.
         if conditions.contains(.refusing) || conditions.contains(.overfull) { return .noQuorum }
-        if conditions.contains(.hasPeers), !conditions.contains(.hasLeases) { return .oldMember }
         return isFull.load(ordering: .relaxed) ? .full : nil
     }
 

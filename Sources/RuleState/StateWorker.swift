@@ -33,10 +33,7 @@ final class StateWorker {
     /// - Returns: the monotonic time of the next pass.
     func pass(_ rules: StateRuleSet?, isChanged: Bool, grown: Set<UInt64>) -> Int64 {
         let log = context.log
-        let conditions = log.conditions
-        let isUsable =
-            conditions.intersection([.served, .refusing]) == .served
-            && conditions.intersection([.hasPeers, .hasLeases]) != .hasPeers
+        let isUsable = log.conditions.intersection([.served, .refusing]) == .served
         let current = isUsable && rules != nil ? log.leadership : nil
         let isNew = exchange(&leadership, with: current) != current
         if isNew { (supervisors, byQueue) = ([], [:]) }

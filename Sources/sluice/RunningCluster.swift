@@ -34,7 +34,7 @@ final class RunningCluster: Sendable {
         address = settings.address(nodeName: name)
         let storage = RaftStorage(
             dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, logger: logger)
-        let featureLevel = try Self.featureLevel(settings)
+        let featureLevel = try Self.featureLevel(settings, logger)
         let shown: MeshCertificate
         do {
             shown = try Self.certificate(settings, directory: directory, name: NodeName(name))
@@ -102,12 +102,18 @@ final class RunningCluster: Sendable {
         return try LinkCertificate.read(tls)
     }
 
-    private static func featureLevel(_ settings: ClusterSettings) throws -> UInt32 {
+    private static func featureLevel(_ settings: ClusterSettings, _ logger: Logger) throws -> UInt32 {
         guard let configured = settings.featureLevel else { return ClusterFeatures.level }
         guard configured <= ClusterFeatures.level else {
             throw Failure(
                 "cluster.feature_level is \(configured), but this version of Sluice supports only \(ClusterFeatures.level); remove the key"
             )
+        }
+        guard configured >= ClusterFeatures.oldestSupported else {
+            logger.warning(
+                "cluster.feature_level is below the oldest supported level, which is used instead. Remove the key.",
+                metadata: ["configured": "\(configured)", "cluster.level": "\(ClusterFeatures.oldestSupported)"])
+            return ClusterFeatures.oldestSupported
         }
         return UInt32(configured)
     }

@@ -198,7 +198,6 @@ package final class ClusterNode: Sendable {
             && phase.identity.id == identity.id
         view.isJoining = !identity.joining.isEmpty && !before.hasCopy
         view.isCurrent = status?.isCurrent ?? false
-        view.featureLevel = state.featureLevel
         view.isLeader = status?.state == .leader
         view.cores =
             status?.members.filter { $0.role != .spare }

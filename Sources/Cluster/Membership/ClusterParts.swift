@@ -93,16 +93,11 @@ package protocol ClusterMesh: MeshLinks {
 package enum ClusterFeatures {
     /// Of this version.
     package static let level: UInt32 = 7
-    /// Members can be replaced in one step.
-    static let replaceMember: UInt32 = 2
-    /// Settings can be changed together.
-    static let configureAll: UInt32 = 3
+    /// The level of version 0.3, the oldest that this version links to. Stored state may be at a lower level, and so is a
+    /// cluster whose nodes of 0.3 have a lower `cluster.feature_level`.
+    package static let oldestSupported: UInt32 = 7
     /// The state has API accounts, and rules that belong to the API.
     package static let managementAPI: UInt32 = 6
-    /// Sessions are in the session log. Nodes of earlier versions are refused.
-    static let sessionLog: UInt32 = 6
-    /// Any core may send a queue's replicated rows, under a lease.
-    package static let rowLeases: UInt32 = 7
     /// The state has the authenticators and authorization sources of the API.
     static let accessChains: UInt32 = 7
     /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.

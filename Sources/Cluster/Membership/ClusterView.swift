@@ -19,8 +19,6 @@ package struct ClusterView: Equatable, Sendable {
     /// Those that have the cluster's log, which after a recovery are fewer than the member list names.
     package var cores: [ConsensusMember] = []
     package var memberCount = 1
-    /// The lowest of its members.
-    package var featureLevel = ClusterFeatures.level
     /// See ``MetaState/sessionFounder``.
     package var founder: UInt64 = 0
 

@@ -12,7 +12,7 @@ extension MeshCore {
     /// Of a node that has proven the cookie. Asked on both sides of a connection.
     func judge(_ hello: MeshHello, isDialer: Bool) -> MeshVerdict {
         if isStopped || isBlocked(hello.name) { return .silence }
-        if hello.maxFeatureLevel < ClusterFeatures.sessionLog { return .refuse(.version) }
+        if hello.maxFeatureLevel < ClusterFeatures.oldestSupported { return .refuse(.version) }
         if let refusal = identityProblem(hello) { return .refuse(refusal) }
         if hello.intent == .guest {
             return isDialer || guestLinks.count < Self.mostGuests ? .accept : .refuse(.busy)

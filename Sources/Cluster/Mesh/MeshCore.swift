@@ -104,9 +104,13 @@ final class MeshCore: @unchecked Sendable {
         }
         complaints[refusal] = now
         // A node that has just been let in knows it before the others do.
+        var metadata: Logger.Metadata = [
+            "peer.address": "\(address)", "reason": "\(refusal.explanation)", "detail": "\(text)",
+        ]
+        if refusal == .version { metadata["next"] = "\(refusal.remedy)" }
         logger.log(
             level: refusal == .unknown ? .info : .warning, "A connection from another node was refused.",
-            metadata: ["peer.address": "\(address)", "reason": "\(refusal.explanation)", "detail": "\(text)"])
+            metadata: metadata)
     }
 
     // MARK: Connections before they have proven anything

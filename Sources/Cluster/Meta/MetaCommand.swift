@@ -123,8 +123,6 @@ extension MetaCommand {
     /// The lowest at which it may be proposed: nodes of versions before do not know it.
     package var featureLevel: UInt32 {
         switch self {
-        case .replaceMember: ClusterFeatures.replaceMember
-        case .configureAll: ClusterFeatures.configureAll
         case .changeTable(let name, _, _): name.featureLevel
         case .applyRules(let change) where change.owner == RuleOwner.api: ClusterFeatures.managementAPI
         default: 0

@@ -132,7 +132,7 @@ extension MetaState {
             if history.count > MetaLimits.history { history.removeFirst(history.count - MetaLimits.history) }
         }
         rules = next
-        // Members of version 0.2 apply this entry too, and keep their history.
+        // An entry that was stored at a lower level must have the result that it had then.
         if members.isEmpty || featureLevel >= ClusterFeatures.tables { trimHistory() }
         collect()
     }

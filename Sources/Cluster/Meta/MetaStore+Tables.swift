@@ -1,11 +1,10 @@
 extension MetaStore {
-    /// Changes settings: all of them or none, unless they are too many for one command or a member is too old for that; then one after the
-    /// other. Blocks; not for an event loop.
+    /// Changes settings atomically, or one at a time if they are too many for one command. Blocks; not for an event loop.
     ///
     /// - Parameter done: told of the keys that are changed.
     package func configure(_ changes: [SettingChange], done: ([String]) -> Void = { _ in }) throws(MetaFailure) {
         let size = changes.reduce(0) { $0 + $1.key.utf8.count + ($1.value?.utf8.count ?? 0) + 16 }
-        if state.featureLevel >= ClusterFeatures.configureAll, size < MetaLimits.command - 1024 {
+        if size < MetaLimits.command - 1024 {
             try change(.configureAll(changes))
             return done(changes.map(\.key))
         }

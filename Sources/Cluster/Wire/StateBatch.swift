@@ -11,7 +11,7 @@ package enum StateBatch: UInt8, Sendable {
     case retainedEntries = 7
     /// Asks for a ``retainedDigest``.
     case retainedDigestRequest = 9
-    /// Precedes a link's first digest. Version 0.2 sends neither this nor the next two.
+    /// Precedes a link's first digest.
     case retainedHello = 10
     /// The sender has sent all that differed from the receiver's digest.
     case retainedEnd = 11

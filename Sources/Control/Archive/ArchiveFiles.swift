@@ -79,7 +79,7 @@ package enum ArchiveFiles {
         let (plan, missing) = inventory.plan(reader: plane.nodeName, avoiding: [])
         let gathered = try plane.gather(
             here, .init(archive: request.archive, copies: true), as: caller,
-            on: inventory.reports.map(\.node) + inventory.outdated)
+            on: inventory.reports.map(\.node))
         let targets = plane.archive.uploadTargets
         let objects = inventory.objects.map {
             File($0, path: targets[$0.name.archive]?.location(of: $0.name) ?? "", holder: nil)

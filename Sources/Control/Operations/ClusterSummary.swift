@@ -97,7 +97,7 @@ extension ClusterSummary {
             quorum: status.hasQuorum, leader: status.leader, voters: status.voters, applied: Int(status.sequence),
             problem: status.problem,
             snapshots: snapshots, nodes: status.nodes.map { Self.node($0, logs[$0.member.name]) },
-            advice: Self.adviceWhileDiscovering(plane)
+            advice: Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane)
                 ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member)))
     }
 
@@ -134,6 +134,12 @@ extension ClusterSummary {
         }
         return
             "\(startOthers); if they are permanently lost, stop this one and run: sluice ctl cluster recover --keep \(member.options.name)"
+    }
+
+    private static func adviceOnVersions(_ status: ClusterStatus) -> String? {
+        guard !status.incompatible.isEmpty else { return nil }
+        return "Cannot connect to \(status.incompatible.joined(separator: ", ")): \(MeshRefusal.version.explanation).\n"
+            + "Next: \(MeshRefusal.version.remedy)"
     }
 
     private static func adviceWhileDiscovering(_ plane: ControlPlane) -> String? {

@@ -83,7 +83,6 @@ package enum SinkOperations {
 
     static let all: [any AnyControlOperation] = [
         list, resetCounters, show, summaries, deliveries, pause, retry, skip, test, resend,
-        BufferLoadReporter.operation,
     ]
 
     package struct ListRequest: ControlMessage {

@@ -94,7 +94,7 @@ package struct ClusterSettings: Sendable {
             doc:
                 "Holds this node, and so the cluster, at an older feature level, to rehearse an upgrade or to postpone its last step. "
                 + "The default is this version's level; `sluice ctl cluster status --json` shows the cluster's, which never decreases. "
-                + "It does not let a version without the session log join: that upgrade needs all nodes stopped."
+                + "A value below 7, the level of version 0.3, counts as 7 and logs a warning."
         )
 
         let list = keys.group("static", doc: "For `discovery_strategy: static`.")

@@ -155,7 +155,7 @@ package final class SessionLogClient: @unchecked Sendable {
         guard let leader, leader.isServing else { return }
         while stream.sentBytes < Self.highWaterMark, let batch = stream.nextUnsent, isWritten(batch.walSequence) {
             let message = OutputBuffer(capacity: batch.commands.count + 32)
-            if let urgency = batch.urgency, urgency != .immediate, leader.announcement.isExtended {
+            if let urgency = batch.urgency, urgency != .immediate {
                 message.append(MessageKind.delayableBatch.rawValue)
                 message.append(urgency.rawValue)
             } else {
@@ -176,16 +176,16 @@ package final class SessionLogClient: @unchecked Sendable {
     }
 
     /// - Returns: false if no leader would pass it on.
-    package func send(_ relay: Relay) -> Bool { sendExtended(MessageKind.relay.message(relay.append)) }
+    package func send(_ relay: Relay) -> Bool { sendToLeader(MessageKind.relay.message(relay.append)) }
 
     /// - Returns: false if no leader would answer it.
     package func send(_ request: UnsentRequest) -> Bool {
-        sendExtended(MessageKind.unsentRequest.message(request.append))
+        sendToLeader(MessageKind.unsentRequest.message(request.append))
     }
 
-    private func sendExtended(_ message: OutputBuffer) -> Bool {
+    private func sendToLeader(_ message: OutputBuffer) -> Bool {
         lock.withLock {
-            guard let leader, leader.isServing, leader.announcement.isExtended else { return false }
+            guard let leader, leader.isServing else { return false }
             postbox.send(message, to: leader.endpoint)
             return true
         }
@@ -329,7 +329,6 @@ package final class SessionLogClient: @unchecked Sendable {
         if header.isWelcome {
             isRegistered = true
             leader?.isServing = true
-            if leader?.announcement.isExtended == false { resetExtendedEvents() }
             for shard in 0..<delegate.shardCount { deliver(.welcomed, to: shard) }
             stream.rewind()
         }
@@ -337,14 +336,6 @@ package final class SessionLogClient: @unchecked Sendable {
         guard header.filterVersion != report.filterVersion || header.isWelcome else { return }
         report.filterVersion = header.filterVersion
         sendReport()
-    }
-
-    /// A leader of version 0.2 does not update what a later one has said.
-    private func resetExtendedEvents() {
-        for shard in 0..<delegate.shardCount {
-            deliver(.unrouted(fromBatch: .max), to: shard)
-            deliver(.members(group: Bytes(start: nil, count: 0), GroupMembers()), to: shard)
-        }
     }
 
     private func deliver(_ event: ShardEvent, to shard: Int) {

@@ -36,8 +36,6 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let catchingUp = SessionLogState(rawValue: 1 << 14)
     /// This core's store is more than ``LagMeter/alarmDelay`` behind the leader's.
     package static let lagging = SessionLogState(rawValue: 1 << 15)
-    /// A member may run a version whose leader sends all replicated rows.
-    static let lacksLeases = SessionLogState(rawValue: 1 << 16)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.
@@ -47,7 +45,6 @@ package struct SessionLogState: OptionSet, Sendable {
         let all: [(SharedRowLog.Conditions, Bool)] = [
             (.replicated, contains(.replicated)), (.hasPeers, contains(.hasPeers)), (.served, contains(.served)),
             (.refusing, refusesWrites), (.behind, contains(.behind)), (.overfull, contains(.overfull)),
-            (.hasLeases, !contains(.lacksLeases)),
         ]
         return all.reduce([]) { $1.1 ? $0.union($1.0) : $0 }
     }

@@ -73,7 +73,7 @@ final class NodeConnection {
 
     /// Adds another node's messages, unless this one cannot take them.
     func add(_ relay: Relay) -> Bool {
-        guard report.isExtended, backlog + bytes < Self.maxRelayBacklog else { return false }
+        guard backlog + bytes < Self.maxRelayBacklog else { return false }
         let section = section(relay.target.shard)
         section.bodyNumber = 0
         section.events.append(relay.events)
@@ -100,15 +100,13 @@ final class NodeConnection {
     /// - Returns: nil if the node has nothing to hear.
     func takeUpdate(term: UInt64, filterVersion: UInt64, filters: Bytes, allFilters: Bool = false) -> OutputBuffer? {
         let unrouted = barriers.first?.batch ?? .max
-        if report.isExtended, exchange(&sentUnrouted, with: unrouted) != unrouted {
+        if exchange(&sentUnrouted, with: unrouted) != unrouted {
             add(.unrouted(fromBatch: unrouted), for: ShardEvent.allShards)
         }
-        // Version 0.2 has one number for both, so all its acknowledgements wait.
-        let confirmed = report.isExtended ? applied : min(applied, unrouted - 1)
-        if let sent, sent == (confirmed, filterVersion, lastGrant), bytes == 0 { return nil }
+        if let sent, sent == (applied, filterVersion, lastGrant), bytes == 0 { return nil }
         let header = UpdateHeader(
             term: term, generation: registration.generation, isWelcome: sent == nil, replacesFilters: allFilters,
-            filterVersion: filterVersion, confirmed: confirmed, lastGrant: lastGrant, hasMoreGrants: !grants.isEmpty)
+            filterVersion: filterVersion, confirmed: applied, lastGrant: lastGrant, hasMoreGrants: !grants.isEmpty)
         let message = OutputBuffer(capacity: bytes + filters.count + 64 + 8 * sections.count)
         message.append(MessageKind.update.rawValue)
         header.append(to: message)
@@ -121,7 +119,7 @@ final class NodeConnection {
             section.bodyNumber = 0
         }
         if bytes > 8 << 20 || sections.count > 64 { (sections, lastSection) = ([:], nil) }
-        (bytes, sent) = (0, (confirmed, filterVersion, lastGrant))
+        (bytes, sent) = (0, (applied, filterVersion, lastGrant))
         return message
     }
 }

@@ -47,11 +47,7 @@ final class NodeUpdates: SessionObserver {
         let node = NodeConnection(hello, at: endpoint, applied: state.registration.confirmed)
         nodes[run] = node
         // SUBACKs may still wait for filters that were added under an earlier leader.
-        if node.report.isExtended {
-            node.barriers.append((1, filterVersion))
-        } else if node.applied > hello.registration.confirmed {
-            node.barriers.append((hello.registration.confirmed + 1, filterVersion))
-        }
+        node.barriers.append((1, filterVersion))
         groupMembers.welcome(node)
         var grants: [NodeConnection.Grant] = machine.delayed.compactMap { key, delayed in
             delayed.run == run && delayed.epoch > hello.lastGrant ? .init(epoch: delayed.epoch, delayedKey: key) : nil

@@ -3,8 +3,7 @@ import Sessions
 
 /// What a node and the leader send each other on the lane `replication`. The first byte is the kind.
 ///
-/// Version 0.2 ignores unknown kinds and trailing fields, but not unknown ``ShardEvent``s. `isExtended` in reports and
-/// announcements tells the later versions from it.
+/// A node ignores unknown kinds and trailing fields, but not unknown ``ShardEvent``s.
 enum MessageKind: UInt8 {
     // To the leader.
     case hello = 1
@@ -82,8 +81,6 @@ struct NodeReport: Equatable {
     var isDiskFull = false
     /// It is importing the sessions of an earlier version.
     var isUpgrading = false
-    /// It reads the events that version 0.2 does not, and has reported the following fields.
-    var isExtended = true
     /// It has not received all retained messages since it joined or started.
     var lacksRetained = false
     /// Its messages in memory are near their limit, so its sessions get small windows.
@@ -105,12 +102,8 @@ extension NodeReport {
     init(_ input: inout StoredReader) {
         self.init(
             filterVersion: input.integer(), applied: input.flag() ? input.integer() : nil, isDiskFull: input.flag(),
-            isUpgrading: input.flag())
-        isExtended = !input.isAtEnd
-        guard isExtended else { return }
-        lacksRetained = input.flag()
-        isMemoryFull = input.flag()
-        wantsGroupMembers = input.flag()
+            isUpgrading: input.flag(), lacksRetained: input.flag(), isMemoryFull: input.flag(),
+            wantsGroupMembers: input.flag())
     }
 }
 
@@ -131,8 +124,6 @@ struct Announcement: Equatable {
     var broadcasts: [Broadcast] = []
     /// The voters that have not reported a current store.
     var outdated: [String] = []
-    /// The leader handles the messages that version 0.2 does not.
-    var isExtended = true
 
     func append(to buffer: OutputBuffer) {
         for number in [clusterID, term, sequence] { buffer.append(littleEndian: number) }
@@ -152,8 +143,6 @@ extension Announcement {
         self.init(
             clusterID: input.integer(), term: input.integer(), sequence: input.integer(), isDiskFull: input.flag(),
             isUpgrading: input.flag(), upgraded: input.list { $0.text() }, voters: input.list { $0.text() })
-        isExtended = !input.isAtEnd
-        guard isExtended else { return }
         broadcasts = input.list { Broadcast(filter: $0.text(), sessions: Int($0.integer(UInt32.self))) }
         outdated = input.list { $0.text() }
     }

@@ -23,7 +23,6 @@ package enum ShardEvent {
     /// - unfed: queued messages that the holder has not been fed. The other two are increments.
     case counts(epoch: UInt64, unfed: UInt32, enqueued: UInt32, dropped: UInt32)
     case discarded(count: UInt32, reason: UInt8)
-    // The next five are only for nodes whose report is extended.
     /// Some node may not route yet by the subscriptions in this node's batches from that one on; `.max` if all do.
     case unrouted(fromBatch: UInt64)
     /// A group's persistent members have changed. An empty name stands for all groups.

@@ -102,7 +102,7 @@ package struct DeadLetter: Sendable {
 }
 
 /// The stored form: a version byte, then fields of a 4-byte big-endian length and that many bytes. Numbers are decimal
-/// text. The header names and values follow, and then the queue's key, which version 0.2 ignores.
+/// text. The header names and values follow, and then the queue's key, which version 0.2 did not store.
 extension DeadLetter {
     private static let version: UInt8 = 1
     private static let fixedFields = 14

@@ -11,9 +11,9 @@ package enum RowCommand {
     case drop(queueID: UInt64)
     case put(key: Bytes, value: Bytes)
     case delete(key: Bytes)
-    /// Drops a queue unless something has been appended at `end` or later. Needs feature level 7.
+    /// Drops a queue unless something has been appended at `end` or later.
     case dropIfUnchanged(queueID: UInt64, end: UInt64)
-    /// Applies the commands, all or none: only if the queue exists and ends at `end`. Needs feature level 7, like the next.
+    /// Applies the commands, all or none: only if the queue exists and ends at `end`.
     case ifUnchanged(queueID: UInt64, end: UInt64, commands: Bytes)
     /// Removes entries whose effects are in the same batch. It is void with them if its node is fenced first.
     case take(queueID: UInt64, Range<UInt64>)

@@ -6,7 +6,7 @@ public struct RowHeader: BitwiseCopyable {
         public let rawValue: UInt16
         @inlinable public init(rawValue: UInt16) { self.rawValue = rawValue }
 
-        /// The row and its event follow the body. Version 0.2 takes any flag for this one.
+        /// The row and its event follow the body.
         @inlinable public static var hasOrigin: Flags { Flags(rawValue: 1) }
         /// Its message is sent again unless the session log has recorded its QoS 2 flow.
         @inlinable public static var isExactlyOnce: Flags { Flags(rawValue: 2) }

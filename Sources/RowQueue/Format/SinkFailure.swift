@@ -12,8 +12,4 @@ package struct SinkFailure: Error, Sendable, Equatable {
 }
 
 /// The system's text for an error number.
-package func errorText(_ number: Int32) -> String {
-    var text = [CChar](repeating: 0, count: 128)
-    guard strerror_r(number, &text, text.count) == 0 else { return "error \(number)" }
-    return text.withUnsafeBufferPointer { $0.baseAddress.map { String(cString: $0) } ?? "" }
-}
+package func errorText(_ number: Int32) -> String { String(cString: strerror(number)) }

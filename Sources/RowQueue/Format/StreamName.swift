@@ -45,7 +45,7 @@ package enum ReservedQueue {
     static let ruleLettersPrefix = UInt8(ascii: "e")
     /// See ``ControlRecord``. It is valid in its own log only.
     package static let control = [UInt8(ascii: "m")]
-    /// An entry tells a leader of version 0.2 that a pause has changed.
+    /// Version 0.2 appended an entry whenever it changed a ``ReleasedKey/pause``.
     static let pauseSignal = [UInt8(ascii: "s")]
 
     static func letters(ofRule id: String) -> [UInt8] { [ruleLettersPrefix] + id.utf8 }

@@ -1,7 +1,7 @@
 import Buffers
 
 /// An entry of the shared log's control queue. Each core applies them in order to its copy of the shared catalog.
-/// Version 0.2 stores them without reading them. [ADR-0037]
+/// [ADR-0037]
 enum ControlRecord {
     /// Precedes the node's first row for these rules.
     case manifest(RuleManifest)

@@ -27,8 +27,6 @@ package final class SharedRowLog: RowLog {
         /// So much is unconfirmed that publishers should wait.
         package static let behind = Conditions(rawValue: 1 << 4)
         package static let overfull = Conditions(rawValue: 1 << 5)
-        /// No member runs version 0.2, which knows no leases and only its own names of streams.
-        package static let hasLeases = Conditions(rawValue: 1 << 6)
     }
 
     /// What has happened since the queues' thread last asked.

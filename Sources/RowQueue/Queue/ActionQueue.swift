@@ -158,18 +158,11 @@ package final class ActionQueue: Sendable {
 
     func countPendingPause(_ change: Int) { state.withLock { $0.pendingPauses += change } }
 
-    /// Sets the pause in the shared catalog, and in the form of version 0.2 while such a node may lead.
+    /// Sets the pause in the shared catalog.
     @discardableResult
     func submitPause(_ isPaused: Bool) -> CommitOutcome {
-        let binding = binding
         let batch = RowLogBatch()
         ControlRecord.pause(binding.sharedStream, isPaused).append(to: batch)
-        if !logs.shared.conditions.contains(.hasLeases) {
-            for key in [ReleasedKey.pause, ReleasedKey.followedPause].map({ $0 + binding.entry.action.id.utf8 }) {
-                if isPaused { batch.put(key, [1]) } else { batch.delete(key) }
-            }
-            ReservedQueue.pauseSignal.withUnsafeBytes { batch.append($0, to: ReservedQueue.pauseSignal) }
-        }
         let outcome = CommitOutcome()
         countPendingPause(1)
         logs.shared.submit(batch) { [self] isCommitted in
@@ -243,15 +236,6 @@ package final class ActionQueue: Sendable {
             }
         }
         return try result?.get()
-    }
-
-    /// Stands for an unrendered row in a shared log whose sender may run version 0.2, which would send the frame as it is.
-    func deadLetter(unrendered frame: RowFrame, ruleID: String) -> DeadLetter {
-        var letter = DeadLetter(
-            Array(frame.bytes), sink: action.id, key: nil, ruleID: ruleID, cause: DeadLetter.invalidCause,
-            time: logs.runtime.read().wall)
-        letter.reason = frame.renderError
-        return letter
     }
 
     // MARK: Places

@@ -26,7 +26,7 @@ package final class QueueWriter {
     private var uses: [(note: UInt32, trailer: [UInt8])?] = []
     private var local: (queue: StoredQueue, index: Int)?
     private var isWritingLocally = false
-    private var names: (version: Int, current: [UInt8], released: [UInt8]) = (-1, [], [])
+    private var sharedStream: (version: Int, name: [UInt8]) = (-1, [])
     private let body = OutputBuffer()
 
     package init(_ queue: ActionQueue, format: Format, policy: ReplicationPolicy, useKey: @escaping (Int) -> UseKey) {
@@ -51,20 +51,13 @@ package final class QueueWriter {
 
     /// Adds the command that appends the row to the shared log.
     package func encode(_ frame: RowFrame, to commands: OutputBuffer) {
-        if case let version = queue.version, version != names.version {
-            let binding = queue.binding
-            names = (version, binding.sharedStream.bytes, binding.entry.action.releasedStream.bytes)
-        }
-        let hasLeases = queue.logs.shared.conditions.contains(.hasLeases)
-        guard hasLeases || !frame.isUnrendered else {
-            let batch = RowLogBatch()
-            queue.deadLetter(unrendered: frame, ruleID: useKey(frame.use).ruleID).append(to: batch)
-            return withExtendedLifetime(batch) { commands.append(batch.commands.bytes) }
+        if case let version = queue.version, version != sharedStream.version {
+            sharedStream = (version, queue.binding.sharedStream.bytes)
         }
         let use = use(frame.use)
         body.removeAll()
         append(frame, use.trailer, to: body)
-        (hasLeases ? names.current : names.released).withUnsafeBytes { name in
+        sharedStream.name.withUnsafeBytes { name in
             RowCommand.append(queue: name, note: use.note, body: body.bytes).append(to: commands)
         }
     }

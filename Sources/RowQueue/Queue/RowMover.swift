@@ -70,8 +70,7 @@ final class RowMover {
     private func submit() -> ReadResult {
         guard !runs.isEmpty else { return .complete }
         let binding = queue.binding
-        let hasLeases = queue.logs.shared.conditions.contains(.hasLeases)
-        let name = (hasLeases ? binding.sharedStream : binding.entry.action.releasedStream).bytes
+        let name = binding.sharedStream.bytes
         let batch = RowLogBatch()
         let body = OutputBuffer()
         // Those of a read that has failed are found again.
@@ -79,9 +78,6 @@ final class RowMover {
         for (stream, positions) in runs {
             let result = reader.read(positions, of: stream.id) { message in
                 let isRow = stream.withRow(message, origin: binding.entry.releasedOrigin) { row in
-                    guard hasLeases || !row.frame.isUnrendered else {
-                        return queue.deadLetter(unrendered: row.frame, ruleID: row.use.ruleID).append(to: batch)
-                    }
                     // It has been acknowledged.
                     var flags = row.frame.header.flags.subtracting(.isExactlyOnce)
                     if row.hasForeignKey { flags.insert(.hasForeignKey) }

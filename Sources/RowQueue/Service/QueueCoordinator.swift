@@ -106,8 +106,7 @@ final class QueueCoordinator {
             summary.alarms.insert(.removed(action, rows: rows, isOnOtherNodes: isSpread))
         }
         if hasUnreplicatedRows(now: now) { summary.alarms.insert(.notReplicated) }
-        let canHandOver =
-            conditions.contains(.hasLeases) && reports.contains { $0 != name && $1.isReady && !$1.isDraining }
+        let canHandOver = reports.contains { $0 != name && $1.isReady && !$1.isDraining }
         summary.hasWorkToHandOver = supervisors.contains { $0.isMoving || canHandOver && $0.sharedKey != nil }
         let isTicking =
             hasNews || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
@@ -144,7 +143,7 @@ final class QueueCoordinator {
         guard shared.result == .complete, shared.hasData, hasOwnRules else { return }
         var duties = leading.take() ?? (SharedLogKeeper(logs.shared, now: now), LeaseManager())
         duties.keeper.step(shared, now: now, wall: logs.runtime.read().wall)
-        if logs.shared.conditions.isSuperset(of: [.replicated, .hasLeases, .served]) {
+        if logs.shared.conditions.isSuperset(of: [.replicated, .served]) {
             let hasHeardAll = now - startedAt >= PeerReports.timeout
             logs.shared.submit(
                 duties.leases.step(shared.catalog, reports: reports, hasHeardAll: hasHeardAll, leader: name, now: now))
@@ -204,7 +203,7 @@ final class QueueCoordinator {
             if isAttended, binding.entry.action.replicates || known.rows > 0 { view.sender = known.holder }
             if !isAttended, shared.isLeading { view.unattendedRows = known.rows }
             let isFull = known.bytes > queue.reader?.maxBytes ?? .max
-            queue.set(.unattended, !isAttended && isFull && conditions.isSuperset(of: [.hasLeases, .served]))
+            queue.set(.unattended, !isAttended && isFull && conditions.contains(.served))
             queue.set(.hasSharedRows, known.rows > 0 && shared.opening == nil)
             if binding.entry.action.replicates || known.rows > 0,
                 let isPaused = supervisor.pauseToSynchronize(with: known.isPaused, now: now)
@@ -218,10 +217,7 @@ final class QueueCoordinator {
             view.sharedRows = queue.view.sharedRows
         }
         if let sender = view.sender, sender != name { view.remote = reports[sender]?.queues[stream]?.health }
-        // A leader of version 0.2 says so by other means.
-        if conditions.contains(.hasLeases) || view.remote != nil {
-            queue.set(.fullElsewhere, view.remote?.isFull == true)
-        }
+        queue.set(.fullElsewhere, view.remote?.isFull == true)
         queue.view = view
     }
 

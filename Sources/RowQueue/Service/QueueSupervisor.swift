@@ -116,11 +116,10 @@ final class QueueSupervisor {
             .init(key: entry.key, epoch: entry.lease.epoch, opening: opening, releasedOrigin: entry.releasedOrigin))
     }
 
-    /// Without leases, the leader sends all rows.
+    /// The only core of a cluster needs no lease.
     func holder(of entry: QueueCatalog.Entry, _ shared: SharedQueues) -> String? {
-        let conditions = queue.logs.shared.conditions
-        guard conditions.contains(.replicated) else { return shared.isLeading ? node : nil }
-        return entry.lease.holder ?? (shared.isLeading && !conditions.contains(.hasLeases) ? node : nil)
+        guard queue.logs.shared.conditions.contains(.replicated) else { return shared.isLeading ? node : nil }
+        return entry.lease.holder
     }
 
     /// A lease begins when this core's copy has the last holder's removals, and any later lease.

@@ -213,18 +213,4 @@ package final class RowQueues: @unchecked Sendable {
         while outcome.isCommitted == nil, runtime.now < deadline { runtime.sleep(milliseconds: 1) }
         return outcome.isCommitted == true
     }
-
-    /// What a node of version 0.2 has to hear from its leader: the workers whose buffers are a quarter full or more.
-    package var releasedLoads: [(sinkID: String, health: QueueHealth)] {
-        guard shared.isLeading, shared.conditions.intersection([.replicated, .hasLeases]) == .replicated else {
-            return []
-        }
-        return queues.filter(\.action.replicates).compactMap(\.reader).filter { $0.health.bytes >= $0.maxBytes / 4 }.map
-        { ($0.sinkID, $0.health) }
-    }
-
-    /// Takes the reports of a leader of version 0.2 on its buffers.
-    package func setReleasedLoads(full: Set<String>) {
-        for queue in queues where queue.view.remote == nil { queue.set(.fullElsewhere, full.contains(queue.action.id)) }
-    }
 }

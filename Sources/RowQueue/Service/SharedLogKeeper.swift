@@ -1,7 +1,7 @@
 import Storage
 
 /// The leader's housekeeping in the shared log: it finds queues for unknown streams, shortens the control queue, drops unused
-/// streams, and follows the pauses of version 0.2. Confined to the queues' thread; one for each period of leading.
+/// streams, and imports the pauses that version 0.2 stored. Confined to the queues' thread; one for each period of leading.
 struct SharedLogKeeper {
     /// Milliseconds for which the manifest that names a stream may still come.
     private static let adoptionDelay: Int64 = 2000
@@ -10,8 +10,8 @@ struct SharedLogKeeper {
 
     private let log: SharedRowLog
     private var adoptionTimes: [UInt64: Int64] = [:]
-    /// Version 0.2 appends to its signal queue when it has changed a pause.
-    private var followedSignals: (end: UInt64, hasLeases: Bool)?
+    /// Where the queue of pause signals ended at the last import.
+    private var importedSignals: UInt64?
     private var checkpointPosition: UInt64 = 0
     private var nextSweep: Int64
     /// By id, where the empty streams ended at the last sweep.
@@ -28,7 +28,7 @@ struct SharedLogKeeper {
     mutating func step(_ shared: SharedQueues, now: Int64, wall: Int64) {
         let batch = RowLogBatch()
         adopt(shared, batch, now: now, wall: wall)
-        followPauses(shared, batch)
+        importPauses(shared, batch)
         checkpoint(shared, batch)
         if now >= nextSweep {
             nextSweep = now + Self.sweepInterval
@@ -57,27 +57,23 @@ struct SharedLogKeeper {
         return StreamName(metadata.drop { $0 != 0 }.dropFirst()) ?? stream.name
     }
 
-    /// While a node of version 0.2 may lead, a key of the table says that an action is paused. Only its changes count,
-    /// since it names an id, which an edit may give to another action.
-    private mutating func followPauses(_ shared: SharedQueues, _ batch: RowLogBatch) {
-        let signal = log.queueID(named: ReservedQueue.pauseSignal)
-        let state = (end: signal.flatMap { shared.ends[$0] } ?? 0, hasLeases: log.conditions.contains(.hasLeases))
-        guard let signal, followedSignals.map({ $0 != state }) ?? true, let paused = ids(ReleasedKey.pause),
-            let followed = ids(ReleasedKey.followedPause)
+    /// Version 0.2 stored a pause as a key of the table. It moves into the catalog, unless version 0.3 has marked it as
+    /// moved: the key names an id, which an edit may have given to another action since.
+    private mutating func importPauses(_ shared: SharedQueues, _ batch: RowLogBatch) {
+        guard let signal = log.queueID(named: ReservedQueue.pauseSignal), case let end = shared.ends[signal] ?? 0,
+            importedSignals != end, let paused = ids(ReleasedKey.pause), let followed = ids(ReleasedKey.followedPause)
         else { return }
-        followedSignals = state
+        importedSignals = end
         for entry in shared.catalog.entries where entry.removedAt == nil {
             let isPaused = paused.contains(entry.action.id)
             guard isPaused != followed.contains(entry.action.id) else { continue }
             ControlRecord.pause(entry.action.stream(in: shared.catalog.clusterID), isPaused).append(to: batch)
-            let key = ReleasedKey.followedPause + entry.action.id.utf8
-            if isPaused { batch.put(key, [1]) } else { batch.delete(key) }
         }
-        for id in paused.union(followed).sorted() where state.hasLeases {
+        for id in paused.union(followed).sorted() {
             for prefix in [ReleasedKey.pause, ReleasedKey.followedPause] { batch.delete(prefix + id.utf8) }
         }
         if log.withQueue(named: ReservedQueue.pauseSignal, { $0.size(of: $1).messages }) ?? 0 > 0 {
-            batch.remove(0..<state.end, from: signal)
+            batch.remove(0..<end, from: signal)
         }
     }
 
@@ -111,7 +107,6 @@ struct SharedLogKeeper {
     /// A node that is late may append to a stream at any time, so a drop names the end that it expects.
     private mutating func sweep(_ shared: SharedQueues, _ batch: RowLogBatch) {
         SavedBatches.removeObsolete(from: log)
-        guard log.conditions.contains(.hasLeases) else { return }
         let catalog = shared.catalog
         let current = Set(
             catalog.entries.filter { $0.removedAt == nil }.map { $0.action.stream(in: catalog.clusterID) })

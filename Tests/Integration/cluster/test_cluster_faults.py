@@ -348,48 +348,6 @@ def test_nodes_that_start_in_one_moment_take_changes(cluster, writers):
     report("start", running, pauses, 0, snapshots)
 
 
-def test_versions_are_mixed_while_nodes_are_upgraded_one_after_another(cluster, writers, chance, topic):
-    """Whoever leads, nothing that they do not know is asked of the old ones: such a command would stop them for good."""
-    old = {"SLUICE_CLUSTER__FEATURE_LEVEL": "1"}
-    nodes = cores(cluster, "n1", "n2", "n3", env=old)
-    wait_for(lambda: status(nodes[0])["feature_level"] == 1, 15, "the old version's level")
-    running, snapshots, messages = writers(nodes), Snapshots(nodes), 0
-    first, second, last = chance.sample(nodes, 3)
-
-    def works(limit):
-        """Settings of all nodes are changed by another command from level 3 on."""
-        for number, node in enumerate(nodes):
-            value = str(limit + number)
-            node.ask("conf set", "mqtt.max_inflight", value)
-            wait_for(lambda: all(other.ask("conf shared").get("mqtt.max_inflight") == int(value) for other in nodes), 5, "the setting")
-        snapshots.look()
-        agree(nodes, running)
-        return sum(Traffic(*pair).finish() for pair in ((first, last), (last, first)))
-
-    for number, node in enumerate((first, second, last)):
-        others = [other for other in nodes if other is not node]
-        use_only(running, others)
-        traffic = Traffic(*others)
-        node.terminate()
-        del node.environment["SLUICE_CLUSTER__FEATURE_LEVEL"]
-        if node is second:  # a member is replaced in one step from level 2 on
-            shutil.rmtree(node.data)
-        node.start()
-        if node is second:
-            join(node, last)
-        wait_for_nodes(nodes, 3)
-        messages += traffic.finish()
-        use(running, nodes)
-        if node is not last:
-            assert {status(other)["feature_level"] for other in nodes} == {1}
-        messages += works(100 + 10 * number)
-    wait_for(lambda: all(status(node)["feature_level"] > 2 for node in nodes), 15, "the new version's level")
-    messages += works(200)
-    late = cluster("late", env=old)
-    assert "upgrade" in late.ctl("cluster", "join", nodes[0].mesh, check=False).stderr
-    report("upgrade", running, [], messages, snapshots)
-
-
 def test_a_removed_node_learns_of_it_and_comes_back_by_join(cluster):
     nodes = cores(cluster, "n1", "n2", "n3")
     gone = nodes[2]

@@ -18,12 +18,11 @@ EXPIRY, MAXIMUM_PACKET_SIZE, RETAIN_AS_PUBLISHED = 0x02, 0x27, 0x08
 KEPT = {"version": 5, "clean": False, "properties": {0x11: 600}, "timeout": 60}
 
 
-@pytest.mark.parametrize("level", [{}, {"SLUICE_CLUSTER__FEATURE_LEVEL": "4"}], ids=["same version", "older version"])
-def test_bursts_of_messages_that_differ_in_one_thing_arrive_as_they_were_sent(cluster, client, level):
+def test_bursts_of_messages_that_differ_in_one_thing_arrive_as_they_were_sent(cluster, client):
     """Links leave out what a message has in common with the one before. The sizes are those at which that ends."""
     seed = random.randrange(1 << 32)
     chance = random.Random(seed)
-    there, here = cluster("n1", env=level), cluster("n2")
+    there, here = cluster("n1"), cluster("n2")
     join(here, there)
     wait_for_nodes([here, there], 2)
     publisher, subscriber, member = client(here, version=5), client(there, version=5), client(there, version=5)

@@ -158,7 +158,7 @@ def test_a_survivor_shows_both_logs_and_has_its_sessions_after_a_recovery(cluste
     assert queued_message(survivor) == b"queued"
 
 
-def greet(node, level):
+def greet(node, peer: str, level: int) -> int:
     """The verdict on the hello of a mock core that has the cookie and this level. See HandshakeMessages.swift."""
 
     def field(tag, value):
@@ -175,16 +175,27 @@ def greet(node, level):
             return answers.read(struct.unpack(">H", answers.read(2))[0])
 
         opening = b"SLM1\x01\x01" + os.urandom(32)
-        guest = {1: b"old@127.0.0.1", 2: 1, 3: 7, 4: 7, 5: 0, 6: 0, 8: level, 10: 2}
+        guest = {1: peer.encode(), 2: 1, 3: 7, 4: 7, 5: 0, 6: 0, 8: level, 10: 2}
         hello = b"".join(field(tag, value) for tag, value in guest.items())
         parts = [hashlib.sha256(link.getpeercert(binary_form=True)).digest(), opening, exchange(opening), hello]
         signed = b"sluice mesh client" + b"".join(struct.pack(">Q", len(part)) + part for part in parts)
         return exchange(hello + hmac.digest(node.environment["COOKIE"].encode(), signed, "sha256"))[1]
 
 
-def test_a_node_without_the_session_log_is_refused_but_a_low_feature_level_is_not(cluster):
+def test_a_feature_level_below_the_oldest_supported_one_is_raised(cluster):
     nodes = cores(cluster, "n1", "n2", config={"cluster": {"feature_level": 5}})
-    assert member(nodes[0], name(nodes[0]))["session_log"]["voters"] == [name(node) for node in nodes]
-    assert greet(nodes[0], 6) == 0
-    assert greet(nodes[0], 5) == VERSION_REFUSAL
-    nodes[0].wait_for_output("stop all nodes, replace the binary on each, and start them")
+    nodes[0].wait_for_output("cluster.feature_level is below the oldest supported level")
+    wait_for(lambda: status(nodes[0])["feature_level"] == 7, what="the level of version 0.3")
+
+
+def test_a_member_of_version_0_2_is_refused_and_the_status_says_what_to_do(cluster):
+    nodes = cores(cluster, "n1", "n2", "n3")
+    nodes[2].terminate()
+    assert greet(nodes[0], name(nodes[2]), 7) == 0
+    assert greet(nodes[0], name(nodes[2]), 6) == VERSION_REFUSAL
+    remedy = "upgrade a cluster of 0.2 through 0.3, or stop all nodes and upgrade them at once"
+    nodes[0].wait_for_output(remedy)
+    advice = wait_for(lambda: status(nodes[0]).get("advice"), what="advice")
+    assert name(nodes[2]) in advice and "0.2 or older" in advice and remedy in advice
+    nodes[2].start()
+    wait_for(lambda: not status(nodes[0]).get("advice"), what="the end of the advice")

@@ -176,9 +176,8 @@ def test_dead_letters_survive_and_are_replayed_from_any_node(cluster, client, ou
     assert counts() == [0, 0]
 
 
-@pytest.mark.parametrize("level", [6, 7])
-def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, faulty_receiver, level):
-    nodes = cores(cluster, "a", "b", "c", config={"cluster": {"feature_level": level}})
+def test_a_pause_and_a_renamed_rule_outlast_the_leader(cluster, client, outage, faulty_receiver):
+    nodes = cores(cluster, "a", "b", "c")
 
     def install(text: str) -> None:
         """On one node, so that the cluster never has both names."""

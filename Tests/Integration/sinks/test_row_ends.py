@@ -2,8 +2,6 @@
 
 import json
 
-import pytest
-
 from support.archive import query, trace
 from support.broker import free_port, to_yaml
 from support.cluster import alarms, cores
@@ -152,14 +150,3 @@ def test_republished_dead_letters_reach_a_session_or_are_stored_without_a_quorum
     other.start()
     wait_for(lambda: survivor.ctl("dlq", "list", check=False).returncode == 0, 30)
     assert sorted(letter["cause"] for letter in letters(survivor)) == ["HTTP 400", "invalid_request"]
-
-
-@pytest.mark.soak
-def test_at_the_feature_level_of_version_0_2_an_unrendered_row_is_stored_at_once(cluster, client, faulty_receiver):
-    receiver = faulty_receiver()
-    hook = {"webhook": {"url": receiver.url, "headers": {"Title": "${v}"}}}
-    nodes = cores(cluster, "a", "b", rules=rules(hook), config={"cluster": {"feature_level": 6}})
-    publish(client(nodes[1]), BAD, "good")
-    [letter] = wait_for_letters(nodes[1], 1)
-    assert "headers.Title" in letter["error"]
-    assert [request.json["v"] for request in wait_for(lambda: receiver.seen)] == ["good"]

@@ -260,10 +260,10 @@ class History:
         }
 
 
-@pytest.mark.parametrize("core_count, level", [(1, 7), (3, 7), (3, 6)])
+@pytest.mark.parametrize("core_count", [1, 3])
 @pytest.mark.parametrize("seed", range(size(2, 20, "EDIT_HISTORIES")))
-def test_seeded_edits_lose_and_misroute_nothing(cluster, client, outage, core_count, level, seed):
-    history = History(cores(cluster, *"abc"[:core_count], config={"cluster": {"feature_level": level}}), outage, seed)
+def test_seeded_edits_lose_and_misroute_nothing(cluster, client, outage, core_count, seed):
+    history = History(cores(cluster, *"abc"[:core_count]), outage, seed)
     history.install()
     for _ in range(16):
         history.publish(client)

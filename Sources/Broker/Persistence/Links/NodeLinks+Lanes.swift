@@ -93,9 +93,6 @@ extension NodeLinks {
                 reject(peer)
                 return
             }
-            if retainedSync.awaitsSilence(of: peer), !RetainedBatch.isLive(bytes) {
-                retainedSync.received(.retainedEntries, from: peer)
-            }
             deliver(bytes, lane: .state, from: peer.slot, to: peer.slot % shards.count)
         case .retainedHello: retainedSync.received(.retainedHello, from: peer)
         case .retainedStored: retainedSync.received(.retainedStored, from: peer)

@@ -20,9 +20,6 @@ struct RetainedBatch {
     /// Records of one batch end about here.
     static let batchBytes = 128 * 1024
 
-    /// Milliseconds within which a change is sent.
-    private static let liveAge: Int64 = 500
-
     static func begin(_ buffer: OutputBuffer, wall: Int64) {
         buffer.append(StateBatch.retainedEntries.rawValue)
         buffer.append(littleEndian: wall)
@@ -74,21 +71,6 @@ struct RetainedBatch {
         }
         isDamaged = true
         return nil
-    }
-
-    /// Whether it has only changes that its sender has just made. An answer to a digest has older ones.
-    static func isLive(_ batch: Bytes) -> Bool {
-        var header = StoredReader(batch)
-        _ = header.byte()
-        let sent = header.integer(Int64.self)
-        var batch = RetainedBatch(batch, wall: nil)
-        while let record = batch.next() {
-            switch record {
-            case .set(_, let stamp), .deleted(_, let stamp):
-                if HybridClock.wall(of: stamp.time) + liveAge < sent { return false }
-            }
-        }
-        return true
     }
 
     static func isValid(_ batch: Bytes) -> Bool {

@@ -10,15 +10,12 @@ import Synchronization
 final class RetainedSync: Sendable {
     /// Milliseconds after which a linked node that has sent nothing counts as still starting, and is not waited for.
     private static let startTimeout: Int64 = 2000
-    /// Milliseconds without old entries after which version 0.2, which sends no markers, counts as done.
-    private static let quietTime: Int64 = 1000
 
     private struct Peer {
         let identity: MeshPeer
-        /// Monotonic milliseconds of its last digest or entries, or of the link's start.
-        var heardAt: Int64
+        /// Monotonic milliseconds.
+        let linkedAt: Int64
         var hasSpoken = false
-        var sendsMarkers = false
         /// Its end marker is still to come.
         var isAnswering = true
         var hasSentAll = false
@@ -65,21 +62,14 @@ final class RetainedSync: Sendable {
 
     func setServed(_ isServed: Bool) { change { $0.isServed = isServed } }
 
-    func linkUp(_ peer: MeshPeer) { change { $0.peers[peer.slot] = Peer(identity: peer, heardAt: time.now) } }
+    func linkUp(_ peer: MeshPeer) { change { $0.peers[peer.slot] = Peer(identity: peer, linkedAt: time.now) } }
 
     func linkDown(_ peer: MeshPeer) { change { $0.peers[peer.slot] = nil } }
-
-    /// Whether the peer is of version 0.2, and may still be answering this node's digest.
-    func awaitsSilence(of peer: MeshPeer) -> Bool {
-        state.withLock { $0.peers[peer.slot].map { !$0.sendsMarkers && !$0.hasSentAll } ?? false }
-    }
 
     func received(_ kind: StateBatch, from peer: MeshPeer) {
         change { state in
             guard var known = state.peers[peer.slot], known.identity.association == peer.association else { return }
-            known.heardAt = time.now
             known.hasSpoken = true
-            if kind == .retainedHello { known.sendsMarkers = true }
             if kind == .retainedStored { known.hasOurs = true }
             state.peers[peer.slot] = known
         }
@@ -99,7 +89,7 @@ final class RetainedSync: Sendable {
     /// - Returns: false while an earlier answer is arriving, whose marker would pass for that of the new one.
     func beginRequest() -> Bool {
         state.withLock { state in
-            guard state.isComplete || !state.peers.values.contains(where: { $0.sendsMarkers && $0.isAnswering }) else {
+            guard state.isComplete || !state.peers.values.contains(where: { $0.hasSpoken && $0.isAnswering }) else {
                 return false
             }
             for slot in state.peers.keys { state.peers[slot]?.isAnswering = true }
@@ -107,23 +97,15 @@ final class RetainedSync: Sendable {
         }
     }
 
-    /// Call it twice a second.
-    func timerTick() {
-        change { state in
-            for (slot, peer) in state.peers where peer.hasSpoken && !peer.sendsMarkers {
-                guard time.now - peer.heardAt >= Self.quietTime else { continue }
-                state.peers[slot]?.hasSentAll = true
-                state.peers[slot]?.hasOurs = true
-            }
-        }
-    }
+    /// Stops waiting for nodes that have stayed silent. Call it twice a second.
+    func timerTick() { change { _ in } }
 
     private func change(_ body: (inout State) -> Void) {
         state.withLock { state in
             body(&state)
             guard !state.isComplete else { return }
             let isWaiting = state.peers.values.contains {
-                !$0.hasSentAll && ($0.hasSpoken || time.now - $0.heardAt < Self.startTimeout)
+                !$0.hasSentAll && ($0.hasSpoken || time.now - $0.linkedAt < Self.startTimeout)
             }
             state.isComplete = state.isServed && !isWaiting
             conditions.set([.syncing: !state.isComplete && (state.isEmpty || isWaiting)])

@@ -97,9 +97,6 @@ package enum MembershipPlan {
             name: join.name, id: join.id, role: join.role, address: join.address, joined: known?.joined ?? join.time,
             version: join.version, featureLevel: join.featureLevel)
         if let known, known.id != join.id {
-            guard view.state.featureLevel >= ClusterFeatures.replaceMember else {
-                return .propose(.removeMember(name: known.name, id: known.id, time: join.time))
-            }
             return .propose(.replaceMember(id: known.id, by: member, time: join.time))
         }
         if known != member { return .propose(.putMember(member)) }

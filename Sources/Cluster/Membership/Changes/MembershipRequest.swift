@@ -134,9 +134,8 @@ package enum MembershipReply: Sendable, Equatable {
         package var sequence: UInt64
         package var members: [ClusterMember]
         package var notes: [String]
-        /// Members that the leader does not reach; an older one does not say.
+        /// Members that the leader does not reach.
         package var missing: [String]
-        /// Version 0.2 does not say.
         package var standing = Standing.open
 
         package init(_ state: MetaState, notes: [String] = [], alive: [String: UInt64]) {
@@ -219,11 +218,9 @@ package enum MembershipReply: Sendable, Equatable {
                         try reader.member()
                     },
                     notes: try reader.list(limit: 64) { reader throws(MetaFormatError) in try reader.text() },
-                    missing: reader.remaining == 0
-                        ? []
-                        : try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
-                            try reader.text(limit: 256)
-                        }, standing: reader.remaining == 0 ? .open : Standing(rawValue: try reader.byte()) ?? .withdrawn
+                    missing: try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
+                        try reader.text(limit: 256)
+                    }, standing: reader.remaining == 0 ? .open : Standing(rawValue: try reader.byte()) ?? .withdrawn
                 ))
         case 1: self = .leader(name: try reader.text(limit: 256), address: try reader.text(limit: 512))
         default:

@@ -10,6 +10,8 @@ final class ExclusionHandler: Sendable {
         var observer: @Sendable (MeshRefusal?) -> Void = { _ in }
         /// The last one that does not exclude.
         var lastRefusal: Refusal?
+        /// The members whose last handshake failed because of their version.
+        var incompatible: Set<String> = []
     }
 
     private let context: ClusterContext
@@ -44,9 +46,20 @@ final class ExclusionHandler: Sendable {
         }
     }
 
-    func linked(to node: NodeName) { state.withLock { if $0.lastRefusal?.node == node { $0.lastRefusal = nil } } }
+    /// The members that cannot be linked because of their version, even if others are linked.
+    var incompatibleMembers: [String] { state.withLock { $0.incompatible }.intersection(members.others).sorted() }
+
+    func linked(to node: NodeName) {
+        state.withLock { state in
+            if state.lastRefusal?.node == node { state.lastRefusal = nil }
+            state.incompatible.remove(node.text)
+        }
+    }
 
     func refused(by node: NodeName, _ refusal: MeshRefusal) {
+        if refusal == .version, members.others.contains(node.text) {
+            state.withLock { _ = $0.incompatible.insert(node.text) }
+        }
         guard refusal.excludes else { return state.withLock { $0.lastRefusal = (node, refusal) } }
         let isNew = phase.exclude(refusal) {
             do throws(ClusterStorageError) { try context.storage.writeExclusion(refusal) } catch {
@@ -62,6 +75,7 @@ final class ExclusionHandler: Sendable {
     func reset() {
         let observer = state.withLock { state in
             state.lastRefusal = nil
+            state.incompatible = []
             return state.observer
         }
         observer(nil)

@@ -102,4 +102,6 @@ package struct ClusterStatus: Sendable {
     package var problem: String?
     /// What to do about it.
     package var remedy: String?
+    /// The members that this node cannot link to because of their version.
+    package var incompatible: [String] = []
 }

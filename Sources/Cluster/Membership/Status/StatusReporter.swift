@@ -134,7 +134,7 @@ final class StatusReporter: Sendable {
             voters: Int(clamping: seen?.voters ?? 0), sequence: state.sequence,
             snapshots: self.engine.consensus?.snapshots,
             problem: phase.exclusion?.explanation ?? exclusions.explanation,
-            remedy: exclusions.refusalByMember?.refusal.remedy)
+            remedy: exclusions.refusalByMember?.refusal.remedy, incompatible: exclusions.incompatibleMembers)
     }
 
     /// - Parameter role: in the replicated log; nil where that does not know the member.

@@ -25,9 +25,6 @@ final class ArchiveCopier: Sendable {
         var thread: NamedThread?
     }
 
-    /// The feature level from which a member holds copies.
-    private static let featureLevel: UInt32 = 7
-
     private let reports: ReportBook
     private let archive: LocalArchive
     private let cluster: ClusterNode
@@ -77,14 +74,6 @@ final class ArchiveCopier: Sendable {
         .init(
             instance: state.withLock { $0.instance } ?? "", cluster: String(cluster.store.state.clusterID, radix: 16),
             isCore: cluster.options.role == .core)
-    }
-
-    /// The members that run a version without copies.
-    var outdatedMembers: [String] {
-        cluster.store.state.members.values.filter {
-            $0.featureLevel < Self.featureLevel && $0.name != cluster.options.name
-        }
-        .map(\.name).sorted()
     }
 
     /// The last reports of the nodes that are down or gone.
@@ -140,7 +129,7 @@ final class ArchiveCopier: Sendable {
         let all = cluster.store.state.members.values
         return .init(
             cluster: identity.cluster, all: Set(all.map(\.name)), linked: Set(cluster.alive.keys),
-            cores: Set(all.filter { $0.role == .core && $0.featureLevel >= Self.featureLevel }.map(\.name)))
+            cores: Set(all.filter { $0.role == .core }.map(\.name)))
     }
 
     /// Nil if it has failed.

@@ -32,8 +32,6 @@ struct ArchiveInventory {
 
     let filter: ArchiveFilter
     let reports: [NodeReport]
-    /// Members of an earlier version, which search only their own files.
-    let outdated: [String]
     private(set) var objects: [FileEntry] = []
     /// Has the warnings and the damage that planning has found.
     private(set) var notes = ArchivePage()
@@ -51,12 +49,10 @@ struct ArchiveInventory {
         _ request: Request, _ plane: ControlPlane, _ caller: Caller, excluding excluded: Set<String>, listsObjects: Bool
     ) throws {
         filter = request.filter
-        let outdated = plane.archiveCopier?.outdatedMembers ?? []
-        let members = plane.members.filter { !outdated.contains($0) }
+        let members = plane.members
         let parts = try plane.gather(Self.here, request, as: caller, on: members.filter { !excluded.contains($0) })
             .requiringAnswer().values
         let reports = parts.map(\.own)
-        self.outdated = outdated
         self.reports = reports
         silent = members.filter { member in !reports.contains { $0.node == member } }
         linked = Set(parts.flatMap(\.linked))
@@ -65,7 +61,7 @@ struct ArchiveInventory {
             .filter { stored in !reports.contains { $0.instance == stored.instance } }.sorted { $0.node < $1.node }
         settings = Dictionary(plane.archive.sinks.map { ($0.archive.settings.name, $0.archive.settings) }) { $1 }
         let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))
-        if silent.isEmpty, outdated.isEmpty { try Self.check(filter.archive, among: known) }
+        if silent.isEmpty { try Self.check(filter.archive, among: known) }
         for archive in known.sorted() where (filter.archive ?? archive) == archive {
             if listsObjects { listObjects(of: archive, plane) }
             noteRetention(of: archive)

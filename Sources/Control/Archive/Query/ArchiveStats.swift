@@ -122,12 +122,7 @@ package enum ArchiveStatsOperations {
             let (groups, found) = try ClusterSearch(plane: plane, caller: caller).run(
                 .init(filter: count.filter, settles: true)
             ) {
-                plan, inventory in
-                var attempt = try countAll(count, plan, until: deadline, plane, caller)
-                attempt.failures += inventory.outdated.map {
-                    ($0, ControlError(.unavailable, "it runs an earlier version"))
-                }
-                return attempt
+                plan, _ in try countAll(count, plan, until: deadline, plane, caller)
             }
             return (groups, found)
         }

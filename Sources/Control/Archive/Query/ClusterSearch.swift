@@ -57,19 +57,10 @@ struct ClusterSearch {
         return try run(wanted, listsObjects: !isFollowing) { plan, inventory in
             var request = request
             request.scopes = isFollowing ? nil : plan.scopes
-            let current = isFollowing ? inventory.reports.map(\.node) : Array(plan.scopes.keys)
-            let nodes = current + (request.filter.series == .trace ? [] : inventory.outdated)
+            let nodes = isFollowing ? inventory.reports.map(\.node) : Array(plan.scopes.keys)
             let gathered = try plane.gather(ArchiveOperations.searchHere, request, as: caller, on: nodes)
             var attempt = Attempt(value: (), failures: gathered.failures.map { ($0.node, $0.error) })
-            // A node of an earlier version ignores these options, so its answer does not count.
-            let usesNewOptions = request.order == .newest || request.filter.text != nil
-            for answer in gathered.answers {
-                if usesNewOptions, answer.value.statistics.files == nil {
-                    attempt.failures.append((answer.node, ControlError(.unavailable, "it runs an earlier version")))
-                } else {
-                    attempt.pages.append((answer.node, answer.value))
-                }
-            }
+            attempt.pages = gathered.answers.map { ($0.node, $0.value) }
             if isFollowing, plan.scopes.contains(where: { node, scope in scope.files.contains { $0.node != node } }) {
                 var page = ArchivePage()
                 page.warnings = ["follow omits the rows of stopped nodes; a query finds them"]
@@ -92,7 +83,7 @@ struct ClusterSearch {
             // What this node refuses is wrong with the request, or with the node.
             if let own = attempt.failures.first(where: { $0.node == plane.nodeName }) { throw own.error }
             let known = (avoided.count, excluded.count)
-            excluded.formUnion(attempt.failures.map(\.node).filter { !inventory.outdated.contains($0) })
+            excluded.formUnion(attempt.failures.map(\.node))
             for (node, page) in attempt.pages {
                 avoided.formUnion(page.unreadable.compactMap { plan.replaceableSource(of: $0, on: node) })
             }

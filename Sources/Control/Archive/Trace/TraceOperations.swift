@@ -14,9 +14,6 @@ package enum TraceOperations {
     package struct Probe: ControlMessage {
         package var id: String
         package var topic: String?
-        /// From a node of an earlier version, like the next: the archived message, and the node that is to evaluate its rules.
-        package var row: String?
-        package var receivedBy: String?
         /// Whether to leave out the sinks' latest requests.
         var isRecorded: Bool?
     }
@@ -46,14 +43,11 @@ package enum TraceOperations {
             recorded = recordedSteps()
         }
         let present = live.values.flatMap(\.steps).filter { $0.outcome != TraceResult.deadLetter.rawValue }
-        // A node of an earlier version tells its latest requests instead.
+        // For a message without records, the sinks' latest requests are shown instead.
         let attempted = Set(present.filter { $0.stage == .sink }.map(\.subject))
         trace.steps =
             steps(rows.map(\.message), recorded)
             + recorded.steps.filter { $0.outcome != "not recorded" || !attempted.contains($0.subject) } + present
-        for answer in live.answers where answer.value.queues == nil {
-            trace.notes.append("\(answer.node) runs an earlier version, which records no outcomes.")
-        }
         trace.recorded = recorded.rules != nil
         if recorded.rules != nil {
             trace.skippedRules = []
@@ -78,7 +72,6 @@ package enum TraceOperations {
         trace.steps =
             (probe.isRecorded == true ? [] : ReevaluatedSteps.attempts(of: probe.id, plane))
             + (try deadLetters(probe.id, plane))
-        if let row = probe.row, probe.receivedBy == node { ReevaluatedSteps.addRules(for: row, to: &trace, plane) }
         guard let topic = probe.topic else { return trace }
         let (holders, isComplete) = try QueuedMessageSearch(plane.node).holders(ofMessage: probe.id, topic: topic)
         trace.steps += holders.prefix(maxRows).map {
