@@ -17,7 +17,6 @@ let unoptimised =
 
 // libraft 0.22.x, unpacked there by scripts/fetch-raft.sh: Debian 12's own is of another line.
 let raftFolder = "\(Context.packageDirectory)/.deps/raft"
-let raftHeaders: [CSetting] = [.unsafeFlags(["-I\(raftFolder)/include"])]
 
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
@@ -63,6 +62,7 @@ let package = Package(
         .systemLibrary(name: "CCrypt", path: "Sources/System/CCrypt", providers: [.apt(["libcrypt-dev"])]),
         // Unicode normalization of SCRAM passwords.
         .systemLibrary(name: "CUnistring", path: "Sources/System/CUnistring", providers: [.apt(["libunistring-dev"])]),
+        .systemLibrary(name: "CRaft", path: "Sources/System/CRaft"),
         .systemLibrary(name: "CLinux", path: "Sources/System/CLinux"),
         .systemLibrary(name: "CBytes", path: "Sources/System/CBytes"),
 
@@ -81,16 +81,6 @@ let package = Package(
         // CRC32C by the processor's instruction where it has one.
         .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
 
-        // The consensus engine behind a flat face of our own.
-        .target(
-            name: "CRaft", dependencies: ["CCRC32C"], path: "Sources/System/CRaft", cSettings: raftHeaders,
-            linkerSettings: [
-                .unsafeFlags([
-                    "-L\(raftFolder)/lib", "-Xlinker", "--wrap=byteCrc32", "-Xlinker", "--wrap=progressMaybeUpdate",
-                ]),
-                .linkedLibrary("raft"), .linkedLibrary("uv"), .linkedLibrary("lz4"),
-            ]),
-
         .plugin(name: "EmbedDashboard", capability: .buildTool(), exclude: ["embed.sh"]),
 
         .target(name: "Assertions", dependencies: ["CAssertions"], swiftSettings: settings),
@@ -105,7 +95,9 @@ let package = Package(
         .target(name: "HTTPClient", dependencies: ["Buffers", "CCurl", "CLinux"], swiftSettings: settings),
         .target(name: "Storage", dependencies: ["Buffers", "CCRC32C", "CLinux"], swiftSettings: settings),
         .target(name: "Topics", dependencies: ["Buffers"], swiftSettings: settings),
-        .target(name: "Consensus", dependencies: ["CRaft", "Buffers", log], swiftSettings: settings),
+        .target(
+            name: "Consensus", dependencies: ["CRaft", "Storage", "Buffers", "CCRC32C", deque, log],
+            swiftSettings: settings, linkerSettings: [.unsafeFlags(["-L\(raftFolder)/lib"]), .linkedLibrary("raft")]),
         .target(
             name: "Cluster",
             dependencies: [
@@ -261,11 +253,8 @@ let package = Package(
             name: "StorageTests", dependencies: ["Storage", "Buffers", "CCRC32C"], swiftSettings: unoptimised),
         .testTarget(
             name: "SessionsTests", dependencies: ["Sessions", "Storage", "Buffers"], swiftSettings: unoptimised),
-        // Plays to the linked library what older lines of it got wrong; for tests alone.
-        .target(
-            name: "RaftScripts", dependencies: ["CRaft"], path: "Tests/RaftScripts", cSettings: raftHeaders),
         .testTarget(
-            name: "ConsensusTests", dependencies: ["Consensus", "CRaft", "RaftScripts", log],
+            name: "ConsensusTests", dependencies: ["Consensus", "Storage", "Buffers", log],
             swiftSettings: unoptimised),
         // Links between nodes on a clock and a network of the test's own; for tests alone.
         .target(

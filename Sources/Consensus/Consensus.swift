@@ -1,6 +1,6 @@
 /// What is replicated: a machine that all nodes feed with the same commands in the same order.
 ///
-/// All calls come from the consensus engine's thread, one after another; each must be short.
+/// The calls come from the group's turns, one at a time; each must be short.
 package protocol StateMachine: AnyObject, Sendable {
     /// Applies a committed command. Must not fail: a command that is wrong is answered in the result, which only the
     /// node that proposed it sees. Deterministic: no clock, no randomness, no hash order.
@@ -85,7 +85,7 @@ package struct ConsensusSnapshots: Sendable, Equatable {
     package var installed: UInt64 = 0
     /// Passed over, since this node was writing one; the leader sends it again.
     package var dropped: UInt64 = 0
-    /// That would have been sent with a wrong term.
+    /// Replaced by a newer one between the decision to send it and its reading.
     package var relabelled: UInt64 = 0
     /// Damaged on disk or on the way.
     package var refused: UInt64 = 0
@@ -103,26 +103,35 @@ package enum MembershipChange: Sendable, Equatable {
     case transfer(to: UInt64?)
 }
 
-/// One replicated log. Thread-safe; completions come on the engine's thread and must be short.
+/// One replicated log. Thread-safe; completions are called in the group's turns and must be short.
 package protocol Consensus: AnyObject, Sendable {
     /// Appends a command on the leader; completes when it has been applied here, with the machine's answer.
     func propose(_ command: [UInt8], completion: @escaping @Sendable (Result<[UInt8], ProposalError>) -> Void)
 
-    /// As of the last turn of the engine's loop.
+    /// As of the group's last turn.
     var status: ConsensusStatus { get }
 
-    /// What an operator is shown. May read a directory.
+    /// What an operator is shown.
     var snapshots: ConsensusSnapshots { get }
 
     /// On the leader, one at a time.
     func change(_ change: MembershipChange, completion: @escaping @Sendable (Result<Void, ProposalError>) -> Void)
 
-    /// Called on the engine's thread whenever ``status`` has changed. One observer; set before the start.
+    /// Called in the group's turn whenever ``status`` has changed. One observer; set before the start.
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void)
 
-    /// A byte stream from that member's engine, opened by the other side and authenticated: takes the descriptor over.
-    func accept(stream: Int32, from id: UInt64, name: String)
+    /// Takes one message from an authenticated member. Never blocks: it drops messages while too many are queued.
+    func receive(_ message: [UInt8], from id: UInt64, name: String)
 
-    /// Ends the engine; returns when its thread has ended. What was not committed is answered with `outcomeUnknown`.
+    /// Blocks until the member has ended and its files are closed. What was not committed is answered with `outcomeUnknown`.
     func stop()
+}
+
+/// Carries a group's messages to its other members. Thread-safe.
+package protocol RaftTransport: AnyObject, Sendable {
+    /// Queues one message, and never blocks. The message may be lost.
+    func send(_ message: [UInt8], to id: UInt64, name: String)
+
+    /// Bytes for that member that the socket has not taken.
+    func backlog(to id: UInt64) -> Int
 }

@@ -1,0 +1,41 @@
+/// What can be asked of, and done to, a log whose node does not run.
+package enum RaftDirectory {
+    package struct Inspection: Sendable, Equatable {
+        /// The highest this member has seen.
+        package var term: UInt64
+        /// Of the survivors of a lost majority, the one with the highest (``lastTerm``, ``lastIndex``) knows most.
+        package var lastTerm: UInt64
+        package var lastIndex: UInt64
+        package var snapshotIndex: UInt64
+        /// As of the log's end.
+        package var members: [ConsensusMember]
+    }
+
+    /// Leaves the directory of an earlier release as it is.
+    package static func inspect(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Inspection {
+        var member = StoredMember()
+        if configuration.files.exists(configuration.raftFolder) {
+            let wal: RaftWAL
+            (member, wal) = try StoredMember.open(configuration)
+            wal.close()
+        } else if configuration.files.exists(configuration.releasedFolder) {
+            member = try ReleasedDirectory(configuration.releasedFolder, files: configuration.files).read()
+        }
+        return Inspection(
+            term: member.ballot.term, lastTerm: member.log.lastTerm, lastIndex: member.log.lastIndex,
+            snapshotIndex: member.log.snapshot.index, members: member.log.membership.members)
+    }
+
+    /// Makes these the members, after the majority is permanently lost. Do it on one survivor only. All others must join
+    /// again under new identities, because their logs would elect a leader of their own: raise the identity's epoch too.
+    package static func recover(_ configuration: RaftConfiguration, members: [ConsensusMember])
+        throws(ConsensusStartError)
+    {
+        var (member, wal) = try StoredMember.open(configuration)
+        defer { wal.close() }
+        guard member.log.lastIndex > 0 else {
+            throw ConsensusStartError(.unusable, "\(configuration.raftFolder) contains no Raft log to recover")
+        }
+        try member.appoint(members, in: wal)
+    }
+}
