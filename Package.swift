@@ -101,8 +101,8 @@ let package = Package(
         .target(
             name: "Cluster",
             dependencies: [
-                "Consensus", "TLSChannel", "TLS", "Cryptography", "Topics", "Buffers", "CCRC32C", "CResolver", deque,
-                log,
+                "Consensus", "TLSChannel", "TLS", "Cryptography", "Topics", "Storage", "Buffers", "CCRC32C",
+                "CResolver", deque, log,
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
@@ -210,7 +210,7 @@ let package = Package(
                 "MQTTCodec",
                 "ConfigSchema",
                 "Topics",
-                "JSONTree", "Listeners", "Buffers", "CLinux", deque, log,
+                "JSONTree", "Listeners", "Storage", "Buffers", "CLinux", deque, log,
             ],
             swiftSettings: unoptimised),
         .target(

@@ -2,6 +2,7 @@ import Buffers
 import ConfigSchema
 import Glibc
 import Logging
+import Storage
 import Synchronization
 
 package struct AuditEntry: ControlMessage {
@@ -24,12 +25,16 @@ final class AuditLog: Sendable {
 
     private let path: String
     private let node: String
+    private let files: any FileOperations
+    private let time: any TimeSource
     private let logger: Logger
     private let lock = Mutex(())
 
-    init(dataDirectory: String, node: String, logger: Logger) {
+    init(dataDirectory: String, node: String, files: any FileOperations, time: any TimeSource, logger: Logger) {
         path = dataDirectory + "/audit.jsonl"
         self.node = node
+        self.files = files
+        self.time = time
         self.logger = logger
     }
 
@@ -37,13 +42,13 @@ final class AuditLog: Sendable {
     func record(_ operation: String, _ target: String, by caller: Caller, failure: ControlError?) {
         func short(_ text: String) -> String { String(String.UnicodeScalarView(text.unicodeScalars.prefix(256))) }
         let entry = AuditEntry(
-            time: Timestamp.rfc3339(milliseconds: WallClock.microseconds / 1000), node: node, operation: operation,
+            time: Timestamp.rfc3339(milliseconds: time.read().wall), node: node, operation: operation,
             target: short(target), caller: short(caller.name), callerKind: caller.kind.rawValue,
             address: caller.address,
             result: failure?.kind.rawValue ?? "ok")
-        do throws(ControlError) {
+        do {
             let line = try ControlJSON.encode(entry) + [0x0A]
-            try lock.withLock { _ throws(ControlError) in try append(line) }
+            try lock.withLock { _ in try append(line) }
         } catch {
             logger.warning(
                 "Cannot write an entry to the audit log.",
@@ -57,24 +62,23 @@ final class AuditLog: Sendable {
 
     /// The newest entries, the oldest of them first.
     func latest(_ count: Int) throws(ControlError) -> [AuditEntry] {
-        let bytes = lock.withLock { _ in [path + ".1", path].flatMap { FileReading.bytes(ofFile: $0) ?? [] } }
+        let bytes = lock.withLock { _ in [path + ".1", path].flatMap { (try? files.readFile($0)) ?? [] } }
         // A line that a power loss has torn is skipped.
         return bytes.split(separator: 0x0A).suffix(count).compactMap {
             try? ControlJSON.decode(AuditEntry.self, from: Array($0))
         }
     }
 
-    private func append(_ line: [UInt8]) throws(ControlError) {
-        func failure() -> ControlError { ControlError(.failed, "\(path): \(String(cString: strerror(errno)))") }
-        let file = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw failure() }
-        defer { close(file) }
-        let size = lseek(file, 0, SEEK_END)
-        guard line.withUnsafeBytes({ WholeFile.write($0, to: file) }) else {
-            let error = failure()
-            _ = ftruncate(file, size)
+    private func append(_ line: [UInt8]) throws {
+        let file = files.open(path, flags: O_WRONLY | O_APPEND | O_CREAT)
+        try files.check(Int(file), "open", path)
+        defer { files.close(file) }
+        let size = files.size(file)
+        try files.check(size, "fstat", path)
+        do { try line.withUnsafeBytes { try files.write($0, to: file, at: size, path: path) } } catch {
+            _ = files.truncate(file, to: size)
             throw error
         }
-        guard size < Self.maxBytes || rename(path, path + ".1") == 0 else { throw failure() }
+        if size >= Self.maxBytes { try files.check(files.rename(path, to: path + ".1"), "rename", path) }
     }
 }

@@ -1,8 +1,8 @@
 import Archive
 package import Broker
-package import Cluster
-package import Logging
-package import NodeConfig
+import Cluster
+import Logging
+import NodeConfig
 import Synchronization
 
 /// Runs operations on this node, and on the other members. Every call blocks, so none is for a shard or an event loop.
@@ -21,21 +21,23 @@ package final class ControlPlane: Sendable {
     let subscribers: SubscriberCensus
     let audit: AuditLog
     let archive: LocalArchive
-    /// Nil on a standalone node.
+    /// Nil on a standalone node, and on one without threads.
     let archiveCopier: ArchiveCopier?
     let baselines = MetricBaselines()
     let jobs = JobTable()
-    let listenerGate = ListenerGate()
+    let listenerGate: ListenerGate
+    /// Asks the process to stop, as SIGTERM does.
+    let terminate: @Sendable () -> Void
     let dataDirectory: String
     let logger: Logger
     private let peers: PeerOperations?
     private let reloaders = Mutex<[@Sendable () -> [String]]>([])
 
     /// - Throws: if `api_key.bootstrap_file` is invalid.
-    package init(
+    init(
         _ configuration: BrokerConfiguration, node: BrokerNode, rules: RuleDeployment, access: AccessDeployment,
         settings: SettingsDeployment, evacuation: Evacuation, cluster: ClusterNode?, discovery: ClusterDiscovery?,
-        logger: Logger
+        terminate: @escaping @Sendable () -> Void, logger: Logger
     ) throws(ControlError) {
         self.node = node
         self.rules = rules
@@ -44,9 +46,13 @@ package final class ControlPlane: Sendable {
         self.evacuation = evacuation
         self.cluster = cluster
         self.discovery = discovery
+        self.terminate = terminate
         self.logger = logger
+        listenerGate = ListenerGate(runtime: node.runtime)
         dataDirectory = configuration.node.dataDirectory
-        audit = AuditLog(dataDirectory: configuration.node.dataDirectory, node: node.name, logger: logger)
+        audit = AuditLog(
+            dataDirectory: configuration.node.dataDirectory, node: node.name, files: node.files, time: node.runtime,
+            logger: logger)
         authenticator = try APIAuthenticator(configuration.api, accounts: access.access.accounts, audit: audit)
         let outcomes = OutcomeHistory(node: node, rules: rules.active)
         self.outcomes = outcomes
@@ -54,7 +60,9 @@ package final class ControlPlane: Sendable {
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
         let archive = LocalArchive(node: node.name, rules: rules.active)
         self.archive = archive
-        archiveCopier = cluster.map { ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger) }
+        archiveCopier = (node.hasThreads ? cluster : nil).map {
+            ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger)
+        }
         if cluster == nil { archive.store.origins = .init() }
         peers = cluster.map(PeerOperations.init)
     }
@@ -62,7 +70,7 @@ package final class ControlPlane: Sendable {
     /// Call it once the broker has started.
     package func start() throws(ControlError) {
         try archiveCopier?.start()
-        monitor.start()
+        if node.hasThreads { monitor.start() }
         peers?.serve(self)
         guard cluster != nil else { return }
         listenerGate.start(self)

@@ -11,9 +11,12 @@ struct PeerOperations: Sendable {
     }
 
     private let channel: ControlChannel
-    private let workers = WorkerPool("peer-control", threads: 4, queued: 128)
+    private let workers: WorkerPool
 
-    init(_ cluster: ClusterNode) { channel = ControlChannel(cluster) }
+    init(_ cluster: ClusterNode) {
+        channel = ControlChannel(cluster)
+        workers = WorkerPool("peer-control", threads: 4, queued: 128, runtime: cluster.runtime)
+    }
 
     func serve(_ plane: ControlPlane) {
         channel.serve { [weak plane, workers] request, reply in

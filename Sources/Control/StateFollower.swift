@@ -1,6 +1,5 @@
+import Buffers
 import Cluster
-import Dispatch
-import Glibc
 import Synchronization
 
 /// Applies one part of the replicated state to this node: at each change, and again after a failure.
@@ -18,15 +17,20 @@ final class StateFollower: Sendable {
     let store: MetaStore?
     private let nodeName: String
     private let memberID: @Sendable () -> UInt64
-    private let queue: DispatchQueue
+    let runtime: any Runtime
+    private let queue: any TaskQueue
     private let handler = Mutex<Handler?>(nil)
     private let isRetryScheduled = Atomic(false)
 
-    init(_ label: String, store: MetaStore?, nodeName: String, memberID: @escaping @Sendable () -> UInt64) {
+    init(
+        _ label: String, store: MetaStore?, nodeName: String, runtime: any Runtime,
+        memberID: @escaping @Sendable () -> UInt64
+    ) {
         self.store = store
         self.nodeName = nodeName
         self.memberID = memberID
-        queue = DispatchQueue(label: label)
+        self.runtime = runtime
+        queue = runtime.makeQueue(label)
     }
 
     /// Calls `body` on the queue, with the newest state, whenever that part or the membership has changed.
@@ -47,12 +51,12 @@ final class StateFollower: Sendable {
 
     /// Applies the newest state, and waits for that for at most five seconds.
     func flush() {
-        let done = DispatchSemaphore(value: 0)
+        let done = runtime.makeSemaphore()
         queue.async {
             self.refresh()
             done.signal()
         }
-        _ = done.wait(timeout: .now() + .seconds(5))
+        done.wait(milliseconds: 5000)
     }
 
     /// Refreshes after a delay, unless that is scheduled already.
@@ -65,8 +69,8 @@ final class StateFollower: Sendable {
     }
 
     func schedule(after delay: Duration = .zero, _ body: @escaping @Sendable () -> Void) {
-        if delay == .zero { return queue.async(execute: body) }
-        queue.asyncAfter(deadline: .now() + .milliseconds(Int(delay / .milliseconds(1))), execute: body)
+        if delay == .zero { return queue.async(body) }
+        queue.async(afterMilliseconds: Int(delay / .milliseconds(1)), body)
     }
 
     /// Runs `body` on the queue and waits for it.
@@ -83,17 +87,17 @@ final class StateFollower: Sendable {
     /// Waits until the cluster has reached a feature level, which a new one does within seconds.
     func requireFeatureLevel(_ level: UInt32) throws(ControlError) {
         guard let store else { return }
-        let deadline = ContinuousClock.now + .seconds(8)
+        let deadline = runtime.now + 8000
         while case let state = store.state, state.featureLevel < level {
             if let old = state.members.values.filter({ $0.featureLevel < level }).map(\.name).min() {
                 throw ControlError(
                     .conflict, "\(old) runs an older version, which cannot store this\nNext: upgrade all nodes")
             }
-            guard ContinuousClock.now < deadline else {
+            guard runtime.now < deadline else {
                 throw ControlError(
                     .unavailable, "the cluster is not ready for this change\nNext: sluice ctl cluster status")
             }
-            usleep(20_000)
+            runtime.sleep(milliseconds: 20)
         }
     }
 }

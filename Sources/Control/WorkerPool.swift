@@ -1,4 +1,4 @@
-import Buffers
+package import Buffers
 import DequeModule
 import Synchronization
 
@@ -14,35 +14,37 @@ package final class WorkerPool: Sendable {
     private let name: String
     private let maxThreads: Int
     private let maxQueued: Int
-    /// Guards `state` across waits; the mutex only makes it `Sendable`.
-    private let monitor = Monitor()
+    private let runtime: any Runtime
+    /// Has a signal for each piece of work, and one for each thread after the stop.
+    private let wakeUps: any TaskSemaphore
+    private let endedThreads: any TaskSemaphore
     private let state = Mutex(State())
 
-    package init(_ name: String, threads: Int, queued: Int) {
+    package init(_ name: String, threads: Int, queued: Int, runtime: any Runtime = SystemRuntime()) {
         self.name = name
         maxThreads = threads
         maxQueued = queued
+        self.runtime = runtime
+        wakeUps = runtime.makeSemaphore()
+        endedThreads = runtime.makeSemaphore()
     }
 
     /// - Throws: if the queue is full; `work` does not run then.
     package func submit(_ work: @escaping @Sendable () -> Void) throws(ControlError) {
-        try monitor.withLock { () throws(ControlError) in
-            let current = state.withLock {
-                (queued: $0.queue.count, running: $0.running, threads: $0.threads, isStopped: $0.isStopped)
-            }
-            guard !current.isStopped else { throw ControlError(.unavailable, "the node is stopping") }
-            guard current.queued < maxQueued else {
+        try state.withLock { state throws(ControlError) in
+            guard !state.isStopped else { throw ControlError(.unavailable, "the node is stopping") }
+            guard state.queue.count < maxQueued else {
                 throw ControlError(.busy, "too many requests are waiting\nNext: try again in a second")
             }
-            if current.queued + current.running >= current.threads, current.threads < maxThreads {
-                try NamedThread(name, orThrow: { _ in ControlError(.busy, "cannot start a thread") }) {
-                    self.work()
-                }.detach()
-                state.withLock { $0.threads += 1 }
+            if state.queue.count + state.running >= state.threads, state.threads < maxThreads {
+                guard runtime.startThread(name, { self.work() }) else {
+                    throw ControlError(.busy, "cannot start a thread")
+                }
+                state.threads += 1
             }
-            state.withLock { $0.queue.append(work) }
-            monitor.wakeAll()
+            state.queue.append(work)
         }
+        wakeUps.signal()
     }
 
     package func run<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) async throws -> Value {
@@ -55,29 +57,28 @@ package final class WorkerPool: Sendable {
 
     /// Refuses new work, and waits for the work that has been accepted.
     package func stop() {
-        monitor.withLock {
-            state.withLock { $0.isStopped = true }
-            monitor.wakeAll()
-            while state.withLock({ $0.threads > 0 }) { monitor.wait() }
+        let threads = state.withLock { state in
+            state.isStopped = true
+            return exchange(&state.threads, with: 0)
         }
+        for _ in 0..<threads { wakeUps.signal() }
+        for _ in 0..<threads { endedThreads.wait() }
     }
 
     private func work() {
         while let work = next() {
             work()
-            monitor.withLock { state.withLock { $0.running -= 1 } }
+            state.withLock { $0.running -= 1 }
         }
+        endedThreads.signal()
     }
 
+    /// - Returns: nil once the pool has stopped and its queue is empty.
     private func next() -> (@Sendable () -> Void)? {
-        monitor.withLock {
-            while state.withLock({ $0.queue.isEmpty && !$0.isStopped }) { monitor.wait() }
-            let work = state.withLock { state in
-                let work = state.queue.popFirst()
-                if work == nil { state.threads -= 1 } else { state.running += 1 }
-                return work
-            }
-            if work == nil { monitor.wakeAll() }
+        wakeUps.wait()
+        return state.withLock { state in
+            let work = state.queue.popFirst()
+            if work != nil { state.running += 1 }
             return work
         }
     }

@@ -19,20 +19,19 @@ struct RunningNode {
     private let configuration: BrokerConfiguration
     /// Held for as long as the node runs.
     private let directory: DataDirectory
-    private let node: BrokerNode
-    private let rules: RuleDeployment
-    private let access: AccessDeployment
-    private let plane: ControlPlane
+    private let assembly: NodeAssembly
     private let server: ManagementServer
-    private let evacuation: Evacuation
     private let watcher: RuleWatcher?
-    /// Nil for a node on its own.
-    private let cluster: RunningCluster?
+    /// Nil without `cluster.tls`.
+    private let linkCertificate: LinkCertificate?
     private let logger: Logger
-    private let settings: SettingsDeployment
-    /// Blocks until the cluster's settings, users and rules are active here.
-    private let applyClusterState: @Sendable () -> Void
     private var hasRuleFiles = false
+
+    private var node: BrokerNode { assembly.node }
+    private var cluster: RunningCluster? { assembly.cluster }
+    private var rules: RuleDeployment { assembly.rules }
+    private var settings: SettingsDeployment { assembly.settings }
+    private var plane: ControlPlane { assembly.plane }
 
     /// - Parameter file: an absolute path; nil without a configuration file.
     init(_ configuration: BrokerConfiguration, file: String?, logger: Logger) throws {
@@ -60,41 +59,23 @@ struct RunningNode {
                 logger: logger)
         } catch { throw Failure("the access control configuration is invalid; nothing was started: \(error)") }
         let node = BrokerNode(options, access: access, logger: logger)
-        self.node = node
-        let cluster =
-            configuration.isClustered ? try RunningCluster(configuration, for: node, logger: logger) : nil
-        self.cluster = cluster
-        let rules = try RuleDeployment(
-            node: node, options: Self.ruleOptions(configuration), environment: .process(), store: cluster?.node.store,
-            logger: logger)
-        self.rules = rules
-        let deployment = AccessDeployment(
-            node: node, access: access, store: cluster?.node.store, memberID: { cluster?.node.identity.id ?? 0 },
-            logger: logger)
-        self.access = deployment
-        cluster?.node.guardData { deployment.holdings(joining: $0) }
-        let settings = SettingsDeployment(
-            configuration, node: node, store: cluster?.node.store, memberID: { cluster?.node.identity.id ?? 0 },
-            load: { BrokerConfiguration.load(file: file, environment: .process(), shared: $0) }, logger: logger)
-        self.settings = settings
-        applyClusterState = {
-            settings.applyClusterState()
-            deployment.applyClusterState()
-            rules.applyClusterState()
+        var cluster: RunningCluster?
+        var linkCertificate: LinkCertificate?
+        if configuration.isClustered {
+            let credentials = try RunningCluster.Credentials(configuration, logger: logger)
+            let made = try RunningCluster(configuration, for: node, credentials: credentials, logger: logger) {
+                try Mesh($0, logger: logger)
+            }
+            cluster = made
+            linkCertificate = try configuration.cluster.tls.map {
+                try LinkCertificate($0, shown: credentials.certificate, made.mesh, node.certificateAlarms, logger)
+            }
         }
-        cluster?.node.applyOnJoin(applyClusterState)
-        // Before the listeners open: a node that is drained lets nobody in.
-        let evacuation = Evacuation(
-            node, cluster: cluster?.node, dataDirectory: configuration.node.dataDirectory,
-            hasLeft: cluster?.discovery?.isEnabled == false, closesListeners: configuration.cluster.closesListeners,
-            undelivered: { rules.active.undelivered.inMemory },
-            logger: logger
-        )
-        self.evacuation = evacuation
-        let plane = try ControlPlane(
-            configuration, node: node, rules: rules, access: deployment, settings: settings, evacuation: evacuation,
-            cluster: cluster?.node, discovery: cluster?.discovery, logger: logger)
-        self.plane = plane
+        self.linkCertificate = linkCertificate
+        assembly = try NodeAssembly(
+            configuration, file: file, environment: .process(), node: node, access: access, cluster: cluster,
+            ruleOptions: .init(configuration), terminate: { kill(getpid(), SIGTERM) }, logger: logger)
+        let plane = assembly.plane
         server = ManagementServer(plane, configuration, logger: logger)
         watcher =
             configuration.rules.source == .files
@@ -127,18 +108,14 @@ struct RunningNode {
     private func start(_ options: NodeOptions) throws -> Bool {
         lookForOldStore(options)
         lookForOldCluster()
-        rules.followCluster()
-        try cluster?.open()
-        access.followCluster()
-        settings.followCluster()
+        try assembly.followCluster()
         var running: [() -> Void] = [giveUp]
         do {
             watcher?.prepare()
             let report = try loadRules()
             do { try node.start(options, accepts: false) } catch { throw Failure("\(error)") }
-            evacuation.start()
             // Before other nodes are waited for: who has just started this one may have something to say.
-            try plane.start()
+            try assembly.startControl()
             running += [
                 { [plane] in plane.stopArchives(handingOverUntil: nil) }, plane.stop, server.stopSocket,
                 server.stopListeners,
@@ -168,30 +145,11 @@ struct RunningNode {
     }
 
     private func letClientsIn() throws {
-        cluster?.discover()
-        cluster?.awaitMembers(for: node, logger: logger)
-        // The node has started with the state on its disk. Clients must not meet rules or bans that the cluster has replaced.
-        if cluster?.node.isCurrent == true { applyClusterState() }
-        node.logIdentityWarnings()
-        // A node that is joining or was removed may never get a leader.
-        node.awaitSessions(milliseconds: cluster == nil ? 60_000 : 3000)
-        cluster?.awaitCatchUp(of: node)
+        assembly.awaitService()
         // From here on there is something to bring to an end; the service that does so asks whether it was wanted before it listened.
         EarlyEnd.isWanted.store(false, ordering: .relaxed)
         for ending in [SIGTERM, SIGINT] { signal(ending) { _ in EarlyEnd.isWanted.store(true, ordering: .relaxed) } }
         do { try node.accept() } catch { throw Failure("\(error)") }
-    }
-
-    private static func ruleOptions(_ configuration: BrokerConfiguration) -> RuleDeployment.Options {
-        var options = RuleDeployment.Options(
-            paths: configuration.rules.paths, requiresPaths: !configuration.rules.pathsAreDefault,
-            testsOnLoad: configuration.rules.testsOnLoad, nodeName: configuration.node.name,
-            dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path)
-        options.readsFiles = configuration.rules.source == .files
-        options.requiresValid = configuration.rules.requiresValid
-        options.sinks.deadLetters = configuration.rules.deadLetters
-        options.sinks.storesRows = configuration.durability != .none
-        return options
     }
 
     /// Files that are wrong are the end of the start, unless a cluster has rules that can run. Files that the cluster has not
@@ -298,7 +256,8 @@ struct RunningNode {
             configuration: ServiceGroupConfiguration(
                 services: [
                     .init(
-                        service: NodeService(announce: { announce() }, stop: { stop() }, hurry: { evacuation.stop() })),
+                        service: NodeService(
+                            announce: { announce() }, stop: { stop() }, hurry: { assembly.evacuation.stop() })),
                     .init(
                         service: HangUpService(
                             signals: hangUps,
@@ -308,27 +267,18 @@ struct RunningNode {
                                 settings.reload()
                                 sayWhatWaits()
                                 node.reloadCertificates()
-                                cluster?.certificate?.reload()
+                                linkCertificate?.reload()
                             })),
                 ], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
         try await group.run()
     }
 
     private func stop() {
-        evacuation.handOver(until: .now + configuration.drainTimeout)
-        watcher?.stop()
-        evacuation.stop()
-        // Commands of the operator are waited for.
-        cluster?.node.endWaiting()
-        server.stopListeners()
-        server.stopSocket()
-        plane.stop()
-        if cluster != nil || plane.uploadsArchives { node.closeClients() }
-        // A node that does not wait for its clients still hands over the rows of its last second.
-        plane.stopArchives(handingOverUntil: .now + max(configuration.drainTimeout, .seconds(5)))
-        cluster?.node.leaveUntilNextStart()
-        cluster?.stop()
-        access.stop()
+        assembly.stop {
+            watcher?.stop()
+            server.stopListeners()
+            server.stopSocket()
+        }
         node.stop {
             let deadline = ContinuousClock.now + configuration.drainTimeout
             for (name, lost) in rules.active.drain(until: deadline) where lost > 0 {

@@ -72,13 +72,16 @@ final class SimulatedNode {
         self.cluster = cluster
         membership.processStarted()
         do {
-            broker = try EmbeddedRules(
-                options(files), runtime: world.runtime, cluster: cluster, logger: world.logger(for: name),
-                adapt: SimulatedSink.adapter(on: self)
-            ) { active in
-                rules = NodeRules(active)
-                rules?.follow(membership, in: world)
-            }.broker
+            let (options, logger) = (options(files), world.logger(for: name))
+            let node = BrokerNode(options, runtime: world.runtime, hasThreads: false, logger: logger)
+            node.attach(mesh: cluster.links)
+            node.sessionLog?.join(cluster)
+            var sinks = ActiveRules.Options(dataDirectory: "/")
+            sinks.adapt = SimulatedSink.adapter(on: self)
+            let active = ActiveRules(node: node, options: sinks, logger: logger)
+            rules = NodeRules(active)
+            rules?.follow(membership, in: world)
+            broker = try EmbeddedBroker(starting: node, options, pollSinks: active.runtime.poll)
         } catch {
             world.trace(name, "does not start: \(error)")
             return kill(for: 1000)
@@ -160,7 +163,7 @@ final class SimulatedNode {
         if !isListening, startedAt != .max,
             broker.sessionLog?.client.state.contains(.served) == true || world.now - startedAt >= 3000
         {
-            broker.acceptClients()
+            try? broker.node.accept()
             isListening = true
         }
     }

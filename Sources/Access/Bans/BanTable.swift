@@ -90,14 +90,16 @@ package final class BanTable: AccessTable {
     }
 
     private let path: String?
+    private let files: TableFiles
     private let state: Mutex<State>
     private let outcomes = Mutex(Outcomes())
     package static let maximumBans = 100_000
 
-    package init(path: String?) throws(AccessFailure) {
+    package init(path: String?, files: TableFiles = .system) throws(AccessFailure) {
         self.path = path
+        self.files = files
         var known = State()
-        if let path, let bytes = try SecretFile.read(path) {
+        if let path, let bytes = try files.read(path) {
             guard let list = JSONValue(bytes)?["banned"]?.items else {
                 throw AccessFailure("the file \(path) is damaged: it is not a list of bans")
             }
@@ -266,7 +268,7 @@ package final class BanTable: AccessTable {
         guard let path else { return }
         let list = state.bans.filter { !state.own.contains($0.key) }.values
             .sorted { ($0.kind.rawValue, $0.who) < ($1.kind.rawValue, $1.who) }.map(Self.item)
-        try SecretFile.replace(path, with: JSONValue.object(["banned": .array(list)]).encoded(pretty: true))
+        try files.replace(path, JSONValue.object(["banned": .array(list)]).encoded(pretty: true))
     }
 
     // MARK: AccessTable

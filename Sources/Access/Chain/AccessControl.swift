@@ -26,16 +26,18 @@ package final class AccessControl: Sendable {
     /// - Parameters:
     ///   - administrator: created if there is none.
     ///   - dataDirectory: nil keeps all tables in memory only.
+    ///   - bans: replaces the table in the data directory.
     /// - Throws: if a file is missing or malformed, so that no client is accepted by half a configuration.
     package init(
-        _ settings: AccessSettings, administrator: Account? = nil, dataDirectory: String?, logger: Logger
+        _ settings: AccessSettings, administrator: Account? = nil, dataDirectory: String?, bans: BanTable? = nil,
+        logger: Logger
     ) throws(AccessFailure) {
         func path(_ name: String) -> String? { dataDirectory.map { "\($0)/\(name)" } }
         self.settings = settings
         initialData = try InitialData(settings, administrator: administrator, dataDirectory: dataDirectory)
         users = try UserStore(path: path(UserStore.fileName))
         rules = try BuiltInRules(path: path(BuiltInRules.fileName))
-        bans = try BanTable(path: path("banned.json"))
+        self.bans = if let bans { bans } else { try BanTable(path: path("banned.json")) }
         accounts = try AccountTable(path: path("accounts.json"))
         chainTable = try ChainTable(path: path(ChainTable.fileName))
         flapping =

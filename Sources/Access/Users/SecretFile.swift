@@ -25,6 +25,23 @@ package enum SecretFile {
     }
 }
 
+/// How a table reads and replaces its file.
+package struct TableFiles: Sendable {
+    package static let system = TableFiles(read: SecretFile.read, replace: SecretFile.replace)
+
+    /// Returns nil if there is no such file.
+    let read: @Sendable (_ path: String) throws(AccessFailure) -> [UInt8]?
+    let replace: @Sendable (_ path: String, _ bytes: [UInt8]) throws(AccessFailure) -> Void
+
+    package init(
+        read: @escaping @Sendable (String) throws(AccessFailure) -> [UInt8]?,
+        replace: @escaping @Sendable (String, [UInt8]) throws(AccessFailure) -> Void
+    ) {
+        self.read = read
+        self.replace = replace
+    }
+}
+
 /// Why access control can't start or a change can't be made: one sentence without secrets.
 package struct AccessFailure: Error, CustomStringConvertible, Equatable {
     package enum Kind: Sendable { case invalid, notFound, alreadyExists, readOnly, forbidden, unavailable }

@@ -21,44 +21,35 @@ package final class EmbeddedBroker {
 
     /// Shards that ``run()`` and ``advance(milliseconds:)`` skip, as if their threads were busy.
     package var suspendedShards: Set<Int> = []
-    /// Runs the sinks, and returns whether they have more to do at once.
-    var pollSinks: () -> Bool = { false }
-    private let runtime: ManualRuntime
+    package let node: BrokerNode
+    private let pollSinks: () -> Bool
     private let wakeFlag = WakeFlag()
-    let core: NodeCore
     private let shards: [Shard]
     private var connectionCount: UInt64 = 0
     private var nextTimer: Int64
     private var isClosed = false
 
+    var core: NodeCore { node.core }
+    private var runtime: any Runtime { node.runtime }
+
+    /// A standalone node on a ``ManualRuntime``.
     package convenience init(_ options: NodeOptions, seed: UInt64, logger: Logger) throws {
-        try self.init(options, runtime: ManualRuntime(seed: seed), cluster: nil, logger: logger)
+        let node = BrokerNode(options, runtime: ManualRuntime(seed: seed), hasThreads: false, logger: logger)
+        try self.init(starting: node, options) { false }
     }
 
-    package convenience init(
-        _ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger
-    ) throws {
-        try self.init(options, runtime: runtime, cluster: cluster, logger: logger) { _ in }
-    }
-
-    /// - Parameter prepare: called before the stores are opened.
-    init(
-        _ options: NodeOptions, runtime: ManualRuntime, cluster: (any SessionCluster)?, logger: Logger,
-        prepare: (NodeCore) throws -> Void
-    ) throws {
+    /// Takes the place of ``BrokerNode/start(_:accepts:)``.
+    /// - Parameter pollSinks: runs the sinks, and returns whether they have more to do at once.
+    package init(starting node: BrokerNode, _ options: NodeOptions, pollSinks: @escaping () -> Bool) throws {
+        assert(!node.hasThreads, "The node was created to run without threads.")
         var options = options
         options.storage?.hasThreads = false
-        self.runtime = runtime
-        nextTimer = runtime.now + Self.timerInterval
-        core = NodeCore(options, access: nil, runtime: runtime, logger: logger)
-        if let cluster {
-            core.attach(mesh: cluster.links)
-            core.persistence.service?.join(cluster)
-        }
-        shards = try core.makeShards(options)
+        self.node = node
+        self.pollSinks = pollSinks
+        nextTimer = node.runtime.now + Self.timerInterval
+        shards = try node.core.makeShards(options)
         for shard in shards { shard.mailbox.wake = { [wakeFlag] in wakeFlag.isSet.store(true, ordering: .relaxed) } }
-        core.rules.begin(shards)
-        try prepare(core)
+        node.build(shards)
         try core.openStorage(options, hasThreads: false)
         try core.connect(options)
     }
@@ -82,16 +73,14 @@ package final class EmbeddedBroker {
     package var hasStorageFailed: Bool { core.persistence.hasFailed }
     package var coresLackingRetained: [String] { core.links?.retainedSync.coresLackingOurs ?? [] }
     package var alarms: AlarmTable { core.alarms }
+    /// Whether listeners would be closed.
+    package var refusesConnections: Bool { node.closures.withLock { !$0.isEmpty } }
 
     /// A counter by its metric name, summed over the shards.
     package func metric(_ name: String) -> Int {
         shards.flatMap(\.counters.metrics).reduce(0) { $0 + ($1.name == name ? $1.value : 0) }
     }
 
-    /// Ends the start of a node in a cluster.
-    package func acceptClients() { core.services.conditions.set([.starting: false]) }
-
-    /// Disconnects all clients, and refuses new ones until ``undrain()``.
     package func drain() {
         let redirection = Redirection(to: nil)
         core.services.redirector.current = redirection
@@ -144,8 +133,9 @@ package final class EmbeddedBroker {
         runWoken()
     }
 
-    /// Moves the clock, with a timer tick at each interval. For a node that has its runtime to itself.
+    /// Moves the clock, with a timer tick at each interval.
     package func advance(milliseconds: Int64) {
+        guard let runtime = runtime as? ManualRuntime else { preconditionFailure("Only a manual clock can be moved.") }
         let end = runtime.now + milliseconds
         while runtime.now < end {
             runtime.elapsed += min(end, nextTimer) - runtime.now

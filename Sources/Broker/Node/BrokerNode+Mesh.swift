@@ -1,5 +1,5 @@
+import Buffers
 package import Cluster
-import Glibc
 
 extension BrokerNode {
     /// Has this node exchange routes, messages and retained topics with the nodes that the mesh reaches.
@@ -27,20 +27,21 @@ extension BrokerNode {
     package var hasMetOthers: Bool { links?.hasMetOthers.load(ordering: .relaxed) ?? false }
 
     /// Waits until this node knows what these others subscribe to. Blocks.
+    /// - Parameter deadline: monotonic milliseconds.
     /// - Returns: those that have not told it in time.
-    package func awaitRoutes(of nodes: Set<String>, until deadline: ContinuousClock.Instant) -> Set<String> {
+    package func awaitRoutes(of nodes: Set<String>, until deadline: Int64) -> Set<String> {
         guard let links else { return [] }
         while true {
             let missing = nodes.subtracting(links.current.withLock { $0 })
-            if missing.isEmpty || ContinuousClock.now >= deadline { return missing }
-            usleep(2000)
+            if missing.isEmpty || runtime.now >= deadline { return missing }
+            runtime.sleep(milliseconds: 2)
         }
     }
 
     /// The other nodes that have a session of the client, if this one has none. Blocks for up to a second.
     package func otherNodes(withClient clientID: String) -> [String] {
         guard let mesh = links?.mesh, registry.find(clientID) == nil else { return [] }
-        return mesh.callAll(.findClient, Array(clientID.utf8), timeoutMilliseconds: 1000).filter {
+        return mesh.callAll(.findClient, Array(clientID.utf8), timeoutMilliseconds: 1000, runtime: runtime).filter {
             $0.value == .success([1])
         }.keys.map(\.text)
     }

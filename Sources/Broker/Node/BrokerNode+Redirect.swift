@@ -1,3 +1,4 @@
+import Buffers
 import Listeners
 import MQTTCodec
 package import NodeConfig
@@ -16,7 +17,7 @@ extension BrokerNode {
     package func redirectClients(atMost count: Int, _ redirection: Redirection) -> Int {
         var left = count
         for shard in shards where left > 0 {
-            let (done, gone, most) = (DoneSignal(), Guarded(0), left)
+            let (done, gone, most) = (runtime.makeSemaphore(), Guarded(0), left)
             shard.execute { shard in
                 // Ended ones are no longer in the set, so this looks at few that stay.
                 let leaving = Array(shard.connections.lazy.filter { $0.state == .connected }.prefix(most))

@@ -1,5 +1,5 @@
 package import Access
-import Buffers
+package import Buffers
 import Glibc
 import Listeners
 package import Logging
@@ -8,7 +8,7 @@ import NodeConfig
 package import Replication
 import RowQueue
 import RuleEngine
-import Storage
+package import Storage
 import Synchronization
 
 /// One broker: its shards, listeners, rules, and what they share.
@@ -18,6 +18,11 @@ import Synchronization
 package final class BrokerNode: @unchecked Sendable {
     package let name: String
     package let version: String
+    package let runtime: any Runtime
+    /// Has the data directory.
+    package let files: any FileOperations
+    /// False if an ``EmbeddedBroker`` runs it.
+    package let hasThreads: Bool
     let settings: MQTTZone
     let core: NodeCore
     let peaks = StatisticPeaks()
@@ -38,12 +43,18 @@ package final class BrokerNode: @unchecked Sendable {
     let adoptedZone = Mutex<MQTTZone?>(nil)
     let closures = Mutex<Set<Closure>>([])
 
-    package init(_ options: NodeOptions, access: AccessControl? = nil, logger: Logger) {
+    package init(
+        _ options: NodeOptions, access: AccessControl? = nil, runtime: any Runtime = SystemRuntime(),
+        hasThreads: Bool = true, logger: Logger
+    ) {
         name = options.name
         version = options.version
+        self.runtime = runtime
+        files = options.storage?.files ?? SystemFiles()
+        self.hasThreads = hasThreads
         settings = options.mqtt
-        core = NodeCore(options, access: access, runtime: SystemRuntime(), logger: logger)
-        startedAt = MonotonicClock.milliseconds
+        core = NodeCore(options, access: access, runtime: runtime, logger: logger)
+        startedAt = runtime.now
     }
 
     package var alarms: AlarmTable { core.alarms }
@@ -130,7 +141,7 @@ package final class BrokerNode: @unchecked Sendable {
     }
 
     /// Shows the shards to other threads, whose errands wait for the loops from here on, and takes in what was changed before.
-    private func build(_ shards: [Shard]) {
+    func build(_ shards: [Shard]) {
         builtShards = shards
         isBuilt.store(true, ordering: .sequentiallyConsistent)
         core.rules.begin(shards)
@@ -197,7 +208,7 @@ package final class BrokerNode: @unchecked Sendable {
 
     private func forEachShard(_ body: @escaping @Sendable (Shard) -> Void) {
         for shard in shards {
-            let done = DoneSignal()
+            let done = runtime.makeSemaphore()
             shard.execute { shard in
                 body(shard)
                 shard.endTick()
@@ -268,7 +279,7 @@ package final class BrokerNode: @unchecked Sendable {
 
     var connectionCount: Int { listenerContexts.reduce(0) { $0 + $1.context.current } }
 
-    package var uptimeMilliseconds: Int64 { MonotonicClock.milliseconds - startedAt }
+    package var uptimeMilliseconds: Int64 { runtime.now - startedAt }
 
 }
 

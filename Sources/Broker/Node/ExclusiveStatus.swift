@@ -49,7 +49,9 @@ extension BrokerNode {
         _ method: MeshMethod, _ body: [UInt8] = [], _ take: (_ node: String, _ answer: [UInt8]) -> Void
     ) -> [String] {
         var silent: [String] = []
-        for (node, result) in links?.mesh.callAll(method, body, timeoutMilliseconds: Self.patience) ?? [:] {
+        for (node, result) in links?.mesh.callAll(method, body, timeoutMilliseconds: Self.patience, runtime: runtime)
+            ?? [:]
+        {
             switch result {
             case .success(let answer): take(node.text, answer)
             // It has just gone, and its clients' filters are free.

@@ -36,7 +36,7 @@ final class NodeCore: @unchecked Sendable {
         maxPacketSize = options.mqtt.maxPacketSize
         queues = RowQueues(node: options.name, runtime: runtime)
         queues.observeDraining { [redirector = services.redirector] in redirector.current != nil }
-        rules = RuleDistributor(router: services.router)
+        rules = RuleDistributor(router: services.router, runtime: runtime)
         results = ResultRouter(rules, alarms: alarms)
         temporaryLog = options.temporaryDirectory.map(TemporaryLog.init)
         state = StateService(

@@ -1,11 +1,16 @@
+import Buffers
 import Synchronization
 
 /// Activates rule sets on a node's shards. Any thread.
 final class RuleDistributor: Sendable {
     private let router: Router
+    private let runtime: any Runtime
     private let state = Mutex((snapshot: RuleSnapshot.empty, shards: [Shard]()))
 
-    init(router: Router) { self.router = router }
+    init(router: Router, runtime: any Runtime) {
+        self.router = router
+        self.runtime = runtime
+    }
 
     var active: RuleSnapshot { state.withLock { $0.snapshot } }
     /// Empty until each of them can be woken.
@@ -43,7 +48,7 @@ final class RuleDistributor: Sendable {
     /// a shard's thread.
     func settle() {
         for shard in shards {
-            let done = DoneSignal()
+            let done = runtime.makeSemaphore()
             shard.execute { shard in
                 shard.rules.handOver()
                 done.signal()

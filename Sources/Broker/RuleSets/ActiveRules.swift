@@ -16,6 +16,8 @@ package final class ActiveRules: Sendable {
         /// Whether the node has a WAL for buffered rows.
         package var storesRows = true
         package var deadLetters = DeadLetterSettings()
+        /// Changes each sink before it starts. A simulation replaces its I/O here.
+        package var adapt: @Sendable (SinkDefinition) -> SinkDefinition = { $0 }
 
         package init(dataDirectory: String) { self.dataDirectory = dataDirectory }
     }
@@ -59,6 +61,13 @@ package final class ActiveRules: Sendable {
         }
     }
 
+    /// For a node without threads, whose owner polls the sinks.
+    private final class NoPoller: Poller {
+        func wakeUp() {}
+        func run(until deadline: Int64) {}
+        func shutDown() {}
+    }
+
     private struct State {
         var installs = 0
         var rules: [InstalledRule] = []
@@ -81,18 +90,9 @@ package final class ActiveRules: Sendable {
     private let logger: Logger
     private let state = Guarded(State())
 
-    package convenience init(node: BrokerNode, options: Options, logger: Logger) {
-        self.init(node.core, options: options, logger: logger)
-    }
-
-    /// - Parameters:
-    ///   - poller: for a node without threads.
-    ///   - adapt: changes each sink before it starts.
-    init(
-        _ node: NodeCore, options: Options, poller: (any Poller)? = nil,
-        adapt: @escaping @Sendable (SinkDefinition) -> SinkDefinition = { $0 }, logger: Logger
-    ) {
-        self.adapt = adapt
+    package init(node broker: BrokerNode, options: Options, logger: Logger) {
+        let node = broker.core
+        adapt = options.adapt
         self.logger = logger
         distributor = node.rules
         activator = RuleActivator(node)
@@ -104,7 +104,8 @@ package final class ActiveRules: Sendable {
         DeadLetterOutlets.apply(options.deadLetters, to: node)
         node.queues.observeAlarms(SinkAlarms(node.alarms).update)
         runtime = SinkRuntime(
-            queues: node.queues, publish: DeadLetterOutlets.makePublisher(for: node.rules), poller: poller,
+            queues: node.queues, publish: DeadLetterOutlets.makePublisher(for: node.rules),
+            poller: broker.hasThreads ? nil : NoPoller(),
             logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
         environment.nodeName = node.services.name

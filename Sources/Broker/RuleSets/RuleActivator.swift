@@ -73,7 +73,7 @@ struct RuleActivator {
         }
         let runtime = queues.runtime
         let deadline = runtime.now + Self.removalTimeout
-        let done = DoneSignal()
+        let done = runtime.makeSemaphore()
         let rest = RuleSnapshot(
             rules: active.rules.filter { rule in !removed.contains { $0 === rule } }, generation: active.generation)
         activate(rest, of: loaded, version, drained: { done.signal() })

@@ -17,6 +17,7 @@ final class Shard: @unchecked Sendable {
     private static let stallTime: Int64 = 1500
 
     let context: ShardContext
+    let runtime: any Runtime
     let mailbox: Mailbox
     let scheduler: TaskScheduler
     let outboxes: Outboxes
@@ -52,6 +53,7 @@ final class Shard: @unchecked Sendable {
         context: ShardContext, node: NodeServices, options: NodeOptions, mailboxes: [Mailbox],
         persistence: (any SessionPersistence)?, forwarding: (any NodeForwarding)?
     ) throws(RewriteError) {
+        runtime = node.runtime
         let (router, registry, access) = (node.router, node.registry, node.access)
         self.context = context
         self.persistence = persistence

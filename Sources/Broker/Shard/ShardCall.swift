@@ -1,3 +1,5 @@
+import Buffers
+
 /// A shard has not answered in time, so a result would be incomplete. The work may still be done later.
 package struct ShardTimeout: Error, CustomStringConvertible {
     package let shard: Int
@@ -8,12 +10,13 @@ package struct ShardTimeout: Error, CustomStringConvertible {
 /// Work that one shard does for another thread, which waits for the result. Not for a shard's thread.
 struct ShardCall<Value: Sendable> {
     private let shard: Int
-    private let done = DoneSignal()
+    private let done: any TaskSemaphore
     private let result = Guarded<Value?>(nil)
 
     /// - Parameter body: calls `finish` once, in this tick or a later one.
     init(on shard: Shard, _ body: @escaping @Sendable (Shard, _ finish: @escaping @Sendable (Value) -> Void) -> Void) {
         self.shard = shard.index
+        done = shard.runtime.makeSemaphore()
         shard.execute { [done, result] shard in
             body(shard) { value in
                 result.withLock { $0 = value }

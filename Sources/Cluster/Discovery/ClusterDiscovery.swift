@@ -1,7 +1,7 @@
 import Buffers
-import Dispatch
 import Glibc
 package import Logging
+package import Storage
 import Synchronization
 
 /// Finds a node's cluster. A node on its own joins one, or founds it with the expected cores. A member keeps probing, to
@@ -34,11 +34,12 @@ package final class ClusterDiscovery: @unchecked Sendable {
     private let expectedCores: Int?
     private let reportSplit: @Sendable (_ otherNodes: [String]) -> Void
     private let logger: Logger
-    private let queue = DispatchQueue(label: "discovery")
+    private let files: any FileOperations
+    private let queue: any TaskQueue
     private let state = Mutex(State())
     /// Exists while discovery is disabled, so that this outlives a restart.
     private let switchFile: String
-    private let startedAt = MonotonicClock.milliseconds
+    private let startedAt: Int64
     private var prober: SeedProber
     private var nextSplitCheck: Int64 = 0
 
@@ -48,7 +49,8 @@ package final class ClusterDiscovery: @unchecked Sendable {
     ///   - seeds: called for each attempt.
     ///   - reportSplit: gets the nodes that have answered from a second cluster; none if there is only one.
     package init(
-        _ node: ClusterNode, strategy: String, directory: String, expectedCores: Int?, logger: Logger,
+        _ node: ClusterNode, strategy: String, directory: String, files: any FileOperations, expectedCores: Int?,
+        logger: Logger,
         seeds: @escaping Seeds, reportSplit: @escaping @Sendable (_ otherNodes: [String]) -> Void
     ) {
         self.node = node
@@ -57,9 +59,12 @@ package final class ClusterDiscovery: @unchecked Sendable {
         self.seeds = seeds
         self.reportSplit = reportSplit
         self.logger = logger
+        self.files = files
+        queue = node.runtime.makeQueue("discovery")
+        startedAt = node.runtime.now
         switchFile = directory + "/discovery-off"
         prober = SeedProber(node)
-        if access(switchFile, F_OK) == 0 { setEnabled(false) }
+        if files.exists(switchFile) { setEnabled(false) }
     }
 
     package func start() { queue.async { self.run() } }
@@ -68,21 +73,22 @@ package final class ClusterDiscovery: @unchecked Sendable {
 
     /// A node whose discovery is disabled stays on its own, and serves even if it was pending.
     package func setEnabled(_ isEnabled: Bool) {
-        if isEnabled {
-            unlink(switchFile)
-        } else if case let descriptor = open(switchFile, O_CREAT | O_WRONLY | O_CLOEXEC, 0o600), descriptor >= 0 {
-            close(descriptor)
-        } else {
-            logger.warning(
-                "Cannot persist that discovery is disabled; it will be enabled again at the next start.",
-                metadata: ["cluster.file": "\(switchFile)", "errno": "\(errno)"])
-        }
+        persist(isEnabled)
         state.withLock { state in
             guard exchange(&state.isEnabled, with: isEnabled) != isEnabled else { return }
             state.lastResult = isEnabled ? "not tried yet" : "switched off"
         }
         node.setWithdrawn(!isEnabled)
         if !isEnabled { node.endPending() }
+    }
+
+    private func persist(_ isEnabled: Bool) {
+        guard !isEnabled else { return _ = files.remove(switchFile) }
+        let descriptor = files.open(switchFile, flags: O_CREAT | O_WRONLY)
+        guard descriptor < 0 else { return files.close(descriptor) }
+        logger.warning(
+            "Cannot persist that discovery is disabled; it will be enabled again at the next start.",
+            metadata: ["cluster.file": "\(switchFile)", "errno": "\(-descriptor)"])
     }
 
     /// Where a member that is down may be.
@@ -102,10 +108,8 @@ package final class ClusterDiscovery: @unchecked Sendable {
         // A replicant that was removed while it was down has nothing of its own to lose.
         let isRemoved = node.options.role == .replicant && node.exclusion != nil
         if node.identity.joining.isEmpty, isRemoved || !node.hasOthers { findCluster() } else { watchCluster() }
-        let isUrgent = node.isPending && failure == nil && MonotonicClock.milliseconds - startedAt < Self.startupTime
-        queue.asyncAfter(deadline: .now() + .milliseconds(isUrgent ? Self.interval.pending : Self.interval.other)) {
-            self.run()
-        }
+        let isUrgent = node.isPending && failure == nil && node.runtime.now - startedAt < Self.startupTime
+        queue.async(afterMilliseconds: isUrgent ? Self.interval.pending : Self.interval.other) { self.run() }
     }
 
     // MARK: On its own
@@ -190,7 +194,7 @@ package final class ClusterDiscovery: @unchecked Sendable {
     // MARK: In a cluster
 
     private func watchCluster() {
-        let (identity, now) = (node.identity, MonotonicClock.milliseconds)
+        let (identity, now) = (node.identity, node.runtime.now)
         if !isEnabled { reportSplit([]) }
         let checksSplit = isEnabled && identity.joining.isEmpty && node.exclusion == nil && now >= nextSplitCheck
         let isWhole = node.others.isSubset(of: node.alive.keys) && identity.joining.isEmpty

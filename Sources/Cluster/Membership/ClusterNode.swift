@@ -1,3 +1,4 @@
+package import Buffers
 package import Consensus
 package import Logging
 
@@ -8,7 +9,7 @@ package import Logging
 package final class ClusterNode: Sendable {
     let context: ClusterContext
     let client: MembershipClient
-    private let phase = MembershipPhase()
+    private let phase: MembershipPhase
     private let engine: MetaEngine
     private let members: MemberDirectory
     private let exclusions: ExclusionHandler
@@ -25,6 +26,7 @@ package final class ClusterNode: Sendable {
 
     package init(_ options: ClusterOptions, storage: any ClusterStorage, mesh: any ClusterMesh, logger: Logger) {
         context = ClusterContext(options, storage: storage, mesh: mesh, logger: logger)
+        phase = MembershipPhase(time: options.runtime)
         engine = MetaEngine(context)
         members = MemberDirectory(context, phase: phase, engine: engine)
         exclusions = ExclusionHandler(context, phase: phase, engine: engine, members: members)
@@ -48,6 +50,7 @@ package final class ClusterNode: Sendable {
     }
 
     package var options: ClusterOptions { context.options }
+    package var runtime: any Runtime { context.runtime }
     package var machine: MetaStateMachine { context.machine }
     package var store: MetaStore { context.store }
     package var clients: ClientCalls { ClientCalls(context: context) }
@@ -205,7 +208,7 @@ package final class ClusterNode: Sendable {
                 ConsensusMember(id: $0.id, name: $0.name, role: .voter)
             }
         view.memberCount = max(state.members.count, linked.count + 1)
-        view.isDiscovering = view.memberCount == 1 && (before.isPending || before.isClaimed)
+        view.isDiscovering = view.memberCount == 1 && (before.isPending || before.isClaimed(now: runtime.now))
         view.founder = state.sessionFounder
         return view
     }

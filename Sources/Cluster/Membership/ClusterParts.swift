@@ -1,3 +1,4 @@
+package import Buffers
 package import Consensus
 
 /// Who a node is, as its data directory says.
@@ -118,6 +119,7 @@ package struct ClusterOptions: Sendable {
     package var autocleanMilliseconds: Int64?
     /// Between two looks at whether all cores have their part in the log.
     package var repairMilliseconds = 5000
+    package var runtime: any Runtime = SystemRuntime()
 
     package init(name: String, role: NodeRole, clusterName: String, address: String, version: String) {
         self.name = name

@@ -1,4 +1,4 @@
-import Dispatch
+import Buffers
 import Synchronization
 
 /// Carries administrative requests between members. Their content is the caller's business.
@@ -7,10 +7,12 @@ package struct ControlChannel: Sendable {
 
     private let mesh: any ClusterMesh
     private let method: MeshMethod
+    private let runtime: any Runtime
 
     package init(_ node: ClusterNode, method: MeshMethod = .control) {
         mesh = node.context.mesh
         self.method = method
+        runtime = node.runtime
     }
 
     /// - Parameter handler: runs on the mesh's thread, so it must not block.
@@ -24,20 +26,19 @@ package struct ControlChannel: Sendable {
         _ request: [UInt8], to nodes: [String], timeout: Duration
     ) -> () -> [String: Result<[UInt8], MeshError>] {
         let results = Results()
-        let group = DispatchGroup()
+        let done = runtime.makeSemaphore()
         let milliseconds = Int(timeout / .milliseconds(1))
         // A mesh that is stopping may never call back.
-        let deadline = DispatchTime.now() + .milliseconds(milliseconds + 500)
+        let deadline = runtime.now + Int64(milliseconds) + 500
         for node in nodes {
-            group.enter()
             results.byNode.withLock { $0[node] = .failure(.timedOut) }
             mesh.call(NodeName(node), method: method, body: request, timeoutMilliseconds: milliseconds) { result in
                 results.byNode.withLock { $0[node] = result }
-                group.leave()
+                done.signal()
             }
         }
         return {
-            _ = group.wait(timeout: deadline)
+            for _ in nodes { done.wait(milliseconds: Int(max(0, deadline - runtime.now))) }
             return results.byNode.withLock { $0 }
         }
     }

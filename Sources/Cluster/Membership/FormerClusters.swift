@@ -1,4 +1,5 @@
-import FoundationEssentials
+import Glibc
+import Storage
 
 /// What a node has set aside: `cluster.20261125-030911` beside `cluster`, with `-2` and so on behind it for more of one second.
 package enum FormerClusters {
@@ -23,12 +24,20 @@ package enum FormerClusters {
     }
 
     /// Blocks on files.
-    static func removeSuperseded(by latest: String) throws {
-        let url = URL(fileURLWithPath: latest)
-        let directory = url.deletingLastPathComponent().path
-        let names = try FileManager.default.contentsOfDirectory(atPath: directory)
-        for name in superseded(names, latest: url.lastPathComponent) {
-            try FileManager.default.removeItem(atPath: "\(directory)/\(name)")
+    static func removeSuperseded(by latest: String, in directory: String, files: any FileOperations)
+        throws(StorageError)
+    {
+        guard let names = files.list(directory) else {
+            throw .failed(operation: "opendir", path: directory, errno: EIO)
         }
+        for name in superseded(names, latest: latest) { try remove("\(directory)/\(name)", files) }
+    }
+
+    /// Does not follow symbolic links: only a directory refuses its removal as not empty.
+    private static func remove(_ path: String, _ files: any FileOperations) throws(StorageError) {
+        guard case let result = files.remove(path), result != 0 else { return }
+        guard result == -Int(ENOTEMPTY) else { return try files.check(result, "remove", path) }
+        for name in files.list(path) ?? [] { try remove("\(path)/\(name)", files) }
+        try files.check(files.remove(path), "remove", path)
     }
 }

@@ -1,22 +1,40 @@
-internal import Buffers
+package import Buffers
 package import Consensus
 import Glibc
 package import Logging
+package import Storage
+import Synchronization
 
 /// A node's part of the cluster in `<data_dir>/cluster`: its identity, the replicated log, a replicant's copy of the state.
 ///
 /// What is set aside is renamed to `cluster.<time>` beside it; the newest of these are kept. Calls come one at a time.
 package final class RaftStorage: ClusterStorage {
+    private struct Opened {
+        weak var node: RaftNode?
+    }
+
     private let parent: String
     private let snapshotBytes: Int?
+    private let files: any FileOperations
+    private let runtime: any Runtime
+    private let hasThreads: Bool
     private let logger: Logger
+    private let opened = Mutex(Opened())
+    /// Held while a file is replaced.
+    private let writing = Mutex(())
 
     /// - Parameters:
     ///   - dataDirectory: is there already.
     ///   - snapshotBytes: of entries, after which a snapshot is taken; nil for the engine's own measure.
-    package init(dataDirectory: String, snapshotBytes: Int? = nil, logger: Logger) {
+    package init(
+        dataDirectory: String, snapshotBytes: Int? = nil, files: any FileOperations = SystemFiles(),
+        runtime: any Runtime = SystemRuntime(), hasThreads: Bool = true, logger: Logger
+    ) {
         parent = dataDirectory
         self.snapshotBytes = snapshotBytes
+        self.files = files
+        self.runtime = runtime
+        self.hasThreads = hasThreads
         self.logger = logger
     }
 
@@ -30,23 +48,26 @@ package final class RaftStorage: ClusterStorage {
 
     /// Gives a directory without an identity all markers. Call it at the start, before ``identity()``.
     package func markIfNew() throws(ClusterStorageError) {
-        do throws(ConsensusStartError) { guard try NodeIdentity.read(from: folder) == nil else { return } } catch {
+        do throws(ConsensusStartError) {
+            guard try NodeIdentity.read(from: folder, files: files) == nil else { return }
+        } catch {
             throw ClusterStorageError(error.description)
         }
-        guard mkdir(folder, 0o700) == 0 || errno == EEXIST else { throw failure("creating", folder) }
+        try check(files.makeDirectory(folder), "creating", folder)
         for marker in ClusterMarker.allCases { try write([], to: file(marker)) }
     }
 
-    package var markers: Set<ClusterMarker> { Set(ClusterMarker.allCases.filter { access(file($0), F_OK) == 0 }) }
+    package var markers: Set<ClusterMarker> { Set(ClusterMarker.allCases.filter { files.exists(file($0)) }) }
 
     package func remove(_ marker: ClusterMarker) throws(ClusterStorageError) {
-        guard unlink(file(marker)) == 0 || errno == ENOENT else { throw failure("deleting", file(marker)) }
+        let result = files.remove(file(marker))
+        if result != -Int(ENOENT) { try check(result, "deleting", file(marker)) }
     }
 
     package func identity() throws(ClusterStorageError) -> (identity: ClusterIdentity, isNew: Bool) {
         do throws(ConsensusStartError) {
-            let known = try NodeIdentity.read(from: folder)
-            let identity = try NodeIdentity.readOrMake(in: folder)
+            let known = try NodeIdentity.read(from: folder, files: files)
+            let identity = try NodeIdentity.readOrMake(in: folder, files: files, runtime: runtime)
             let joining = read(joiningFile).map { String(decoding: $0, as: UTF8.self) } ?? ""
             return (
                 ClusterIdentity(
@@ -61,10 +82,11 @@ package final class RaftStorage: ClusterStorage {
         if !identity.joining.isEmpty {
             try write(Array(identity.joining.joined(separator: "\n").utf8), to: joiningFile)
         }
+        let stored = NodeIdentity(id: identity.id, clusterID: identity.clusterID, epoch: identity.epoch)
         do throws(ConsensusStartError) {
-            try NodeIdentity(id: identity.id, clusterID: identity.clusterID, epoch: identity.epoch).write(to: folder)
+            try writing.withLock { _ throws(ConsensusStartError) in try stored.write(to: folder, files: files) }
         } catch { throw ClusterStorageError(error.description) }
-        if identity.joining.isEmpty { unlink(joiningFile) }
+        if identity.joining.isEmpty { _ = files.remove(joiningFile) }
     }
 
     package func open(
@@ -82,28 +104,35 @@ package final class RaftStorage: ClusterStorage {
                 "\(error.description)\nNext: move \(folder) away and restart; the node then starts empty, and can rejoin its cluster "
                     + "with sluice ctl cluster join")
         }
+        opened.withLock { $0.node = node }
         return node
     }
 
+    /// Runs a turn of the Raft group if one is due. For a node without threads.
+    package func poll() { opened.withLock { $0.node }?.poll() }
+
     private func configuration(_ identity: ClusterIdentity, _ name: String) -> RaftConfiguration {
         var configuration = RaftConfiguration(id: identity.id, name: name, directory: folder)
+        (configuration.files, configuration.runtime, configuration.hasThreads) = (files, runtime, hasThreads)
         if let snapshotBytes { configuration.takeSnapshots(afterBytes: snapshotBytes) }
         return configuration
     }
 
     package func setAside() throws(ClusterStorageError) -> String {
         // What a join has begun may still be given up, for a folder that may be older than any number of such.
-        let isJoining = access(joiningFile, F_OK) == 0
+        let isJoining = files.exists(joiningFile)
         let place = try renamed()
         guard !isJoining else { return place }
-        do { try FormerClusters.removeSuperseded(by: place) } catch {
+        do {
+            try FormerClusters.removeSuperseded(by: String(place.dropFirst(parent.count + 1)), in: parent, files: files)
+        } catch {
             logger.warning("Cannot remove a former cluster's directory.", metadata: ["error": "\(error)"])
         }
         return place
     }
 
     private func renamed() throws(ClusterStorageError) -> String {
-        var now = time(nil)
+        var now = time_t(runtime.unixSeconds)
         var parts = tm()
         gmtime_r(&now, &parts)
         func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
@@ -111,18 +140,18 @@ package final class RaftStorage: ClusterStorage {
             "\(parts.tm_year + 1900)\(two(parts.tm_mon + 1))\(two(parts.tm_mday))-\(two(parts.tm_hour))\(two(parts.tm_min))\(two(parts.tm_sec))"
         var place = "\(folder).\(stamp)"
         var number = 1
-        while access(place, F_OK) == 0 {
+        while files.exists(place) {
             number += 1
             place = "\(folder).\(stamp)-\(number)"
         }
-        guard rename(folder, place) == 0 else { throw failure("renaming", folder) }
+        try check(files.rename(folder, to: place), "renaming", folder)
         return place
     }
 
     package func bringBack(_ place: String) throws(ClusterStorageError) {
         // What was begun meanwhile is kept as well.
-        if access(folder, F_OK) == 0 { _ = try renamed() }
-        guard rename(place, folder) == 0 else { throw failure("renaming", place) }
+        if files.exists(folder) { _ = try renamed() }
+        try check(files.rename(place, to: folder), "renaming", place)
     }
 
     package func readMembers() -> [UInt8]? { read(membersFile) }
@@ -157,7 +186,7 @@ package final class RaftStorage: ClusterStorage {
     package func inspect(name: String) throws(ClusterStorageError) -> (
         identity: ClusterIdentity, term: UInt64, index: UInt64, members: [ConsensusMember]
     ) {
-        guard access(folder, F_OK) == 0 else { throw ClusterStorageError("there is no cluster in \(parent)") }
+        guard files.exists(folder) else { throw ClusterStorageError("there is no cluster in \(parent)") }
         let (identity, _) = try identity()
         do throws(ConsensusStartError) {
             let inspection = try RaftDirectory.inspect(configuration(identity, name))
@@ -176,39 +205,28 @@ package final class RaftStorage: ClusterStorage {
         own.role = .voter
         // The epoch first: a crash in between leaves a node that others refuse, not one that they believe.
         // By the clock, so that another node's recovery has another epoch.
-        identity.epoch = max(identity.epoch + 1, UInt64(max(0, time(nil))))
+        identity.epoch = max(identity.epoch + 1, runtime.unixSeconds)
         try keep(identity)
         do throws(ConsensusStartError) {
             try RaftDirectory.recover(configuration(identity, name), members: [own])
         } catch { throw ClusterStorageError(error.description) }
-        unlink(exclusionFile)
+        _ = files.remove(exclusionFile)
         return identity.epoch
     }
 
     // MARK: Files
 
-    private func failure(_ doing: String, _ path: String) -> ClusterStorageError {
-        ClusterStorageError("\(doing) \(path): \(String(cString: strerror(errno)))")
+    private func check(_ result: Int, _ doing: String, _ path: String) throws(ClusterStorageError) {
+        guard result < 0 else { return }
+        throw ClusterStorageError("\(doing) \(path): \(String(cString: strerror(Int32(-result))))")
     }
 
-    private func read(_ path: String) -> [UInt8]? {
-        let file = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var part = [UInt8](repeating: 0, count: 65_536)
-        while true {
-            let count = Glibc.read(file, &part, part.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { return nil }
-            if count == 0 { return bytes }
-            bytes += part[..<count]
-        }
-    }
+    /// - Returns: nil for a file that is missing or cannot be read.
+    private func read(_ path: String) -> [UInt8]? { try? files.readFile(path) }
 
     private func write(_ bytes: [UInt8], to path: String) throws(ClusterStorageError) {
-        do throws(WholeFile.Failure) { try WholeFile.write(bytes, to: path) } catch {
-            throw ClusterStorageError("cannot write \(error)")
-        }
+        do throws(StorageError) {
+            try writing.withLock { _ throws(StorageError) in try files.replaceFile(path, with: bytes) }
+        } catch { throw ClusterStorageError("cannot write \(path): \(error)") }
     }
 }

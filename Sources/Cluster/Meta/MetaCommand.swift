@@ -1,3 +1,5 @@
+package import Buffers
+
 /// Names a command, so that it counts once however often it is sent. Random.
 package struct CommandKey: Hashable, Sendable {
     package let high: UInt64
@@ -8,8 +10,8 @@ package struct CommandKey: Hashable, Sendable {
         self.low = low
     }
 
-    package static func random() -> CommandKey {
-        CommandKey(high: .random(in: .min ... .max), low: .random(in: .min ... .max))
+    package static func random(_ runtime: any Runtime = SystemRuntime()) -> CommandKey {
+        CommandKey(high: runtime.random(), low: runtime.random())
     }
 }
 

@@ -1,5 +1,5 @@
+package import Buffers
 package import Consensus
-import Dispatch
 import Synchronization
 
 /// The cluster's state as the replicated log feeds it.
@@ -53,7 +53,7 @@ package final class MetaStateMachine: StateMachine {
     private let working = Mutex(Working())
     private let published = Mutex(Published())
     private let observers = Mutex(Observers())
-    private let changes = DispatchQueue(label: "meta-changes")
+    private let changes: any TaskQueue
     private let waiterID = Atomic<UInt64>(0)
     private let moving = Atomic<Bool>(false)
 
@@ -62,7 +62,13 @@ package final class MetaStateMachine: StateMachine {
     /// Commands beyond it, and beyond the cluster's own, are not known here.
     private let featureLevel: UInt32
 
-    package init(featureLevel: UInt32 = ClusterFeatures.level) { self.featureLevel = featureLevel }
+    let runtime: any Runtime
+
+    package init(featureLevel: UInt32 = ClusterFeatures.level, runtime: any Runtime = SystemRuntime()) {
+        self.featureLevel = featureLevel
+        self.runtime = runtime
+        changes = runtime.makeQueue("meta-changes")
+    }
 
     // MARK: StateMachine
 
@@ -218,7 +224,7 @@ package final class MetaStateMachine: StateMachine {
             body(true)
             return
         }
-        changes.asyncAfter(deadline: .now() + .milliseconds(timeoutMilliseconds)) { [self] in
+        changes.async(afterMilliseconds: timeoutMilliseconds) { [self] in
             let isLate = published.withLock { published in
                 let before = published.waiters.count
                 published.waiters.removeAll { $0.id == id }

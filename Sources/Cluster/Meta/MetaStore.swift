@@ -1,5 +1,5 @@
+import Buffers
 package import Consensus
-import Dispatch
 import Synchronization
 
 /// Changes the cluster's state, from whichever node: on the leader, or through it.
@@ -7,9 +7,9 @@ import Synchronization
 /// Thread-safe. A command that has to be sent again keeps its key, so that it counts once.
 package final class MetaStore: Sendable {
     package let machine: MetaStateMachine
-    package let precedence = RulePrecedence()
+    package let precedence: RulePrecedence
     private let name: NodeName
-    private let queue = DispatchQueue(label: "meta-store")
+    private let queue: any TaskQueue
     private let ways = Mutex(Ways())
 
     /// How commands travel. Nil: not yet, or not any more.
@@ -35,8 +35,11 @@ package final class MetaStore: Sendable {
     package init(machine: MetaStateMachine, name: NodeName) {
         self.machine = machine
         self.name = name
+        precedence = RulePrecedence(runtime: machine.runtime)
+        queue = machine.runtime.makeQueue("meta-store")
     }
 
+    var runtime: any Runtime { machine.runtime }
     package var state: MetaState { machine.state }
 
     /// The engine of a core; it changes when the node joins another cluster.
@@ -74,10 +77,10 @@ package final class MetaStore: Sendable {
     /// Carries a command out. The completion comes once, from any thread, when this node has applied it too.
     /// - Parameter awaitsHere: false for a step that only the next one builds on.
     package func propose(
-        _ command: MetaCommand, key: CommandKey = .random(), timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true,
+        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true,
         completion: @escaping @Sendable (Result<MetaAnswer, MetaFailure>) -> Void
     ) {
-        let bytes = command.encoded(key)
+        let bytes = command.encoded(key ?? .random(runtime))
         guard bytes.count <= MetaLimits.command else {
             completion(
                 .failure(
@@ -87,16 +90,16 @@ package final class MetaStore: Sendable {
             return
         }
         let attempt = Attempt(
-            bytes: bytes, deadline: .now() + .milliseconds(timeoutMilliseconds), completion: completion)
+            bytes: bytes, deadline: runtime.now + Int64(timeoutMilliseconds), completion: completion)
         attempt.awaitsHere = awaitsHere
         queue.async { self.run(attempt) }
     }
 
     /// Carries a command out and waits for it. Not for an event loop or the engine's thread.
     package func submit(
-        _ command: MetaCommand, key: CommandKey = .random(), timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true
+        _ command: MetaCommand, key: CommandKey? = nil, timeoutMilliseconds: Int = 5000, awaitsHere: Bool = true
     ) throws(MetaFailure) -> MetaAnswer {
-        let done = DispatchSemaphore(value: 0)
+        let done = runtime.makeSemaphore()
         let result = Mutex<Result<MetaAnswer, MetaFailure>?>(nil)
         propose(command, key: key, timeoutMilliseconds: timeoutMilliseconds, awaitsHere: awaitsHere) { outcome in
             result.withLock { $0 = outcome }
@@ -129,7 +132,8 @@ package final class MetaStore: Sendable {
     /// One command on its way. Confined to the queue.
     private final class Attempt: @unchecked Sendable {
         let bytes: [UInt8]
-        let deadline: DispatchTime
+        /// Monotonic milliseconds.
+        let deadline: Int64
         let completion: @Sendable (Result<MetaAnswer, MetaFailure>) -> Void
         /// Whether it has been handed to somebody who did not say that it is not in the log.
         var mayBeDone = false
@@ -142,26 +146,22 @@ package final class MetaStore: Sendable {
         var turn = 0
 
         init(
-            bytes: [UInt8], deadline: DispatchTime,
+            bytes: [UInt8], deadline: Int64,
             completion: @escaping @Sendable (Result<MetaAnswer, MetaFailure>) -> Void
         ) {
             self.bytes = bytes
             self.deadline = deadline
             self.completion = completion
         }
-
-        var millisecondsLeft: Int {
-            let now = DispatchTime.now()
-            guard now < deadline else { return 0 }
-            return Int((deadline.uptimeNanoseconds - now.uptimeNanoseconds) / 1_000_000)
-        }
     }
+
+    private func millisecondsLeft(_ attempt: Attempt) -> Int { Int(max(0, attempt.deadline - runtime.now)) }
 
     private func run(_ attempt: Attempt) {
         let ways = ways.withLock { $0 }
         guard !ways.isStopped else { return give(up: attempt, "the node is stopping") }
         if let refusal = ways.refusal, !attempt.mayBeDone { return attempt.completion(.failure(refusal)) }
-        guard attempt.millisecondsLeft > 0 else { return give(up: attempt, attempt.lastReason) }
+        guard millisecondsLeft(attempt) > 0 else { return give(up: attempt, attempt.lastReason) }
         let turn = attempt.turn
         let next: @Sendable (ProposalOutcome) -> Void = { outcome in
             self.queue.async { self.took(attempt, turn, outcome) }
@@ -199,7 +199,7 @@ package final class MetaStore: Sendable {
 
     /// Waits no longer for a node once another one is to be asked: it may have frozen. What is sent again counts once.
     private func watch(_ attempt: Attempt, _ turn: Int, _ node: NodeName) {
-        queue.asyncAfter(deadline: .now() + .milliseconds(Self.pauseMilliseconds)) { [self] in
+        queue.async(afterMilliseconds: Self.pauseMilliseconds) { [self] in
             guard attempt.turn == turn else { return }
             switch way(ways.withLock { $0 }) {
             case .over(node, _), .none: watch(attempt, turn, node)
@@ -245,7 +245,7 @@ package final class MetaStore: Sendable {
     }
 
     private func sendBarrier(by consensus: any Consensus) {
-        consensus.propose(MetaCommand.barrier.encoded(.random())) { [weak self] result in
+        consensus.propose(MetaCommand.barrier.encoded(.random(runtime))) { [weak self] result in
             // What was committed after this one had left needs another one.
             let isLast = self?.ways.withLock { ways in
                 ways.spreading = if case .success = result { ways.spreading - 1 } else { 0 }
@@ -261,7 +261,7 @@ package final class MetaStore: Sendable {
     ) {
         links.call(
             node, method: .propose, body: [steps] + attempt.bytes,
-            timeoutMilliseconds: max(1, min(attempt.millisecondsLeft, attempt.patience))
+            timeoutMilliseconds: max(1, min(millisecondsLeft(attempt), attempt.patience))
         ) { result in
             switch result {
             case .success(let body): next(ProposalOutcome(decoding: body))
@@ -289,7 +289,7 @@ package final class MetaStore: Sendable {
             attempt.mayBeDone = true
             attempt.unanswered = min(attempt.unanswered + 1, 8)
         }
-        queue.asyncAfter(deadline: .now() + .milliseconds(Self.pauseMilliseconds)) { self.run(attempt) }
+        queue.async(afterMilliseconds: Self.pauseMilliseconds) { self.run(attempt) }
     }
 
     private func finish(_ attempt: Attempt, _ sequence: UInt64, _ bytes: [UInt8]) {
@@ -316,10 +316,12 @@ package final class MetaStore: Sendable {
         _ sequence: UInt64, _ attempt: Attempt, _ body: @escaping @Sendable (Bool) -> Void
     ) {
         machine.whenApplied(sequence, timeoutMilliseconds: Self.patienceForCommitted) { [self] isApplied in
-            guard !isApplied, attempt.millisecondsLeft > 0 else { return body(isApplied) }
-            let barrier = Attempt(bytes: MetaCommand.barrier.encoded(.random()), deadline: attempt.deadline) { _ in }
+            guard !isApplied, millisecondsLeft(attempt) > 0 else { return body(isApplied) }
+            let barrier = Attempt(bytes: MetaCommand.barrier.encoded(.random(runtime)), deadline: attempt.deadline) {
+                _ in
+            }
             queue.async { self.run(barrier) }
-            machine.whenApplied(sequence, timeoutMilliseconds: attempt.millisecondsLeft, body)
+            machine.whenApplied(sequence, timeoutMilliseconds: millisecondsLeft(attempt), body)
         }
     }
 
@@ -349,7 +351,7 @@ package final class MetaStore: Sendable {
             hand(bytes, to: consensus) { reply($0.encoded) }
         } else if steps > 0, let leader = status.leader, leader != name.text, let links = ways.links {
             // A replicant asks any core: one more step to the leader.
-            let attempt = Attempt(bytes: bytes, deadline: .now() + .milliseconds(Self.callMilliseconds)) { _ in }
+            let attempt = Attempt(bytes: bytes, deadline: runtime.now + Int64(Self.callMilliseconds)) { _ in }
             forward(attempt, to: NodeName(leader), links, steps: 0) { reply($0.encoded) }
         } else {
             reply(ProposalOutcome.notNow(Self.noLeader(status)).encoded)

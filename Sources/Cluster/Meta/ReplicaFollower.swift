@@ -1,4 +1,4 @@
-import Dispatch
+import Buffers
 package import Logging
 import Synchronization
 
@@ -103,7 +103,7 @@ package final class ReplicaFollower: Sendable {
     private let cluster: @Sendable () -> (id: UInt64, epoch: UInt64)
     private let changedCore: @Sendable (NodeName?) -> Void
     private let logger: Logger
-    private let queue = DispatchQueue(label: "meta-follower")
+    private let queue: any TaskQueue
     private let state = Mutex(State())
 
     /// - Parameters:
@@ -119,6 +119,7 @@ package final class ReplicaFollower: Sendable {
         self.logger = logger
         self.cluster = cluster
         self.changedCore = changedCore
+        queue = machine.runtime.makeQueue("meta-follower")
     }
 
     package func start() { queue.async { self.next() } }
@@ -142,7 +143,7 @@ package final class ReplicaFollower: Sendable {
         }
     }
 
-    private func later() { queue.asyncAfter(deadline: .now() + .milliseconds(200)) { self.next() } }
+    private func later() { queue.async(afterMilliseconds: 200) { self.next() } }
 
     private func chooseCore() -> NodeName? {
         let cores = links.peers.filter { $0.role == .core }.map(\.name).sorted()

@@ -17,6 +17,9 @@ package final class RulePrecedence: Sendable {
     /// By the number of a change: when its claim ends, in monotonic milliseconds.
     private let claims = Mutex<[UInt64: Int64]>([:])
     private let links = Mutex<(any MeshLinks)?>(nil)
+    private let runtime: any Runtime
+
+    init(runtime: any Runtime) { self.runtime = runtime }
 
     /// Tells other nodes, and listens to them, from now on. Once.
     func attach(_ links: any MeshLinks) {
@@ -52,18 +55,17 @@ package final class RulePrecedence: Sendable {
 
     /// Whether a change has a claim that has not ended.
     package var isClaimed: Bool {
-        let now = MonotonicClock.milliseconds
+        let now = runtime.now
         return claims.withLock { $0.values.contains { $0 > now } }
     }
 
     /// Blocks while somebody has a claim, for as long as one may last.
     package func giveWay() {
-        let deadline = MonotonicClock.milliseconds + Int64(Self.longestClaim)
-        while isClaimed, MonotonicClock.milliseconds < deadline { BlockingCalls.sleep(milliseconds: 5) }
+        runtime.wait(until: runtime.now + Int64(Self.longestClaim), every: 5) { !isClaimed }
     }
 
     private func note(_ change: UInt64, _ milliseconds: UInt16) {
-        let now = MonotonicClock.milliseconds
+        let now = runtime.now
         claims.withLock { claims in
             claims = claims.filter { $0.value > now && $0.key != change }
             if claims.count < Self.mostClaims { claims[change] = now + Int64(min(milliseconds, Self.longestClaim)) }

@@ -34,18 +34,16 @@ package protocol RuleStore: Sendable {
     func rollBack(to generation: UInt64, expected: UInt64, by: String) throws(MetaFailure) -> UInt64
 }
 
-private var unixSeconds: UInt64 { UInt64(max(0, WallClock.microseconds / 1_000_000)) }
-
 extension MetaStore: RuleStore {
     package func commit(_ commit: RuleCommit) throws(MetaFailure) -> UInt64 {
         try applyRules(
             owner: commit.owner, files: commit.files, objects: commit.objects, offer: 0, expected: commit.expected,
-            takesOver: commit.takesOver, time: unixSeconds, by: commit.by
+            takesOver: commit.takesOver, time: runtime.unixSeconds, by: commit.by
         ).generation
     }
 
     package func rollBack(to generation: UInt64, expected: UInt64, by: String) throws(MetaFailure) -> UInt64 {
-        try change(.rollbackRules(to: generation, expected: expected, time: unixSeconds, by: by)).generation
+        try change(.rollbackRules(to: generation, expected: expected, time: runtime.unixSeconds, by: by)).generation
     }
 }
 
@@ -81,7 +79,8 @@ extension MetaState {
 package final class LocalRuleStore: RuleStore {
     package static let fileName = "applied-rules"
 
-    package let precedence = RulePrecedence()
+    package let precedence = RulePrecedence(runtime: SystemRuntime())
+    private let runtime = SystemRuntime()
     private let path: String
     private let current: Mutex<MetaState>
 
@@ -98,7 +97,7 @@ package final class LocalRuleStore: RuleStore {
     package func commit(_ commit: RuleCommit) throws(MetaFailure) -> UInt64 {
         try MetaStore.checkLimits(commit.files, objectCount: commit.objects.count)
         return try change { state throws(MetaFailure) in
-            try state.apply(commit, time: unixSeconds)
+            try state.apply(commit, time: runtime.unixSeconds)
             guard state.blobs.values.reduce(0, { $0 + $1.count }) <= MetaLimits.blobs else {
                 throw .refused(
                     reason: "the rule files and their history would exceed \(MetaLimits.blobs) bytes",
@@ -109,7 +108,8 @@ package final class LocalRuleStore: RuleStore {
 
     package func rollBack(to generation: UInt64, expected: UInt64, by: String) throws(MetaFailure) -> UInt64 {
         try change { state throws(MetaFailure) in
-            let (answer, _) = state.apply(.rollbackRules(to: generation, expected: expected, time: unixSeconds, by: by))
+            let (answer, _) = state.apply(
+                .rollbackRules(to: generation, expected: expected, time: runtime.unixSeconds, by: by))
             if let failure = MetaFailure.of(answer) { throw failure }
         }
     }

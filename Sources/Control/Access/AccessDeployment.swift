@@ -1,7 +1,7 @@
 package import Access
 package import Broker
+import Buffers
 package import Cluster
-import Glibc
 package import Logging
 
 /// Changes users, access rules, bans, API accounts and the API's chain entries, and applies the changes to sessions. A standalone node writes its
@@ -9,8 +9,8 @@ package import Logging
 ///
 /// Thread-safe. Changes block on files or on the cluster.
 package final class AccessDeployment: Sendable {
-    /// How long a change waits for concurrent changes, and for the cluster's tables to arrive.
-    private static let timeout = Duration.seconds(5)
+    /// Milliseconds for which a change waits for concurrent changes, and for the cluster's tables to arrive.
+    private static let timeout: Int64 = 5000
 
     package let access: AccessControl
     private let node: BrokerNode
@@ -24,7 +24,7 @@ package final class AccessDeployment: Sendable {
     ) {
         self.node = node
         self.access = access
-        follower = StateFollower("access", store: store, nodeName: node.name, memberID: memberID)
+        follower = StateFollower("access", store: store, nodeName: node.name, runtime: node.runtime, memberID: memberID)
         replica = AccessReplica(node: node, access: access, follower: follower, logger: logger)
     }
 
@@ -91,15 +91,15 @@ package final class AccessDeployment: Sendable {
     private func change<Table: AccessTable>(
         _ table: Table, _ name: MetaTableName, _ changes: [Table.Change]
     ) throws(AccessFailure) -> Int {
-        let deadline = ContinuousClock.now + Self.timeout
+        let deadline = node.runtime.now + Self.timeout
         repeat {
             let count = try follower.sync { () throws(AccessFailure) -> Int? in
                 guard let store = follower.store, store.state.clusterID != 0 else { return try table.apply(changes) }
                 return try replica.propose(table, name, changes, store)
             }
             if let count { return count }
-            usleep(20_000)
-        } while ContinuousClock.now < deadline
+            node.runtime.sleep(milliseconds: 20)
+        } while node.runtime.now < deadline
         throw AccessFailure(
             "the \(name) are being changed concurrently, or have not been received from the cluster yet\nNext: try again in a moment",
             .unavailable)

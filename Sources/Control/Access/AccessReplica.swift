@@ -1,7 +1,7 @@
 import Access
 import Broker
+import Buffers
 import Cluster
-import Glibc
 import Logging
 
 /// This node's copy of the cluster's access tables.
@@ -59,7 +59,7 @@ final class AccessReplica: @unchecked Sendable {
         }
         let initial = access.initialData
         if initial.isExtended(access.users) || initial.isExtended(access.rules)
-            || !access.bans.isEmpty(now: Int64(time(nil)))
+            || !access.bans.isEmpty(now: Int64(node.runtime.unixSeconds))
         {
             return "users, access rules or bans"
         }

@@ -1,3 +1,5 @@
+import Broker
+import Buffers
 package import Cluster
 
 /// Evacuations that are part of something larger.
@@ -21,10 +23,9 @@ extension Evacuation {
         }
         order.rate = max(order.rate, before.clients * 3 / Self.leaveSeconds)
         do throws(ControlError) { try begin(order) } catch { return (before.clients, "no other node accepts them") }
-        let deadline = ContinuousClock.now + .seconds(Self.leaveSeconds)
         // Sinks go on where the node does. Somebody else may have it leave, or take clients again, meanwhile.
-        while ![.none, .drained, .emptyingSinks].contains(status.phase), ContinuousClock.now < deadline {
-            blockingSleep(seconds: 0.05)
+        node.runtime.wait(until: now + Int64(Self.leaveSeconds) * 1000, every: 50) {
+            [.none, .drained, .emptyingSinks].contains(status.phase)
         }
         return (status.clients, nil)
     }

@@ -1,11 +1,12 @@
 package import Broker
+import Buffers
 package import Cluster
-import Dispatch
-import FoundationEssentials
+import Glibc
 import JSONTree
 import Listeners
 package import Logging
 import NodeConfig
+import Storage
 import Synchronization
 
 /// Moves this node's clients to other nodes at a rate, and sends new ones there, until it is told to take clients again.
@@ -50,7 +51,7 @@ package final class Evacuation: Sendable {
     /// `cluster.close_listeners`.
     let alwaysClosesListeners: Bool
     let logger: Logger
-    private let queue = DispatchQueue(label: "evacuation")
+    private let queue: any TaskQueue
     private let state = Mutex(State())
 
     /// Resumes a drain that was active before the restart. Call it before the listeners open.
@@ -64,11 +65,12 @@ package final class Evacuation: Sendable {
         self.node = node
         self.cluster = cluster
         self.undelivered = undelivered
-        file = EvacuationFile(path: dataDirectory + "/drain.json")
+        file = EvacuationFile(path: dataDirectory + "/drain.json", files: node.files)
+        queue = node.runtime.makeQueue("evacuation")
         self.logger = logger
         alwaysClosesListeners = closesListeners
         leftMarker = dataDirectory + "/left"
-        let isMarked = FileManager.default.fileExists(atPath: leftMarker)
+        let isMarked = node.files.exists(leftMarker)
         state.withLock { state in
             state.hasLeft = hasLeft || isMarked
             state.hasLeftClosed = isMarked
@@ -196,7 +198,8 @@ package final class Evacuation: Sendable {
             state.hasLeft = true
             state.hasLeftClosed = true
         }
-        guard !FileManager.default.createFile(atPath: leftMarker, contents: nil) else { return }
+        let descriptor = node.files.open(leftMarker, flags: O_CREAT | O_WRONLY)
+        guard descriptor < 0 else { return node.files.close(descriptor) }
         logger.error(
             "Cannot record that the node has left; a restart will open its listeners.",
             metadata: ["file": "\(leftMarker)"])
@@ -210,7 +213,7 @@ package final class Evacuation: Sendable {
 
     private func removeLeftMarker() throws(ControlError) {
         guard state.withLock({ exchange(&$0.hasLeftClosed, with: false) }) else { return }
-        do { try FileManager.default.removeItem(atPath: leftMarker) } catch {
+        do { try node.files.check(node.files.remove(leftMarker), "remove", leftMarker) } catch {
             throw ControlError(.failed, "cannot remove \(leftMarker): \(error)")
         }
     }
@@ -241,7 +244,7 @@ package final class Evacuation: Sendable {
             if state.order == nil { state.moved = 0 }
             state.order = order
             state.phase = order.grace > 0 ? .waitingHealthCheck : .evictingClients
-            state.startedAt = Self.now
+            state.startedAt = now
             state.pace = EvictionPace(rate: order.rate)
             state.nextCheck = 0
             state.nextSinkCheck = 0
@@ -260,13 +263,13 @@ package final class Evacuation: Sendable {
             state.number == number ? state.order.map { ($0, state.startedAt, state.nextCheck) } : nil
         }
         guard let (order, startedAt, nextCheck) = current else { return }
-        let now = Self.now
+        let now = self.now
         let isWaiting = now < startedAt + Int64(order.grace) * 1000
         if !isWaiting {
             if now >= nextCheck { updateDestinations(order, number) }
             if let redirection = node.redirection { evict(order, number, redirection) }
         }
-        queue.asyncAfter(deadline: .now() + .milliseconds(Self.tickMilliseconds)) { self.tick(number) }
+        queue.async(afterMilliseconds: Self.tickMilliseconds) { self.tick(number) }
     }
 
     /// While no other node accepts clients, this one does.
@@ -277,7 +280,7 @@ package final class Evacuation: Sendable {
         state.withLock { state in
             guard state.number == number else { return }
             state.targets = found.names
-            state.nextCheck = Self.now + Self.checkMilliseconds
+            state.nextCheck = now + Self.checkMilliseconds
             if isAlone {
                 state.phase = .waitingTargets
             } else if state.phase == .waitingTargets {
@@ -289,7 +292,7 @@ package final class Evacuation: Sendable {
     }
 
     private func evict(_ order: EvacuationOrder, _ number: UInt64, _ redirection: Redirection) {
-        let due = state.withLock { $0.pace.due(now: Self.now) }
+        let due = state.withLock { $0.pace.due(now: now) }
         let count = min(due, node.connectedClients - (order.keeps ?? 0))
         let gone = count > 0 ? node.redirectClients(atMost: count, redirection) : 0
         let left = node.connectedClients
@@ -308,7 +311,7 @@ package final class Evacuation: Sendable {
 
     /// The clients have gone. Their sessions are in the session log.
     private func awaitSinks(_ number: UInt64) {
-        let now = Self.now
+        let now = self.now
         // Until they have been empty once: rules may listen to what the node says of itself.
         let (phase, nextCheck) = state.withLock { ($0.phase, $0.nextSinkCheck) }
         guard phase != .drained && now >= nextCheck else { return }
@@ -349,7 +352,7 @@ package final class Evacuation: Sendable {
         return found
     }
 
-    static var now: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
+    var now: Int64 { node.runtime.now }
 
     // MARK: Status
 

@@ -1,4 +1,6 @@
 import FoundationEssentials
+import Storage
+import Synchronization
 
 /// What an operator, or a rebalance, has asked of a node.
 package struct EvacuationOrder: Codable, Sendable, Equatable {
@@ -21,21 +23,28 @@ package struct EvacuationOrder: Codable, Sendable, Equatable {
 }
 
 /// Persists the order, so that a drained node stays drained after a restart.
-struct EvacuationFile {
+final class EvacuationFile: Sendable {
     let path: String
+    private let files: any FileOperations
+    private let writing = Mutex(())
+
+    init(path: String, files: any FileOperations) {
+        self.path = path
+        self.files = files
+    }
 
     /// - Returns: nil when there is none.
     /// - Throws: when there is one that can't be read.
     func read() throws -> EvacuationOrder? {
-        guard FileManager.default.fileExists(atPath: path) else { return nil }
-        return try JSONDecoder().decode(EvacuationOrder.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
+        try files.readFile(path).map { try JSONDecoder().decode(EvacuationOrder.self, from: Data($0)) }
     }
 
     func write(_ order: EvacuationOrder) throws {
-        try JSONEncoder().encode(order).write(to: URL(fileURLWithPath: path), options: .atomic)
+        let bytes = Array(try JSONEncoder().encode(order))
+        try writing.withLock { _ in try files.replaceFile(path, with: bytes) }
     }
 
     func remove() throws {
-        if FileManager.default.fileExists(atPath: path) { try FileManager.default.removeItem(atPath: path) }
+        if files.exists(path) { try files.check(files.remove(path), "remove", path) }
     }
 }

@@ -1,16 +1,19 @@
 import Broker
-import Dispatch
+import Buffers
 import Logging
 import Synchronization
 
 /// With `cluster.close_listeners`, keeps the listeners closed and the clients away while the node is outside its cluster.
 /// A load balancer without health checks notices only refused connections. Thread-safe.
 final class ListenerGate: Sendable {
-    private static let interval = DispatchTimeInterval.milliseconds(100)
+    /// Milliseconds.
+    private static let interval = 100
 
-    private let queue = DispatchQueue(label: "listener-gate")
+    private let queue: any TaskQueue
     private let isStopped = Atomic(false)
     private let isClosed = Atomic(false)
+
+    init(runtime: any Runtime) { queue = runtime.makeQueue("listener-gate") }
 
     /// Polls until ``stop()``.
     func start(_ plane: ControlPlane) {
@@ -27,7 +30,7 @@ final class ListenerGate: Sendable {
     func update(_ plane: ControlPlane) { queue.sync { apply(plane) } }
 
     private func poll(_ plane: ControlPlane) {
-        queue.asyncAfter(deadline: .now() + Self.interval) { [weak plane, self] in
+        queue.async(afterMilliseconds: Self.interval) { [weak plane, self] in
             guard let plane, !isStopped.load(ordering: .relaxed) else { return }
             apply(plane)
             poll(plane)

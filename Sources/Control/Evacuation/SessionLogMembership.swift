@@ -1,15 +1,16 @@
 import Broker
+import Buffers
 import Cluster
-import Glibc
 import Replication
 
 /// The session log's voters follow the cluster's cores with a delay. `cluster join` and `cluster leave` wait for them,
 /// and for the retained messages.
 struct SessionLogMembership {
-    private static let joinTimeout = Duration.seconds(20)
-    private static let leaveTimeout = Duration.seconds(5)
+    // Milliseconds.
+    private static let joinTimeout: Int64 = 20_000
+    private static let leaveTimeout: Int64 = 5000
     /// Longer than the session log takes to notice a change of the node's role.
-    private static let pollMicroseconds: UInt32 = 100_000
+    private static let pollInterval: Int64 = 100
 
     let node: BrokerNode
     let cluster: ClusterNode
@@ -18,10 +19,10 @@ struct SessionLogMembership {
     /// - Returns: a note for each step that is not finished.
     func awaitJoin() -> [String] {
         guard let log = node.sessionLog else { return [] }
-        let deadline = ContinuousClock.now + Self.joinTimeout
+        let deadline = node.runtime.now + Self.joinTimeout
         var notes: [String]
         repeat {
-            usleep(Self.pollMicroseconds)
+            node.runtime.sleep(milliseconds: Self.pollInterval)
             let status = log.status()
             if let failure = status.failure { return ["its session store has failed: \(failure)"] }
             notes = []
@@ -42,7 +43,7 @@ struct SessionLogMembership {
                 notes.append(
                     "it is still importing its own sessions; keep it running until it logs \"Sessions were imported\"")
             }
-        } while (!notes.isEmpty || node.conditions.all.contains(.catchingUp)) && ContinuousClock.now < deadline
+        } while (!notes.isEmpty || node.conditions.all.contains(.catchingUp)) && node.runtime.now < deadline
             && !cluster.isStopping
         return notes
     }
@@ -51,26 +52,26 @@ struct SessionLogMembership {
     func missingVoters() -> [String] {
         // Without another core, the cluster's own refusal says more.
         guard let log = node.sessionLog, cluster.exclusion == nil, cluster.reachesOtherCore else { return [] }
-        let deadline = ContinuousClock.now + Self.leaveTimeout
+        let deadline = node.runtime.now + Self.leaveTimeout
         while true {
             let status = log.status()
             // A voter that is copying may have this node as its only source.
             let copying = status.outdatedVoters.filter { cluster.alive[$0] != nil }
             let missing = Set(cluster.votingCores).subtracting(Set(status.voters).subtracting(copying) + [node.name])
-            guard !missing.isEmpty, ContinuousClock.now < deadline, !cluster.isStopping else { return missing.sorted() }
-            usleep(Self.pollMicroseconds)
+            guard !missing.isEmpty, node.runtime.now < deadline, !cluster.isStopping else { return missing.sorted() }
+            node.runtime.sleep(milliseconds: Self.pollInterval)
         }
     }
 
     /// The cores that have not stored this node's retained messages after a while.
     func coresLackingRetained() -> [String] {
-        let deadline = ContinuousClock.now + Self.joinTimeout
-        while !node.coresLackingRetained.isEmpty, ContinuousClock.now < deadline, !cluster.isStopping {
-            usleep(Self.pollMicroseconds)
+        let deadline = node.runtime.now + Self.joinTimeout
+        while !node.coresLackingRetained.isEmpty, node.runtime.now < deadline, !cluster.isStopping {
+            node.runtime.sleep(milliseconds: Self.pollInterval)
         }
         return node.coresLackingRetained
     }
 
     /// Waits until the node's batches are committed.
-    func flush() { node.sessionLog?.client.flush(milliseconds: Self.leaveTimeout.components.seconds * 1000) }
+    func flush() { node.sessionLog?.client.flush(milliseconds: Self.leaveTimeout) }
 }

@@ -1,7 +1,7 @@
 package import Access
 import Broker
+import Buffers
 import FoundationEssentials
-import Glibc
 package import JSONTree
 
 /// The built-in users, access rules and bans of MQTT clients. All nodes of a cluster have the same.
@@ -283,14 +283,14 @@ package enum AccessOperations {
     // MARK: Bans
 
     package static let bans = ControlOperation<Empty, [BanRecord]>.query("banned.list") { plane, _, _ in
-        plane.access.access.bans.list(now: Int64(time(nil))).map(record)
+        plane.access.access.bans.list(now: Int64(plane.node.runtime.unixSeconds)).map(record)
     }.unredacted
 
     /// Also ends the matching sessions.
     package static let addBan = ControlOperation<BanRequest, BanRecord>.change(
         "banned.add", audit: { "\($0.ban.kind.rawValue) \($0.ban.who)" }
     ) { plane, caller, request in
-        let (given, now) = (request.ban, Int64(time(nil)))
+        let (given, now) = (request.ban, Int64(plane.node.runtime.unixSeconds))
         // The table removes the bans that have ended by a new ban's `at`.
         guard (0...now + 60).contains(given.at ?? now), (now..<1 << 37).contains(given.until ?? now) else {
             throw ControlError(.rejected, "until must be in the future, and at must not be")

@@ -1,6 +1,5 @@
 import Broker
 import Cluster
-import Glibc
 
 package enum ClusterOperations {
     package struct JoinRequest: ControlMessage {
@@ -103,7 +102,7 @@ package enum ClusterOperations {
             plane: plane, cluster: try member(plane), isImmediate: request.now == true, stops: stops)
         let summary = try changed(plane, leave.run())
         // The stop waits for this answer.
-        if stops { kill(getpid(), SIGTERM) }
+        if stops { plane.terminate() }
         return summary
     }
 

@@ -1,6 +1,6 @@
 import Broker
+import Buffers
 import Cluster
-import Glibc
 import Replication
 
 /// A node's part in the session log.
@@ -75,7 +75,7 @@ enum SessionLogOperations {
         var gathered = try plane.gather(digest, Empty(), as: caller, on: cores)
         for _ in 1..<digestAttempts where Set(gathered.values.compactMap(\.applied)).count > 1 {
             guard differences(gathered.values).isEmpty else { break }
-            usleep(200_000)
+            cluster.runtime.sleep(milliseconds: 200)
             gathered = try plane.gather(digest, Empty(), as: caller, on: cores)
         }
         var problems = differences(gathered.values)

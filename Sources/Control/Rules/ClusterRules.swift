@@ -1,4 +1,5 @@
 import Broker
+import Buffers
 import Cluster
 import ConfigSchema
 import Glibc
@@ -161,7 +162,7 @@ final class ClusterRules: RuleSource {
         if let notes = submission.notes.file, files.count < MetaLimits.files { files.append(notes) }
         _ = try meta.applyRules(
             owner: options.nodeName, files: files, objects: submission.objects, offer: hash,
-            time: UInt64(max(0, time(nil))), by: options.nodeName, note: "rule files")
+            time: follower.runtime.unixSeconds, by: options.nodeName, note: "rule files")
     }
 
     private func succeed(_ report: inout RuleLoadReport) {

@@ -1,6 +1,7 @@
 package import Broker
 package import Cluster
 package import ConfigSchema
+import FoundationEssentials
 package import Logging
 package import NodeConfig
 import RuleFiles
@@ -30,6 +31,17 @@ package final class RuleDeployment: Sendable {
             self.nodeName = nodeName
             sinks = ActiveRules.Options(dataDirectory: dataDirectory)
         }
+
+        package init(_ configuration: BrokerConfiguration) {
+            self.init(
+                paths: configuration.rules.paths, requiresPaths: !configuration.rules.pathsAreDefault,
+                testsOnLoad: configuration.rules.testsOnLoad, nodeName: configuration.node.name,
+                dataDirectory: URL(fileURLWithPath: configuration.node.dataDirectory).path)
+            readsFiles = configuration.rules.source == .files
+            requiresValid = configuration.rules.requiresValid
+            sinks.deadLetters = configuration.rules.deadLetters
+            sinks.storesRows = configuration.durability != .none
+        }
     }
 
     package static let refusedAlarm = "rules_not_loaded"
@@ -49,8 +61,8 @@ package final class RuleDeployment: Sendable {
         node: BrokerNode, options: Options, environment: Environment, store: MetaStore? = nil, logger: Logger
     ) throws(ControlError) {
         self.options = options
-        let local = try LocalRuleStore.open(in: options.sinks.dataDirectory)
-        follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName) { 0 }
+        let local = try LocalRuleStore.open(in: options.sinks.dataDirectory, files: node.files)
+        follower = StateFollower("rule-loads", store: store, nodeName: options.nodeName, runtime: node.runtime) { 0 }
         installer = RuleInstaller(node: node, options: options, environment: environment, logger: logger)
         status = RuleLoadStatus(alarms: node.alarms)
         if let store {

@@ -1,7 +1,7 @@
 import Broker
+import Buffers
 package import Cluster
 import ConfigSchema
-import Dispatch
 package import RowQueue
 import RuleFiles
 import Synchronization
@@ -48,15 +48,15 @@ package final class RuleEditor: Sendable {
 
     /// Large files take longer to check than small ones take to commit. After so many lost races, or one so slow,
     /// other changes wait for this one.
-    private static let precedenceAfter = (losses: 3, time: Duration.seconds(1))
-    /// How long it keeps retrying from then on.
-    private static let maxRace = Duration.seconds(10)
+    private static let precedenceAfter = (losses: 3, milliseconds: Int64(1000))
+    /// Milliseconds for which it keeps retrying from then on.
+    private static let maxRace: Int64 = 10_000
 
     private let source: any RuleSource
     private let installer: RuleInstaller
     private let compiler: RuleCompiler
     private let follower: StateFollower
-    private let apiEdits = DispatchQueue(label: "rule-edits")
+    private let apiEdits: any TaskQueue
     private let cachedCatalog = Mutex<RuleCatalog?>(nil)
 
     init(_ source: any RuleSource, installer: RuleInstaller, follower: StateFollower) {
@@ -64,6 +64,7 @@ package final class RuleEditor: Sendable {
         self.installer = installer
         compiler = installer.compiler
         self.follower = follower
+        apiEdits = follower.runtime.makeQueue("rule-edits")
     }
 
     /// Every active object as it is written.
@@ -198,25 +199,27 @@ package final class RuleEditor: Sendable {
 
     /// Repeats a change on the newest state for as long as it loses the race against other changes.
     private func retrying<Value>(_ change: (MetaState) throws(ControlError) -> Value) throws(ControlError) -> Value {
-        let (precedence, id) = (source.store.precedence, UInt64.random(in: .min ... .max))
+        let runtime = follower.runtime
+        let (precedence, id) = (source.store.precedence, runtime.random())
         var losses = 0
-        var claimedAt: ContinuousClock.Instant?
+        var claimedAt: Int64?
         defer { if claimedAt != nil { precedence.release(id) } }
         while true {
             if claimedAt == nil { precedence.giveWay() }
-            let (state, began) = (source.state, ContinuousClock.now)
+            let (state, began) = (source.state, runtime.now)
             do throws(ControlError) { return try change(state) } catch {
                 guard error.kind == .conflict, source.store.state.rules.number != state.rules.number,
-                    claimedAt.map({ .now < $0 + Self.maxRace }) ?? true
+                    claimedAt.map({ runtime.now < $0 + Self.maxRace }) ?? true
                 else { throw error }
             }
             losses += 1
-            let took = began.duration(to: .now)
-            guard claimedAt != nil || losses >= Self.precedenceAfter.losses || took >= Self.precedenceAfter.time else {
+            let took = runtime.now - began
+            guard claimedAt != nil || losses >= Self.precedenceAfter.losses || took >= Self.precedenceAfter.milliseconds
+            else {
                 continue
             }
-            claimedAt = claimedAt ?? .now
-            precedence.claim(id, for: took * 2)
+            claimedAt = claimedAt ?? runtime.now
+            precedence.claim(id, for: .milliseconds(took * 2))
         }
     }
 }

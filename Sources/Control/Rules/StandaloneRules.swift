@@ -1,10 +1,10 @@
 import Broker
 import Cluster
 import ConfigSchema
-import Glibc
 import RowQueue
 import RuleFiles
 import Sinks
+import Storage
 import Synchronization
 
 /// The rules of a node without a cluster: its files, plus the applied and API-made objects in its data directory.
@@ -118,12 +118,10 @@ final class StandaloneRules: RuleSource {
 extension LocalRuleStore {
     static func path(in dataDirectory: String) -> String { dataDirectory + "/" + fileName }
 
-    static func open(in dataDirectory: String) throws(ControlError) -> LocalRuleStore {
+    static func open(in dataDirectory: String, files: any FileOperations) throws(ControlError) -> LocalRuleStore {
         let path = path(in: dataDirectory)
         do {
-            let exists = access(path, F_OK) == 0 || errno != ENOENT
-            return try LocalRuleStore(
-                path: path, snapshot: exists ? FileReading.contents(ofFile: path, limit: 256 << 20) : nil)
+            return try LocalRuleStore(path: path, snapshot: files.readFile(path))
         } catch {
             throw ControlError(
                 .failed,

@@ -2,9 +2,9 @@ import Access
 package import Broker
 package import Cluster
 import ConfigSchema
-import Glibc
 package import Logging
 package import NodeConfig
+import Storage
 import Synchronization
 
 /// The active configuration, and the settings that apply to all nodes. These are in the Raft log, and on each node in a
@@ -55,7 +55,8 @@ package final class SettingsDeployment: Sendable {
         self.node = node
         self.load = load
         self.logger = logger
-        follower = StateFollower("settings", store: store, nodeName: node.name, memberID: memberID)
+        follower = StateFollower(
+            "settings", store: store, nodeName: node.name, runtime: node.runtime, memberID: memberID)
         path = configuration.node.dataDirectory + "/" + SharedSettings.fileName
         state = Mutex(State(shared: configuration.shared, active: configuration))
     }
@@ -161,13 +162,13 @@ package final class SettingsDeployment: Sendable {
     }
 
     private func adopt(_ shared: SharedSettings, _ configuration: BrokerConfiguration) throws(Failure) {
-        do throws(AccessFailure) {
+        do throws(StorageError) {
             if shared.values.isEmpty {
-                unlink(path)
+                _ = node.files.remove(path)
             } else {
-                try SecretFile.replace(path, with: Array(shared.yaml.utf8))
+                try node.files.replaceFile(path, with: Array(shared.yaml.utf8))
             }
-        } catch { throw .other(ControlError(error)) }
+        } catch { throw .other(ControlError(.unavailable, "the file \(path) cannot be written: \(error)")) }
         let zone = state.withLock { state in
             state.shared = shared
             state.active = state.active.adoptingLiveKeys(of: configuration)

@@ -4,7 +4,6 @@ import Glibc
 import JSONTree
 import Logging
 import NodeConfig
-import Replication
 
 /// `sluice ctl cluster recover`: works on the files of a node that does not run.
 struct Recovery {
@@ -41,62 +40,34 @@ struct Recovery {
             throw ControlError(.conflict, "\(error)")
         }
         defer { withExtendedLifetime(directory) {} }
-        let storage = RaftStorage(
-            dataDirectory: configuration.node.dataDirectory, logger: Logger(label: "sluice"))
+        let recovery = ClusterRecovery(
+            name: name, dataDirectory: configuration.node.dataDirectory, logger: Logger(label: "sluice"))
         do throws(ClusterStorageError) {
             if !inspects {
-                if !mayBeAlive { try refuseLiving(storage, name) }
-                let id = try storage.inspect(name: name).identity.id
-                let epoch = try storage.recover(name: name)
-                try withSessionLog { try $0.recover(id: id, name: name) }
+                let epoch = try recovery.keep(answers: mayBeAlive ? nil : { $0.answers })
                 show(
                     "\(name) is the cluster's only core now, in epoch \(epoch).\n"
                         + "Next: start it, then rejoin the other nodes with sluice ctl cluster join.\n",
                     .object(["kept": .array([.string(name)]), "epoch": .integer(Int(epoch))]))
             } else {
-                let found = try storage.inspect(name: name)
-                let cores = found.members.map(\.name)
-                let last = try withSessionLog { try $0.lastEntry(id: found.identity.id, name: name) }
+                let found = try recovery.inspect()
+                let (cores, last) = (found.cores, found.sessionLog)
                 let sessions: JSONValue =
                     last.map { .object(["term": .integer(Int($0.term)), "index": .integer(Int($0.index))]) } ?? .null
                 let line = last.map { "term \($0.term), index \($0.index)" } ?? "none"
                 show(
-                    "\(name): term \(found.term), index \(found.index), epoch \(found.identity.epoch); cores "
+                    "\(name): term \(found.term), index \(found.index), epoch \(found.epoch); cores "
                         + "\(cores.joined(separator: ", "))\n"
                         + "Session log: \(line)\n"
                         + "Next: if several cores survive, recover the one with the highest term, then index. "
                         + "If the two logs disagree, the session log decides for messages, the first line for rules and users.\n",
                     .object([
                         "node": .string(name), "term": .integer(Int(found.term)), "index": .integer(Int(found.index)),
-                        "epoch": .integer(Int(found.identity.epoch)), "cores": .array(cores.map { .string($0) }),
+                        "epoch": .integer(Int(found.epoch)), "cores": .array(cores.map { .string($0) }),
                         "session_log": sessions,
                     ]))
             }
         } catch { throw ControlError(.rejected, "\(error)") }
-    }
-
-    private func withSessionLog<T>(_ body: (SessionLogFiles) throws -> T) throws(ClusterStorageError) -> T {
-        let directory = configuration.node.dataDirectory
-        do { return try body(SessionLogFiles(dataDirectory: directory)) } catch {
-            throw ClusterStorageError(
-                "the session log in \(directory)/sessions cannot be used: \(error)\nNext: recover another core, if one is left"
-            )
-        }
-    }
-
-    /// Cores that are there can't go on after a recovery without them. Where they would be a majority, together with this one, nothing is
-    /// lost for good.
-    private func refuseLiving(_ storage: RaftStorage, _ name: String) throws(ClusterStorageError) {
-        let voters = try storage.inspect(name: name).members.filter { $0.role == .voter }.map(\.name)
-        let living = storage.lastMembers.filter {
-            $0.name != name && voters.contains($0.name) && ClusterAddress($0.address)?.answers ?? false
-        }
-        let own = voters.contains(name) ? 1 : 0
-        guard let first = living.first, (living.count + own) * 2 > voters.count else { return }
-        throw ClusterStorageError(
-            "\(living.map(\.name).joined(separator: ", ")) can be reached (\(first.address)) and would have to join again. Recovery is for "
-                + "a cluster whose majority is permanently lost.\nNext: check this node's log output for why it is not linked to them, such as a different "
-                + "node.cookie; if they have lost their data, or to abandon them, add --live")
     }
 
     private func show(_ text: String, _ data: JSONValue) {

@@ -1,4 +1,5 @@
 import Broker
+import Buffers
 import Cluster
 import Listeners
 import Logging
@@ -76,7 +77,7 @@ final class TestCluster {
         for mesh in meshes { mesh.settle() }
         for node in nodes {
             let others = Set(nodes.map(\.name)).subtracting([node.name])
-            _ = node.awaitRoutes(of: others, until: .now + .seconds(30))
+            _ = node.awaitRoutes(of: others, until: node.runtime.now + 30_000)
         }
         for mesh in meshes { mesh.settle() }
     }

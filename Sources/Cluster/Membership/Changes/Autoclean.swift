@@ -22,7 +22,7 @@ final class Autoclean: Sendable {
 
     /// The replicant whose place a new one gets when all are taken.
     var replaceable: ClusterMember? {
-        let (all, alive, now) = (context.store.state.members.values, members.alive, MonotonicClock.milliseconds)
+        let (all, alive, now) = (context.store.state.members.values, members.alive, context.runtime.now)
         return clock.withLock { $0.longestMissed(all, alive: alive, now: now, limit: Self.replaceAfter) }
     }
 
@@ -38,7 +38,7 @@ final class Autoclean: Sendable {
     private func removeOverdue(_ limit: Int64, _ remove: Remove) {
         // A new leader counts from its election.
         guard engine.status?.state == .leader else { return clock.withLock { $0 = AbsenceClock() } }
-        let (all, alive, now) = (context.store.state.members.values, members.alive, MonotonicClock.milliseconds)
+        let (all, alive, now) = (context.store.state.members.values, members.alive, context.runtime.now)
         for member in clock.withLock({ $0.overdue(all, alive: alive, now: now, limit: limit) }) {
             do throws(MetaFailure) {
                 try remove(member.name)

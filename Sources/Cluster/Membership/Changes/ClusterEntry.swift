@@ -1,4 +1,4 @@
-import Dispatch
+import Buffers
 import Logging
 import Synchronization
 
@@ -111,7 +111,8 @@ final class ClusterEntry: Sendable {
             }
             do throws(MetaFailure) {
                 // A core that is cut off refuses, so the order changes.
-                _ = try enter(last == nil ? identity.joining : identity.joining.shuffled())
+                var random = SplitMix64(seed: context.runtime.random())
+                _ = try enter(last == nil ? identity.joining : identity.joining.shuffled(using: &random))
                 logger.notice("The join is complete.", metadata: ["cluster.via": "\(identity.joining)"])
             } catch {
                 guard error != Self.superseded else { return }
@@ -140,7 +141,7 @@ final class ClusterEntry: Sendable {
     /// Asks the seeds in turn until one admits the node. Idempotent.
     private func enter(_ seeds: [String]) throws(MetaFailure) -> [String] {
         var identity = phase.identity
-        let deadline = DispatchTime.now() + .milliseconds(context.options.joinTimeoutMilliseconds)
+        let deadline = context.runtime.now + Int64(context.options.joinTimeoutMilliseconds)
         var attempt = JoinAttempt(name: context.name, cores: seeds.count)
         repeat {
             for seed in seeds + state.withLock({ $0.discovered }).filter({ !seeds.contains($0) }) {
@@ -156,8 +157,8 @@ final class ClusterEntry: Sendable {
                 }
             }
             if let reason = attempt.endRound() { throw reason }
-            BlockingCalls.sleep(milliseconds: 500)
-        } while DispatchTime.now() < deadline && !context.calls.isStopping
+            context.runtime.sleep(milliseconds: 500)
+        } while context.runtime.now < deadline && !context.calls.isStopping
         throw attempt.unknown
     }
 
@@ -172,13 +173,13 @@ final class ClusterEntry: Sendable {
     }
 
     private func complete(
-        _ identity: ClusterIdentity, in cluster: MembershipReply.Cluster, deadline: DispatchTime
+        _ identity: ClusterIdentity, in cluster: MembershipReply.Cluster, deadline: Int64
     ) throws(MetaFailure) {
-        let (machine, done) = (context.machine, DispatchSemaphore(value: 0))
+        let (machine, done) = (context.machine, context.runtime.makeSemaphore())
         machine.whenApplied(cluster.sequence, timeoutMilliseconds: context.options.joinTimeoutMilliseconds) { _ in
             done.signal()
         }
-        guard context.calls.wait(for: done, until: deadline + .seconds(1)), machine.state.sequence >= cluster.sequence
+        guard context.calls.wait(for: done, until: deadline + 1000), machine.state.sequence >= cluster.sequence
         else {
             throw .outcomeUnknown(
                 reason: "\(context.name) has joined, but has not received the cluster state yet",

@@ -1,5 +1,5 @@
+import Buffers
 import Consensus
-import Dispatch
 
 /// Sends this node's requests to the leader, by way of a node that it can reach. Thread-safe; every call blocks.
 struct MembershipClient: Sendable {
@@ -47,7 +47,7 @@ struct MembershipClient: Sendable {
     /// - Parameter first: nil for this node.
     private func ask(_ request: MembershipRequest, via first: NodeName?) -> MembershipReply {
         let hasOtherID = request.join.map { $0.id != phase.identity.id } ?? false
-        let electionEnd = DispatchTime.now() + .milliseconds(Int(MembershipErrand.longestElection))
+        let electionEnd = context.runtime.now + MembershipErrand.longestElection
         var next = first
         var redirections = 0
         while true {
@@ -57,8 +57,8 @@ struct MembershipClient: Sendable {
             // The leader has just died, and the others name it until they have elected another.
             case .failure(let error)
             where redirections > 0 && (error == .notConnected || request.join?.id == 0 && error == .linkLost)
-                && DispatchTime.now() < electionEnd:
-                BlockingCalls.sleep(milliseconds: 100)
+                && context.runtime.now < electionEnd:
+                context.runtime.sleep(milliseconds: 100)
                 redirections = 0
                 next = first
                 continue
@@ -66,8 +66,8 @@ struct MembershipClient: Sendable {
             }
             guard case .leader(let name, let address) = reply else { return reply }
             // The same for this node, if it led before it was wiped.
-            if hasOtherID, name == context.name, DispatchTime.now() < electionEnd {
-                BlockingCalls.sleep(milliseconds: 50)
+            if hasOtherID, name == context.name, context.runtime.now < electionEnd {
+                context.runtime.sleep(milliseconds: 50)
                 continue
             }
             redirections += 1

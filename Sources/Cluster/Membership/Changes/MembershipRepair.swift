@@ -18,8 +18,8 @@ final class MembershipRepair: Sendable {
         context.schedule(afterMilliseconds: context.options.repairMilliseconds) { [weak self] in
             guard let self else { return }
             var clock = clock
-            for member in clock.due(interrupted, now: MonotonicClock.milliseconds) where !complete(member) {
-                clock.failed(member, now: MonotonicClock.milliseconds)
+            for member in clock.due(interrupted, now: context.runtime.now) where !complete(member) {
+                clock.failed(member, now: context.runtime.now)
             }
             raiseFeatureLevel()
             start(clock)

@@ -1,6 +1,5 @@
 import Buffers
 import Consensus
-import Dispatch
 import Synchronization
 
 /// Serves requests to join and leave, one at a time. The leader carries them out step by step, and other nodes name the
@@ -11,7 +10,7 @@ final class MembershipServer: Sendable {
     private let engine: MetaEngine
     private let members: MemberDirectory
     private let autoclean: Autoclean
-    private let queue = DispatchQueue(label: "membership")
+    private let queue: any TaskQueue
 
     init(
         _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
@@ -22,6 +21,7 @@ final class MembershipServer: Sendable {
         self.engine = engine
         self.members = members
         self.autoclean = autoclean
+        queue = context.runtime.makeQueue("membership")
     }
 
     func start() {
@@ -65,26 +65,26 @@ final class MembershipServer: Sendable {
             return .failed(failure)
         }
         var task = MembershipErrand(
-            request, now: MonotonicClock.milliseconds, timeoutMilliseconds: context.options.joinTimeoutMilliseconds)
+            request, now: context.runtime.now, timeoutMilliseconds: context.options.joinTimeoutMilliseconds)
         while true {
             switch next(&task, consensus.status) {
             case .reply(.accepted(var cluster)):
                 if cluster.members.count <= 1 { cluster.standing = phase.current.standing }
                 return .accepted(cluster)
             case .reply(let reply): return reply
-            case .wait(let milliseconds): BlockingCalls.sleep(milliseconds: milliseconds)
+            case .wait(let milliseconds): context.runtime.sleep(milliseconds: Int64(milliseconds))
             case .propose(let command):
                 do throws(MetaFailure) { try context.store.change(command) } catch { return .failed(error) }
             case .change(let change):
                 guard let failure = apply(change, to: consensus) else { continue }
                 if let reply = task.failed(failure) { return reply }
-                BlockingCalls.sleep(milliseconds: MembershipErrand.pauseMilliseconds)
+                context.runtime.sleep(milliseconds: Int64(MembershipErrand.pauseMilliseconds))
             }
         }
     }
 
     private func next(_ task: inout MembershipErrand, _ status: ConsensusStatus) -> MembershipErrand.Action {
-        let now = MonotonicClock.milliseconds
+        let now = context.runtime.now
         guard status.state != .leader else { return task.next(view(status), now: now) }
         let isKnown = status.leader.map { $0 != context.name } ?? false
         return task.next(elsewhere: redirect(to: status.leader), isKnown: isKnown, now: now)
@@ -107,7 +107,7 @@ final class MembershipServer: Sendable {
 
     /// - Returns: nil if it is committed.
     private func apply(_ change: MembershipChange, to consensus: any Consensus) -> MetaFailure? {
-        let done = DispatchSemaphore(value: 0)
+        let done = context.runtime.makeSemaphore()
         let outcome = Mutex<Result<Void, ProposalError>>(.success(()))
         consensus.change(change) { result in
             outcome.withLock { $0 = result }

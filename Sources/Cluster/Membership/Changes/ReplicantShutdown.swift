@@ -1,4 +1,5 @@
 import Buffers
+import Consensus
 
 /// A replicant leaves the member list when it stops, and joins again when it starts.
 ///
@@ -19,7 +20,7 @@ struct ReplicantShutdown {
             let core = context.linkedCore, phase.beginLeaving()
         else { return }
         var next = own
-        next.id = .random(in: 1...UInt64(Int64.max))
+        next.id = NodeIdentity.randomID(context.runtime)
         next.joining = cores
         do throws(ClusterStorageError) {
             // First, because the new identity can join whether or not the old one was removed.
@@ -42,9 +43,9 @@ struct ReplicantShutdown {
     private func requestRemoval(of id: UInt64, via core: NodeName) -> MetaFailure? {
         let request = MembershipRequest.leave(
             .init(name: context.name, id: id, isForced: false, mayBeAlive: true, time: context.time))
-        let deadline = MonotonicClock.milliseconds + Self.timeout
+        let deadline = context.runtime.now + Self.timeout
         var target = core
-        while case let left = Int(deadline - MonotonicClock.milliseconds), left > 0 {
+        while case let left = Int(deadline - context.runtime.now), left > 0 {
             let reply: MembershipReply
             switch context.calls.call(target, .leave, request.encoded, timeoutMilliseconds: left, endsAtStop: false) {
             case .failure(let error): reply = MembershipReply(error, of: target)

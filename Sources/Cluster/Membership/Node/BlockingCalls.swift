@@ -1,12 +1,16 @@
-import Dispatch
+import Buffers
 import Synchronization
 
 /// Calls other nodes and waits for their answers, until the node stops. Thread-safe; not for an event loop.
 final class BlockingCalls: Sendable {
     private let mesh: any ClusterMesh
+    private let runtime: any Runtime
     private let stopping = Atomic(false)
 
-    init(mesh: any ClusterMesh) { self.mesh = mesh }
+    init(mesh: any ClusterMesh, runtime: any Runtime) {
+        self.mesh = mesh
+        self.runtime = runtime
+    }
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
 
@@ -17,18 +21,18 @@ final class BlockingCalls: Sendable {
     func call(
         _ node: NodeName, _ method: MeshMethod, _ body: [UInt8], timeoutMilliseconds: Int, endsAtStop: Bool = true
     ) -> Result<[UInt8], MeshError> {
-        let done = DispatchSemaphore(value: 0)
+        let done = runtime.makeSemaphore()
         let answer = Mutex<Result<[UInt8], MeshError>>(.failure(.timedOut))
         mesh.call(node, method: method, body: body, timeoutMilliseconds: timeoutMilliseconds) { result in
             answer.withLock { $0 = result }
             done.signal()
         }
-        if endsAtStop { wait(for: done) } else { _ = done.wait(timeout: .now() + .milliseconds(timeoutMilliseconds)) }
+        if endsAtStop { wait(for: done) } else { done.wait(milliseconds: timeoutMilliseconds) }
         return answer.withLock { $0 }
     }
 
     func connect(_ address: String, timeoutMilliseconds: Int = 5000) -> Result<MeshPeer, MeshError> {
-        let done = DispatchSemaphore(value: 0)
+        let done = runtime.makeSemaphore()
         let answer = Mutex<Result<MeshPeer, MeshError>>(.failure(.timedOut))
         mesh.connect(to: address, timeoutMilliseconds: timeoutMilliseconds) { result in
             answer.withLock { $0 = result }
@@ -38,11 +42,12 @@ final class BlockingCalls: Sendable {
         return answer.withLock { $0 }
     }
 
+    /// - Parameter deadline: monotonic milliseconds.
     /// - Returns: false at the deadline, and when the node stops.
     @discardableResult
-    func wait(for done: DispatchSemaphore, until deadline: DispatchTime = .distantFuture) -> Bool {
-        while done.wait(timeout: min(deadline, .now() + .milliseconds(100))) == .timedOut {
-            if DispatchTime.now() >= deadline || isStopping { return false }
+    func wait(for done: any TaskSemaphore, until deadline: Int64 = .max) -> Bool {
+        while !done.wait(milliseconds: Int(max(0, min(100, deadline - runtime.now)))) {
+            if runtime.now >= deadline || isStopping { return false }
         }
         return true
     }
@@ -51,15 +56,6 @@ final class BlockingCalls: Sendable {
     /// - Returns: false if it does not hold at the timeout.
     @discardableResult
     func wait(milliseconds: Int, until condition: () -> Bool) -> Bool {
-        let deadline = DispatchTime.now() + .milliseconds(milliseconds)
-        while !condition() {
-            guard DispatchTime.now() < deadline else { return false }
-            Self.sleep(milliseconds: 5)
-        }
-        return true
-    }
-
-    static func sleep(milliseconds: Int) {
-        _ = DispatchSemaphore(value: 0).wait(timeout: .now() + .milliseconds(milliseconds))
+        runtime.wait(until: runtime.now + Int64(milliseconds), every: 5, for: condition)
     }
 }

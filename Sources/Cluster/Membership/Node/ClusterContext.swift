@@ -1,5 +1,4 @@
-import Dispatch
-import Glibc
+import Buffers
 import Logging
 
 /// What every component of a ``ClusterNode`` uses. It refers to no component, and all its members are thread-safe.
@@ -11,29 +10,31 @@ struct ClusterContext: Sendable {
     let store: MetaStore
     let calls: BlockingCalls
     let logger: Logger
-    let background = DispatchQueue(label: "cluster-background", attributes: .concurrent)
+    let background: any TaskQueue
 
     init(_ options: ClusterOptions, storage: any ClusterStorage, mesh: any ClusterMesh, logger: Logger) {
         self.options = options
         self.storage = storage
         self.mesh = mesh
         self.logger = logger
-        machine = MetaStateMachine(featureLevel: options.featureLevel)
+        machine = MetaStateMachine(featureLevel: options.featureLevel, runtime: options.runtime)
         store = MetaStore(machine: machine, name: NodeName(options.name))
-        calls = BlockingCalls(mesh: mesh)
+        calls = BlockingCalls(mesh: mesh, runtime: options.runtime)
+        background = options.runtime.makeQueue("cluster-background", isConcurrent: true)
     }
 
     var name: String { options.name }
+    var runtime: any Runtime { options.runtime }
 
     /// Seconds since 1970.
-    var time: UInt64 { UInt64(max(0, Glibc.time(nil))) }
+    var time: UInt64 { runtime.unixSeconds }
 
     /// Any core that is linked.
     var linkedCore: NodeName? { mesh.peers.first { $0.role == .core }?.name }
 
     /// Runs `body` in the background after a delay, unless the node is stopping by then.
     func schedule(afterMilliseconds delay: Int, _ body: @escaping @Sendable () -> Void) {
-        background.asyncAfter(deadline: .now() + .milliseconds(delay)) { [calls] in if !calls.isStopping { body() } }
+        background.async(afterMilliseconds: delay) { [calls] in if !calls.isStopping { body() } }
     }
 }
 

@@ -45,7 +45,7 @@ final class LeaderRegistration: Sendable {
         guard identity.joining.isEmpty else { return }
         do throws(MetaFailure) {
             if store.state.clusterID == 0 {
-                try store.change(.found(clusterID: .random(in: 1...UInt64(Int64.max)), name: clusterName))
+                try store.change(.found(clusterID: NodeIdentity.randomID(context.runtime), name: clusterName))
             } else if members.others.isEmpty, store.state.clusterName != clusterName {
                 try store.change(.found(clusterID: store.state.clusterID, name: clusterName))
             }

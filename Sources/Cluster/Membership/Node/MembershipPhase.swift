@@ -25,10 +25,14 @@ final class MembershipPhase: Sendable {
         var isPending: Bool { markers.contains(.pending) }
         var standing: MembershipReply.Standing { isWithdrawn ? .withdrawn : isPending ? .pending : .open }
         var isIdle: Bool { !isSwitching && !isLeaving }
-        var isClaimed: Bool { claimedAt.map { MonotonicClock.milliseconds - $0 < MembershipPhase.claimTime } ?? false }
+
+        func isClaimed(now: Int64) -> Bool { claimedAt.map { now - $0 < MembershipPhase.claimTime } ?? false }
     }
 
     private let state = Mutex(State())
+    private let time: any TimeSource
+
+    init(time: any TimeSource) { self.time = time }
 
     var current: State { state.withLock { $0 } }
     var identity: ClusterIdentity { current.identity }
@@ -57,7 +61,7 @@ final class MembershipPhase: Sendable {
 
     func setWithdrawn(_ isWithdrawn: Bool) { state.withLock { $0.isWithdrawn = isWithdrawn } }
 
-    func noteClaim() { state.withLock { if $0.markers.contains(.new) { $0.claimedAt = MonotonicClock.milliseconds } } }
+    func noteClaim() { state.withLock { if $0.markers.contains(.new) { $0.claimedAt = time.now } } }
 
     // MARK: Joining and leaving
 

@@ -62,7 +62,7 @@ final class StatusReporter: Sendable {
         context.schedule(afterMilliseconds: Self.healthInterval) { [weak self] in
             guard let self, case let observed = health, !context.calls.isStopping else { return }
             var debouncer = debouncer
-            if let health = debouncer.update(observed, now: MonotonicClock.milliseconds) { changed(health) }
+            if let health = debouncer.update(observed, now: context.runtime.now) { changed(health) }
             watchHealth(debouncer, changed)
         }
     }
@@ -174,7 +174,7 @@ final class StatusReporter: Sendable {
 
     private func askAll() -> [String: ClusterNodeStatus] {
         var answers: [String: ClusterNodeStatus] = [:]
-        for (name, result) in context.mesh.callAll(.status, timeoutMilliseconds: 1000) {
+        for (name, result) in context.mesh.callAll(.status, timeoutMilliseconds: 1000, runtime: context.runtime) {
             guard case .success(let body) = result else { continue }
             answers[name.text] = decodeStatus(body)
         }

@@ -1,63 +1,80 @@
-import Broker
-import Cluster
-import Dispatch
-import Glibc
-import Logging
-import NodeConfig
+package import Broker
+import Buffers
+package import Cluster
+package import Logging
+package import NodeConfig
 import Replication
 
 /// A node's part in a cluster, from the configuration: identity, links, membership, discovery.
 ///
 /// Three steps, in this order: made before the broker starts, ``open()`` before the rules are loaded, ``discover()`` when the broker runs.
-final class RunningCluster: Sendable {
+package final class RunningCluster: Sendable {
+    /// Ends the start with one sentence that says what to do.
+    package struct Failure: Error, CustomStringConvertible {
+        package let description: String
+
+        package init(_ description: String) { self.description = description }
+    }
+
+    package struct Credentials: Sendable {
+        let cookie: MeshCookie
+        package let certificate: MeshCertificate
+
+        package init(cookie: MeshCookie, certificate: MeshCertificate) {
+            self.cookie = cookie
+            self.certificate = certificate
+        }
+    }
+
     /// How long the start waits for a new cluster of one to be founded.
-    private static let foundingSeconds = 10
+    private static let foundingMilliseconds: Int64 = 10_000
     /// How long it waits for other members: what a node that was just lost takes to be given up.
-    private static let absenceMilliseconds = 3000
+    private static let absenceMilliseconds: Int64 = 3000
     private static let exclusionAlarm = "cluster_excluded"
 
     let node: ClusterNode
     let discovery: ClusterDiscovery?
     /// Where other nodes reach this one.
-    let address: String
-    /// Nil without `cluster.tls`.
-    let certificate: LinkCertificate?
-    private let mesh: Mesh
+    package let address: String
+    package let mesh: Mesh
+    private let runtime: any Runtime
     private let alarms: ClusterAlarms
 
-    /// - Throws: ``Failure`` for a cookie that is none, and for files that can't be read or written.
-    init(_ configuration: BrokerConfiguration, for broker: BrokerNode, logger: Logger) throws {
+    /// - Throws: for an invalid configuration, and for files that cannot be read or written.
+    package init(
+        _ configuration: BrokerConfiguration, for broker: BrokerNode, credentials: Credentials, logger: Logger,
+        makeMesh: (MeshOptions) throws -> Mesh
+    ) throws(Failure) {
+        runtime = broker.runtime
         let settings = configuration.cluster
         let (name, directory) = (configuration.node.name, configuration.node.dataDirectory)
         let role: NodeRole = configuration.node.role == .core ? .core : .replicant
         let bind = settings.bind(nodeName: name)
         address = settings.address(nodeName: name)
         let storage = RaftStorage(
-            dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, logger: logger)
+            dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, files: broker.files,
+            runtime: runtime, hasThreads: broker.hasThreads, logger: logger)
         let featureLevel = try Self.featureLevel(settings, logger)
-        let shown: MeshCertificate
         do {
-            shown = try Self.certificate(settings, directory: directory, name: NodeName(name))
             try storage.markIfNew()
             let (identity, _) = try storage.identity()
             var options = MeshOptions(
                 name: NodeName(name), listen: MeshAddress(host: bind.host, port: bind.port),
-                cookie: try Self.cookie(configuration, logger),
-                certificate: shown,
-                nodeID: identity.id,
-                version: sluiceVersion)
+                cookie: credentials.cookie, certificate: credentials.certificate, nodeID: identity.id,
+                version: broker.version)
             options.role = role
             options.featureLevel = featureLevel
             options.clusterID = identity.clusterID
             options.epoch = identity.epoch
             options.advertised = address
-            mesh = try Mesh(options, logger: logger)
+            mesh = try makeMesh(options)
         } catch { throw Failure("cannot start the cluster node: \(error)") }
         broker.attach(mesh: mesh)
         alarms = ClusterAlarms(broker.alarms, node: name)
         var clusterOptions = ClusterOptions(
-            name: name, role: role, clusterName: settings.name, address: address, version: sluiceVersion)
+            name: name, role: role, clusterName: settings.name, address: address, version: broker.version)
         clusterOptions.featureLevel = featureLevel
+        clusterOptions.runtime = runtime
         clusterOptions.autocleanMilliseconds = settings.autoclean.finite.map { max(1, $0.components.seconds * 1000) }
         let node = ClusterNode(clusterOptions, storage: storage, mesh: mesh, logger: logger)
         self.node = node
@@ -81,28 +98,16 @@ final class RunningCluster: Sendable {
         }
         discovery = try Self.seeds(settings, port: bind.port).map { [alarms] seeds in
             ClusterDiscovery(
-                node, strategy: settings.discovery.rawValue, directory: directory,
+                node, strategy: settings.discovery.rawValue, directory: directory, files: broker.files,
                 expectedCores: settings.expectedCores ?? (settings.discovery == .dns ? 1 : nil), logger: logger,
                 seeds: seeds, reportSplit: { alarms.updateSplit($0) })
         }
         if case .dns = settings.discovery, let discovery {
             mesh.resolve { [weak discovery] in discovery?.places(of: $0) ?? [] }
         }
-        if let files = settings.tls {
-            certificate = try LinkCertificate(files, shown: shown, mesh, broker.certificateAlarms, logger)
-        } else {
-            certificate = nil
-        }
     }
 
-    private static func certificate(
-        _ settings: ClusterSettings, directory: String, name: NodeName
-    ) throws(MeshFileError) -> MeshCertificate {
-        guard let tls = settings.tls else { return try .readOrMake(directory + "/mesh.pem", name: name) }
-        return try LinkCertificate.read(tls)
-    }
-
-    private static func featureLevel(_ settings: ClusterSettings, _ logger: Logger) throws -> UInt32 {
+    private static func featureLevel(_ settings: ClusterSettings, _ logger: Logger) throws(Failure) -> UInt32 {
         guard let configured = settings.featureLevel else { return ClusterFeatures.level }
         guard configured <= ClusterFeatures.level else {
             throw Failure(
@@ -118,20 +123,8 @@ final class RunningCluster: Sendable {
         return UInt32(configured)
     }
 
-    private static func cookie(_ configuration: BrokerConfiguration, _ logger: Logger) throws -> MeshCookie {
-        if let configured = configuration.node.cookie { return try MeshCookie(configured.revealed) }
-        let path = configuration.node.dataDirectory + "/cookie"
-        let (cookie, isNew) = try CookieFile.readOrMake(path)
-        if isNew {
-            logger.warning(
-                "A cluster cookie was created. Joining nodes need the same cookie: copy the file into their data directories, or set node.cookie.",
-                metadata: ["cluster.cookie_file": "\(path)"])
-        }
-        return cookie
-    }
-
     /// Nil where nodes join by command alone.
-    private static func seeds(_ settings: ClusterSettings, port: Int) throws -> ClusterDiscovery.Seeds? {
+    private static func seeds(_ settings: ClusterSettings, port: Int) throws(Failure) -> ClusterDiscovery.Seeds? {
         switch settings.discovery {
         case .manual, .singleton: return nil
         case .fromList:
@@ -164,7 +157,7 @@ final class RunningCluster: Sendable {
 
     /// Reads the last known state and takes part in the log; waits for the state of a cluster that is founded now.
     /// For that it has to be reached by the others already; the broker's lanes are owned when it runs.
-    func open() throws {
+    func open() throws(Failure) {
         do { try node.start() } catch { throw Failure("cannot start the cluster node: \(error)") }
         if discovery?.isEnabled != true { node.endPending() }
         do { try mesh.start() } catch {
@@ -173,13 +166,13 @@ final class RunningCluster: Sendable {
         }
         node.watchHealth { [alarms] in alarms.update($0) }
         guard node.options.role == .core else { return }
-        let founded = DispatchSemaphore(value: 0)
+        let founded = runtime.makeSemaphore()
         node.store.machine.observe { state, _ in if state.clusterID != 0 { founded.signal() } }
         guard node.store.state.clusterID == 0 else { return }
-        let deadline = ContinuousClock.now + .seconds(Self.foundingSeconds)
+        let deadline = runtime.now + Self.foundingMilliseconds
         // Nobody brings a state to a node that the cluster goes on without, which it may hear only now.
-        while node.exclusion == nil, ContinuousClock.now < deadline {
-            if founded.wait(timeout: .now() + .milliseconds(20)) == .success { return }
+        while node.exclusion == nil, runtime.now < deadline {
+            if founded.wait(milliseconds: 20) { return }
         }
     }
 
@@ -188,10 +181,8 @@ final class RunningCluster: Sendable {
 
     /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
-        let deadline = ContinuousClock.now + .milliseconds(Self.absenceMilliseconds)
-        while node.isPending || !(node.isCurrent && hasEnteredItself), !staysAlone, ContinuousClock.now < deadline {
-            usleep(2000)
-        }
+        let deadline = runtime.now + Self.absenceMilliseconds
+        runtime.wait(until: deadline, every: 2) { !node.isPending && node.isCurrent && hasEnteredItself || staysAlone }
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: deadline)
         guard !missing.isEmpty else { return }
@@ -202,9 +193,8 @@ final class RunningCluster: Sendable {
 
     /// Gives a node that is nearly ready a moment, so that it is ready when it says that it runs.
     func awaitCatchUp(of broker: BrokerNode) {
-        let deadline = ContinuousClock.now + .seconds(2)
         let transient: [NodeState] = [.joining, .syncing, .catchingUp] + (node.isPending ? [] : [.discovering])
-        while broker.conditions.all.contains(where: transient.contains), ContinuousClock.now < deadline { usleep(2000) }
+        runtime.wait(until: runtime.now + 2000, every: 2) { !broker.conditions.all.contains(where: transient.contains) }
     }
 
     /// A core on its own puts itself, and its cluster's name, into the state in the background. A replicant joins again.
@@ -218,7 +208,7 @@ final class RunningCluster: Sendable {
     private var staysAlone: Bool { discovery?.isWaiting ?? (node.exclusion != nil) }
 
     /// Between the end of the broker's clients and its own.
-    func stop() {
+    package func stop() {
         discovery?.stop()
         node.stop()
         mesh.stop()
