@@ -91,7 +91,7 @@ package final class RaftNode: Consensus {
     private func runTurn(of group: RaftGroup, _ events: [GroupEvent]) -> LogWriter.Write? {
         let write = group.turn(events)
         if group.failure == nil { publish(group, hasEnded: false) } else { end(group, inbox.close()) }
-        group.answerChanges()
+        group.answerRequests()
         inbox.endTurn(next: group.deadline, leaves: write != nil)
         return write
     }

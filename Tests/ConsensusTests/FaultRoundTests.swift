@@ -106,7 +106,6 @@ import Testing
         }
     }
 
-    /// Followers say nothing to each other, so they do not notice that a stream between them has ended.
     @Test func `An election needs no second try because members were restarted since the last one`() async throws {
         // Terms are counted: a slow disk is not to begin one.
         let cluster = try await TestCluster.make(4, electionMilliseconds: 3000)

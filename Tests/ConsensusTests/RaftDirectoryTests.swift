@@ -12,7 +12,7 @@ import Testing
     }
 
     private func logFiles(_ cluster: TestCluster, _ matches: (String) -> Bool) -> [String] {
-        let folder = cluster.directory(1) + "/meta/log"
+        let folder = cluster.directory(1) + "/meta/raft"
         guard let listing = opendir(folder) else { return [] }
         defer { closedir(listing) }
         var names: [String] = []
@@ -40,36 +40,46 @@ import Testing
 
     @Test func `A flipped bit in a snapshot refuses the start, naming file and offset`() async throws {
         let cluster = try await stopped()
-        let file = try #require(logFiles(cluster, { $0.hasPrefix("snapshot-") && !$0.hasSuffix(".meta") }).last)
-        flip(file, at: 60)
-        let error = try #require(startError(cluster))
-        #expect(error.kind == .damaged)
-        #expect(error.description.contains("snapshot-") && error.description.contains("offset 40"))
-        flip(file, at: 60)
-        flip(file + ".meta", at: 20)
-        #expect(startError(cluster)?.kind == .damaged)
-        flip(file + ".meta", at: 20)
+        let file = cluster.directory(1) + "/meta/raft/snapshot"
+        for (offset, reported) in [(20, 0), (148, 128)] {
+            flip(file, at: offset)
+            let error = try #require(startError(cluster))
+            #expect(error.kind == .damaged && error.description == "\(file) is damaged at byte \(reported)")
+            flip(file, at: offset)
+        }
         #expect(startError(cluster) == nil)
     }
 
-    @Test func `A flipped bit in a closed segment refuses the start`() async throws {
+    @Test func `A flipped bit in a segment refuses the start`() async throws {
         let cluster = try await stopped()
         let segments = logFiles(cluster) { $0.first?.isNumber == true }
         let file = try #require(segments.last)
-        flip(file, at: 40)
+        flip(file, at: 400)
         let error = try #require(startError(cluster))
         #expect(error.kind == .damaged, "\(error)")
     }
 
     @Test func `A log that ends before what was applied, or is gone, refuses the start`() async throws {
         let cluster = try await stopped()
-        for file in logFiles(
-            cluster, { $0.first?.isNumber == true || $0.hasPrefix("open-") || $0.hasPrefix("snapshot-") })
-        { unlink(file) }
+        let segment = try #require(logFiles(cluster, { $0.hasSuffix(".log") }).last)
+        #expect(truncate(segment, 2000) == 0)
         #expect(startError(cluster)?.kind == .entriesMissing)
         unlink(cluster.directory(1) + "/meta/state")
-        for file in logFiles(cluster, { $0.hasPrefix("metadata") }) { unlink(file) }
+        for file in logFiles(cluster, { _ in true }) { unlink(file) }
         #expect(startError(cluster)?.kind == .entriesMissing)
+    }
+
+    @Test func `The segments that a snapshot covers are deleted, and the term outlives them`() async throws {
+        let cluster = try await TestCluster.make(1)
+        defer { cluster.end() }
+        for _ in 0..<200 { _ = try await cluster.propose([UInt8](repeating: 3, count: 32_768)).get() }
+        let term = try #require(cluster.leader).status.term
+        cluster.stop(1)
+        // Of 29 segments, those of the last 30 entries and 10 trailing ones remain, and of a snapshot that was being written.
+        #expect(logFiles(cluster) { $0.hasSuffix(".log") }.count <= 12)
+        #expect(try RaftDirectory.inspect(cluster.configuration(1)).term == term)
+        try cluster.start(1)
+        #expect(cluster[1]?.machine.state.count == 200)
     }
 
     @Test func `A survivor that is recovered leads alone, with all it had applied`() async throws {

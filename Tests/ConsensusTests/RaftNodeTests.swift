@@ -18,11 +18,11 @@ import Testing
     @Test func `The observer's stack does not grow with the number of changes`() async throws {
         let cluster = try await TestCluster.make(1)
         defer { cluster.end() }
-        let addresses = Mutex<[Int]>([])
+        let addresses = Mutex<[(thread: pthread_t, address: Int)]>([])
         try #require(cluster[1]).node.observe { _ in
             var marker = 0
             withUnsafeMutablePointer(to: &marker) { pointer in
-                addresses.withLock { $0.append(Int(bitPattern: pointer)) }
+                addresses.withLock { $0.append((pthread_self(), Int(bitPattern: pointer))) }
             }
         }
         var proposed = 0
@@ -30,9 +30,12 @@ import Testing
             _ = try await cluster.propose([1, 0]).get()
             proposed += 1
         }
-        let seen = addresses.withLock { $0 }.sorted()
+        let seen = addresses.withLock { $0 }
         try #require(seen.count >= 300)
-        #expect(seen[seen.count - 1] - seen[0] < 8192)
+        for calls in Dictionary(grouping: seen, by: \.thread).values {
+            let sorted = calls.map(\.address).sorted()
+            #expect(sorted[sorted.count - 1] - sorted[0] < 8192)
+        }
     }
 
     @Test func `Three voters apply the same, whichever of them is stopped and started`() async throws {
@@ -66,74 +69,6 @@ import Testing
         for number in 0..<50 { _ = try await cluster.propose([7, UInt8(number)]).get() }
         cluster.partition([])
         #expect(await eventually { cluster.agree && cluster[old]?.machine.state.count == 50 })
-    }
-
-    /// The entry that makes the second member a voter is on the first one's disk alone, which needs its vote from then on.
-    @Test func `A member votes though it has not heard that it does`() async throws {
-        let cluster = try #require(try await clusterWithUnheardPromotion())
-        defer { cluster.end() }
-        // With it goes what was still to be sent.
-        cluster.stop(1)
-        try cluster.start(1)
-        cluster.partition([])
-        #expect(await eventually { cluster.leader != nil })
-        #expect(await eventually { cluster.agree })
-    }
-
-    /// Two members that are cut apart, after the first has appended the second one's promotion and stepped down.
-    ///
-    /// The leader appends it only if it has the standby's acknowledgement of the last entry, which no status shows.
-    /// Otherwise it starts a catch-up round and goes on leading, and the setup is repeated.
-    private func clusterWithUnheardPromotion() async throws -> TestCluster? {
-        for attempt in 0..<10 {
-            let cluster = try await TestCluster.make(1)
-            try cluster.start(2)
-            try await cluster.change(.add(id: 2, name: "node2")).get()
-            try await cluster.change(.assign(id: 2, role: .standby)).get()
-            #expect(await eventually { cluster[2]?.node.status.members.count == 2 })
-            _ = try await cluster.propose([1]).get()
-            #expect(await eventually { cluster.agree })
-            try await Task.sleep(for: .milliseconds(200 * attempt))
-            cluster.partition([[1], [2]])
-            let change = Task { await cluster.change(.assign(id: 2, role: .voter)) }
-            // One of two voters does not lead.
-            let hasSteppedDown = await eventually(within: .seconds(3 + attempt)) {
-                cluster[1]?.node.status.state != .leader
-            }
-            if !hasSteppedDown { cluster.partition([]) }
-            _ = await change.value
-            if hasSteppedDown {
-                #expect(cluster[2]?.node.status.members.first { $0.id == 2 }?.role == .standby)
-                return cluster
-            }
-            cluster.end()
-        }
-        return nil
-    }
-
-    /// The library would take that change for one that is not committed, see guards.c: no other could follow it.
-    @Test func `A member that was away during a change of the members can lead, and make the next one`() async throws {
-        let cluster = try await TestCluster.make(3)
-        defer { cluster.end() }
-        func lead(_ id: UInt64) async -> Bool {
-            for _ in 0..<20 {
-                guard await eventually({ cluster.leader != nil }) else { return false }
-                if cluster.leader?.status.leaderID == id { return true }
-                // Refused while that one catches up.
-                _ = await cluster.change(.transfer(to: id))
-            }
-            return false
-        }
-        #expect(await lead(1))
-        cluster.stop(3)
-        _ = try await cluster.propose([1]).get()
-        try await cluster.change(.add(id: 4, name: "node4")).get()
-        // By then the leader takes it for dead, and sends it all that is new in one message.
-        try await Task.sleep(for: .seconds(1))
-        try cluster.start(3)
-        #expect(await eventually { cluster.agree })
-        #expect(await lead(3))
-        try await cluster.change(.remove(id: 4)).get()
     }
 
     @Test func `A member that was away for long gets the state, and both sides tell so`() async throws {

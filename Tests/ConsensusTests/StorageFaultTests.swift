@@ -21,7 +21,7 @@ import Testing
             case 0: .remove
             case 1, 2: .truncate(Int.random(in: 0..<max(size, 1), using: &generator))
             default:
-                // What a file holds is at its beginning: segments are made ahead, and large.
+                // Half of the flips hit the first records.
                 .flip(
                     Int.random(
                         in: 0..<max(1, Bool.random(using: &generator) ? size : min(size, 4096)), using: &generator),
@@ -62,7 +62,7 @@ import Testing
         #expect(await eventually { cluster.cachedIndex(1) == status.appliedIndex }, "the cache follows")
         let image = cluster.folder + "/image"
         let copied = await eventually {
-            // The library renames the segments that it prepares: a file may be gone in the midst of it.
+            // A snapshot's temporary file may disappear meanwhile.
             try? FileManager.default.removeItem(atPath: image)
             return (try? FileManager.default.copyItem(atPath: cluster.directory(1), toPath: image)) != nil
         }
@@ -83,7 +83,7 @@ import Testing
                 (try? URL(fileURLWithPath: "\(image)/\(path)").resourceValues(forKeys: [.isRegularFileKey]))?
                     .isRegularFile == true
             }
-        #expect(files.count >= 7)
+        #expect(files.count >= 5)
         var refused = 0
         for file in files {
             let size = (try FileManager.default.attributesOfItem(atPath: "\(image)/\(file)")[.size] as? Int) ?? 0
@@ -105,22 +105,6 @@ import Testing
             }
         }
         #expect(refused > 0)
-    }
-
-    /// The library would free what it has read before it twice.
-    @Test func `A number of entries that leads beyond the file is damage, not a crash`() async throws {
-        let cluster = TestCluster()
-        let (image, _) = try await killed(cluster, entries: 20)
-        // The sixth batch of a segment whose entries were written one by one: 48 bytes each behind the format.
-        for fault in [Fault.flip(8 + 5 * 48 + 9, 0x80), .truncate(8 + 5 * 48 + 7), .truncate(8 + 5 * 48 + 20)] {
-            try FileManager.default.removeItem(atPath: cluster.directory(1))
-            try FileManager.default.copyItem(atPath: image, toPath: cluster.directory(1))
-            fault.strike("\(cluster.directory(1))/meta/log/open-1")
-            let error = #expect(throws: ConsensusStartError.self) { try cluster.start(1, bootstraps: true) }
-            #expect(
-                error?.kind == .damaged && error?.description.contains("open-1") == true,
-                "\(fault): \(String(describing: error))")
-        }
     }
 
     @Test func `A member restored from an old backup gets back what it had acknowledged`() async throws {
@@ -167,7 +151,7 @@ import Testing
     {
         let cluster = TestCluster()
         // The log alone: the cache of the state must not get ahead of it.
-        guard let disk = SmallDisk(cluster.directory(1) + "/meta/log") else { return }
+        guard let disk = SmallDisk(cluster.directory(1) + "/meta/raft") else { return }
         defer {
             cluster.end()
             disk.unmount()

@@ -45,7 +45,16 @@ final class HashMachine: StateMachine {
     }
 }
 
-/// Nodes in one process, whose streams are socketpairs that can be cut.
+final class ClosureTransport: RaftTransport {
+    private let body: @Sendable ([UInt8], _ to: UInt64) -> Void
+
+    init(_ body: @escaping @Sendable ([UInt8], _ to: UInt64) -> Void) { self.body = body }
+
+    func send(_ message: [UInt8], to id: UInt64, name: String) { body(message, id) }
+    func backlog(to id: UInt64) -> Int { 0 }
+}
+
+/// Nodes in one process, with their own threads, whose links can be cut.
 final class TestCluster: Sendable {
     struct Member {
         var node: RaftNode
@@ -53,7 +62,6 @@ final class TestCluster: Sendable {
     }
     private struct State {
         var members: [UInt64: Member] = [:]
-        var streams: [(UInt64, UInt64, Int32)] = []
         var parts: [Set<UInt64>] = []
         /// Of members that have been stopped.
         var pastSnapshots: [ConsensusSnapshots] = []
@@ -90,10 +98,8 @@ final class TestCluster: Sendable {
 
     func start(_ id: UInt64, bootstraps: Bool = false) throws {
         let machine = HashMachine()
-        let node = RaftNode(configuration(id, bootstraps: bootstraps), machine: machine) {
-            [weak self] to, _, connected in
-            connected(self?.stream(from: id, to: to))
-        }
+        let transport = ClosureTransport { [weak self] message, to in self?.deliver(message, from: id, to: to) }
+        let node = RaftNode(configuration(id, bootstraps: bootstraps), machine: machine, transport: transport)
         try node.start()
         state.withLock { $0.members[id] = Member(node: node, machine: machine) }
     }
@@ -106,11 +112,6 @@ final class TestCluster: Sendable {
 
     func end() {
         for id in state.withLock({ Array($0.members.keys) }) { stop(id) }
-        let streams = state.withLock { state in
-            defer { state.streams = [] }
-            return state.streams
-        }
-        for (_, _, descriptor) in streams { close(descriptor) }
     }
 
     subscript(id: UInt64) -> Member? { state.withLock { $0.members[id] } }
@@ -123,37 +124,16 @@ final class TestCluster: Sendable {
     }
     var leader: RaftNode? { running.map(\.node).first { $0.status.state == .leader && $0.status.isCurrent } }
 
-    private func stream(from: UInt64, to: UInt64) -> Int32? {
-        var ends: [Int32] = [0, 0]
-        guard let target = self[to]?.node, socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0 else {
-            return nil
+    private func deliver(_ message: [UInt8], from: UInt64, to: UInt64) {
+        let target = state.withLock { state in
+            state.parts.isEmpty || state.parts.contains { $0.isSuperset(of: [from, to]) }
+                ? state.members[to]?.node : nil
         }
-        let isCut = state.withLock { state in
-            state.streams.append((from, to, dup(ends[0])))
-            return !state.parts.isEmpty && !state.parts.contains { $0.isSuperset(of: [from, to]) }
-        }
-        guard !isCut else {
-            close(ends[0])
-            close(ends[1])
-            return nil
-        }
-        target.accept(stream: ends[1], from: from, name: "node\(from)")
-        return ends[0]
+        target?.receive(message, from: from, name: "node\(from)")
     }
 
-    /// Cuts streams between nodes that share no part, and refuses new ones. None: heals.
-    func partition(_ parts: [Set<UInt64>]) {
-        state.withLock { state in
-            state.parts = parts
-            guard !parts.isEmpty else { return }
-            state.streams.removeAll { from, to, descriptor in
-                guard !parts.contains(where: { $0.isSuperset(of: [from, to]) }) else { return false }
-                shutdown(descriptor, Int32(SHUT_RDWR))
-                close(descriptor)
-                return true
-            }
-        }
-    }
+    /// Drops the messages between nodes that share no part. An empty list heals all links.
+    func partition(_ parts: [Set<UInt64>]) { state.withLock { $0.parts = parts } }
 
     func propose(_ command: [UInt8]) async -> Result<[UInt8], ProposalError> {
         guard let leader else { return .failure(.notLeader(nil)) }

@@ -16,6 +16,7 @@ struct Proposals {
     private let inbox: Inbox
     private var waiting: Deque<Proposal> = []
     private var submitted: Deque<Submitted> = []
+    private var answers: [(Proposal, Result<[UInt8], ProposalError>)] = []
 
     init(_ configuration: RaftConfiguration, inbox: Inbox) {
         self.configuration = configuration
@@ -30,13 +31,13 @@ struct Proposals {
         while !waiting.isEmpty, submitted.count < configuration.entriesInFlight {
             let batch = takeBatch()
             guard member.writer.unsyncedBytes < Self.maxUnsyncedBytes || !member.isLeader else {
-                Self.fail(batch, .refused("the leader's disk cannot keep up"))
+                fail(batch, .refused("the leader's disk cannot keep up"))
                 continue
             }
             let data = EntryBatch.encode(batch.lazy.map(\.command))
             switch member.submit(RaftEntry(term: member.term, kind: .commands, data: data[...])) {
             case .success(let index): submitted.append(Submitted(index: index, term: member.term, proposals: batch))
-            case .failure(let error): Self.fail(batch, error)
+            case .failure(let error): fail(batch, error)
             }
         }
     }
@@ -59,19 +60,26 @@ struct Proposals {
         guard let first = submitted.first, first.index == index, first.term == term else { return }
         assert(results.count == first.proposals.count, "An index and a term identify an entry.")
         submitted.removeFirst()
-        for (proposal, result) in zip(first.proposals, results) { proposal.completion(.success(result)) }
+        for (proposal, result) in zip(first.proposals, results) { answers.append((proposal, .success(result))) }
+    }
+
+    /// Calls the completions of the finished proposals.
+    mutating func answer() {
+        for (proposal, result) in answers { proposal.completion(result) }
+        answers.removeAll(keepingCapacity: answers.count < 1024)
     }
 
     mutating func end(_ reason: String) {
         abandonSubmitted()
-        Self.fail(exchange(&waiting, with: []), .refused(reason))
+        fail(exchange(&waiting, with: []), .refused(reason))
+        answer()
     }
 
     private mutating func abandonSubmitted() {
-        for entry in exchange(&submitted, with: []) { Self.fail(entry.proposals, .outcomeUnknown) }
+        for entry in exchange(&submitted, with: []) { fail(entry.proposals, .outcomeUnknown) }
     }
 
-    private static func fail(_ proposals: some Sequence<Proposal>, _ error: ProposalError) {
-        for proposal in proposals { proposal.completion(.failure(error)) }
+    private mutating func fail(_ proposals: some Sequence<Proposal>, _ error: ProposalError) {
+        for proposal in proposals { answers.append((proposal, .failure(error))) }
     }
 }

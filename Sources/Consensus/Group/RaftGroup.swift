@@ -199,8 +199,11 @@ final class RaftGroup: @unchecked Sendable {
         status.isCurrent = catchUp.isCurrent
     }
 
-    /// Call it after the status is published, so that it shows the changes.
-    func answerChanges() { changes.answer() }
+    /// Call it after the status is published, so that the status is never older than an answer.
+    func answerRequests() {
+        proposals.answer()
+        changes.answer()
+    }
 
     /// Answers all requests, including those that no turn has taken.
     func endRequests(_ events: [GroupEvent]) {
