@@ -258,8 +258,9 @@ let package = Package(
             swiftSettings: unoptimised),
         // Links between nodes on a clock and a network of the test's own; for tests alone.
         .target(
-            name: "ClusterSimulation", dependencies: ["Cluster", "Buffers"], path: "Tests/ClusterSimulation",
-            swiftSettings: unoptimised),
+            name: "ClusterSimulation",
+            dependencies: ["Cluster", "Buffers", .product(name: "NIOCore", package: "swift-nio")],
+            path: "Tests/ClusterSimulation", swiftSettings: unoptimised),
         // Several embedded nodes in one thread, from a seed; `make simulate`.
         .executableTarget(
             name: "Simulation",

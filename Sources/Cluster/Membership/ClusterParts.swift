@@ -39,9 +39,7 @@ package protocol ClusterStorage: AnyObject, Sendable {
     /// - Parameter bootstraps: whether a log that is new begins with this node alone.
     func open(
         _ identity: ClusterIdentity, name: String, bootstraps: Bool, machine: any StateMachine,
-        dial:
-            @escaping @Sendable (_ id: UInt64, _ name: String, _ connected: @escaping @Sendable (Int32?) -> Void) ->
-            Void
+        transport: any RaftTransport
     ) throws(ClusterStorageError) -> any Consensus
 
     /// Gives a node another name that is alone in its log. Before the engine is started.
@@ -80,14 +78,14 @@ package protocol ClusterMesh: MeshLinks {
     /// The other members after so many commands: a link to each is kept up. Ids of those that were removed are refused.
     func setMembers(_ members: [ClusterMember], removed: Set<UInt64>, asOf sequence: UInt64)
 
-    /// A stream of bytes to that member's engine; nil when there is none to be had.
-    func openStream(to id: UInt64, name: String, connected: @escaping @Sendable (Int32?) -> Void)
+    /// For one start of a Raft member. Its streams close when it is released.
+    func makeRaftTransport(group: MeshStreamGroup) -> any RaftTransport
+
+    /// Accepts the group's streams, and replaces the previous receiver.
+    func receiveRaftMessages(group: MeshStreamGroup, _ body: @escaping RaftReceiver)
 
     /// Fault injection: keeps these nodes away, and no others.
     func setBlocked(_ names: [NodeName: MeshBlock])
-
-    /// Streams that others have opened to this node's engine.
-    func acceptStreams(_ body: @escaping @Sendable (_ descriptor: Int32, _ id: UInt64, _ name: String) -> Void)
 }
 
 /// What nodes of a cluster can do together: the lowest level of its members counts.

@@ -91,13 +91,11 @@ package final class RaftStorage: ClusterStorage {
 
     package func open(
         _ identity: ClusterIdentity, name: String, bootstraps: Bool, machine: any StateMachine,
-        dial:
-            @escaping @Sendable (_ id: UInt64, _ name: String, _ connected: @escaping @Sendable (Int32?) -> Void) ->
-            Void
+        transport: any RaftTransport
     ) throws(ClusterStorageError) -> any Consensus {
         var configuration = configuration(identity, name)
         configuration.bootstraps = bootstraps
-        let node = RaftNode(configuration, machine: machine, log: logger, dial: dial)
+        let node = RaftNode(configuration, machine: machine, log: logger, transport: transport)
         do throws(ConsensusStartError) { try node.start() } catch {
             guard error.kind != .unusable else { throw ClusterStorageError(error.description) }
             throw ClusterStorageError(

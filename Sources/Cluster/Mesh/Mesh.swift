@@ -1,7 +1,7 @@
 package import Buffers
+package import Consensus
 package import Logging
 import NIOCore
-import NIOPosix
 import Synchronization
 import TLSChannel
 
@@ -10,20 +10,24 @@ import TLSChannel
 /// Thread-safe. Made, told its owners and handlers, then started; it stays usable, and silent, after ``stop()``.
 package final class Mesh: MeshLinks {
     package let name: NodeName
-    private let group: MultiThreadedEventLoopGroup
     private let core: MeshCore
-    private let listener = Mutex<(any Channel)?>(nil)
+    private let port = Mutex<Int?>(nil)
     /// One for each slot, made once: waking costs no allocation of a closure.
     private let wakers: [@Sendable () -> Void]
 
     /// - Throws: ``MeshFileError`` when certificate, key or authorities are of no use.
-    package init(_ options: MeshOptions, logger: Logger) throws(MeshFileError) {
-        name = options.name
-        group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        do { core = try MeshCore(options, loop: group.next(), logger: logger) } catch {
-            group.shutdownGracefully { _ in }
+    package convenience init(_ options: MeshOptions, logger: Logger) throws(MeshFileError) {
+        let sockets: SystemSockets
+        do { sockets = try SystemSockets(certificate: options.certificate) } catch {
             throw MeshFileError("cannot set up cluster TLS: \(error)")
         }
+        self.init(options, sockets: sockets, runtime: SystemRuntime(), logger: logger)
+    }
+
+    /// - Parameter runtime: for random numbers and the wall clock.
+    package init(_ options: MeshOptions, sockets: any MeshSockets, runtime: any Runtime, logger: Logger) {
+        name = options.name
+        core = MeshCore(options, sockets: sockets, runtime: runtime, logger: logger)
         wakers = (0..<MeshCore.slotCount).map { [core] slot in { core.wake(slot) } }
     }
 
@@ -33,7 +37,6 @@ package final class Mesh: MeshLinks {
     /// - Throws: when the address can't be had.
     package func start() throws(MeshFileError) {
         let core = core
-        core.loop.execute { NamedThread.nameCurrent("mesh") }
         let (listen, beat) = (core.options.listen, core.options.keepAliveMilliseconds)
         if let listen {
             do { try self.listen(listen) } catch {
@@ -50,24 +53,12 @@ package final class Mesh: MeshLinks {
 
     private func listen(_ address: MeshAddress) throws {
         let core = core
-        let channel = try ServerBootstrap(group: core.loop)
-            .serverChannelOption(.backlog, value: 128)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelOption(.writeBufferWaterMark, value: MeshCore.waterMark)
-            .childChannelOption(.recvAllocator, value: MeshCore.receiveAllocator)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandlers(
-                        TLSHandler(core.tls.server), MeshConnection(core: core, request: nil))
-                }
-            }
-            .bind(host: address.host, port: address.port).wait()
-        listener.withLock { $0 = channel }
+        let bound = try core.sockets.listen(on: address) { MeshConnection(core: core, accepting: $0) }
+        port.withLock { $0 = bound }
     }
 
     /// Where it listens, as the system has it.
-    package var boundPort: Int? { listener.withLock { $0?.localAddress?.port } }
+    package var boundPort: Int? { port.withLock { $0 } }
 
     /// How long the others have to take what was posted before the end.
     private static let lastDelivery = TimeAmount.seconds(2)
@@ -77,20 +68,19 @@ package final class Mesh: MeshLinks {
     package func stop() {
         let core = core
         let delivery: EventLoopFuture<Void>? = core.hasEnded.withLock { hasEnded in
-            hasEnded ? nil : core.loop.flatSubmit { core.deliverAll(until: .now() + Self.lastDelivery) }
+            hasEnded ? nil : core.loop.flatSubmit { core.deliverAll(until: core.loop.now + Self.lastDelivery) }
         }
-        try? delivery?.wait()  // never fails
+        if let delivery { try? core.sockets.wait(for: delivery) }  // never fails
         let last: EventLoopFuture<Void>? = core.hasEnded.withLock { hasEnded in
             guard !hasEnded else { return nil }
             hasEnded = true
             return core.loop.submit { core.stop() }
         }
         guard let last else { return }
-        let listener = listener.withLock { $0.take() }
-        // An error says that it is closed.
-        try? listener?.close().wait()
-        try? last.wait()
-        try? group.syncShutdownGracefully()
+        port.withLock { $0 = nil }
+        core.sockets.stopListening()
+        try? core.sockets.wait(for: last)  // never fails
+        core.sockets.shutDown()
     }
 
     /// On the mesh's thread.
@@ -109,13 +99,7 @@ package final class Mesh: MeshLinks {
 
     /// Shows another certificate from the next connection on; those that there are stay.
     /// - Throws: when TLS does not take it; nothing has changed then.
-    package func renew(_ certificate: MeshCertificate) throws {
-        let tls = try MeshTLS(certificate)
-        run { core in
-            core.tls = tls
-            core.options.certificate = certificate
-        }
-    }
+    package func renew(_ certificate: MeshCertificate) throws { try core.sockets.use(certificate) }
 
     package func observe(_ observer: @escaping @Sendable (MeshEvent) -> Void) {
         run { core in core.observer = observer }
@@ -211,32 +195,42 @@ package final class Mesh: MeshLinks {
 
     // MARK: Streams
 
-    /// A stream of bytes to a member: a connected descriptor, which is then the caller's; nil when there is none to be had.
-    /// - Parameter id: 0 for any.
+    package func makeRaftTransport(group: MeshStreamGroup) -> any RaftTransport {
+        MeshRaftTransport(core: core, group: group)
+    }
+
+    package func receiveRaftMessages(group: MeshStreamGroup, _ body: @escaping RaftReceiver) {
+        run { core in
+            core.raftReceivers[group] = body
+            core.streamAcceptors[group] = { [unowned core] connection, hello in
+                connection.user = RaftStreamReader(core: core, connection: connection) { [unowned core] in
+                    core.raftReceivers[group]?($0, hello.nodeID, hello.name.text)
+                }
+            }
+        }
+    }
+
+    /// Opens a stream to a member.
+    /// - Parameter connected: gets nil if the member cannot be reached or refuses. Must not block.
     package func openStream(
-        to id: UInt64, name: String, group: UInt64, connected: @escaping @Sendable (Int32?) -> Void
+        to name: NodeName, group: MeshStreamGroup, connected: @escaping @Sendable (MeshByteStream?) -> Void
     ) {
-        let isRunning = run { $0.openStream(to: NodeName(name), id: id, group: group, connected) }
+        let isRunning = run { core in
+            core.openStream(to: name, id: 0, group: group, turn: core.random(below: 1 << 16)) { connection in
+                connected(connection.map { MeshByteStream(core: core, connection: $0) })
+            }
+        }
         if !isRunning { connected(nil) }
     }
 
-    /// Of group 0.
-    package func openStream(to id: UInt64, name: String, connected: @escaping @Sendable (Int32?) -> Void) {
-        openStream(to: id, name: name, group: 0, connected: connected)
+    /// - Parameter body: gets the group's streams that other members open, on the mesh's thread.
+    package func acceptStreams(group: MeshStreamGroup, _ body: @escaping @Sendable (MeshByteStream) -> Void) {
+        run { core in
+            core.streamAcceptors[group] = { [unowned core] connection, _ in
+                body(MeshByteStream(core: core, connection: connection))
+            }
+        }
     }
-
-    /// Who gets the streams of a group that other nodes open.
-    package func acceptStreams(
-        group: UInt64,
-        _ body: @escaping @Sendable (_ descriptor: Int32, _ id: UInt64, _ name: String) -> Void
-    ) {
-        run { core in core.streamTakers[group] = body }
-    }
-
-    /// Of group 0.
-    package func acceptStreams(
-        _ body: @escaping @Sendable (_ descriptor: Int32, _ id: UInt64, _ name: String) -> Void
-    ) { acceptStreams(group: 0, body) }
 
     // MARK: Faults and figures
 
@@ -265,6 +259,6 @@ package final class Mesh: MeshLinks {
         let core = core
         if core.loop.inEventLoop { return body(core) }
         let answer = core.hasEnded.withLock { $0 ? nil : core.loop.submit { body(core) } }
-        return (try? answer?.wait()) ?? otherwise
+        return answer.flatMap { try? core.sockets.wait(for: $0) } ?? otherwise
     }
 }

@@ -22,7 +22,7 @@ extension MeshCore {
             if isDialer { return .accept }
             if let peer = peers[hello.name], hasTwin(peer, hello) { return .refuse(.copied) }
             if streams.count >= Self.mostStreams { return .refuse(.busy) }
-            return streamTakers[hello.group] == nil ? .refuse(.notServed) : .accept
+            return acceptor(of: hello) == nil ? .refuse(.notServed) : .accept
         }
         guard let peer = peer(named: hello.name) else { return .refuse(.full) }
         return linkProblem(peer, hello, isDialer: isDialer).map { .refuse($0) } ?? .accept
@@ -52,7 +52,7 @@ extension MeshCore {
     /// One over which something has come lately.
     private func livingLink(_ peer: PeerState) -> MeshLink? {
         let patience = TimeAmount.milliseconds(Int64(options.keepAliveMilliseconds * 5 / 2))
-        guard let link = peer.link, link.connection.isOpen, NIODeadline.now() - peer.lastHeard < patience else {
+        guard let link = peer.link, link.connection.isOpen, loop.now - peer.lastHeard < patience else {
             return nil
         }
         return link
@@ -79,10 +79,9 @@ extension MeshCore {
             adopt(connection, hello, peer)
         case .guest: receive(guest: connection, hello)
         case .stream:
-            guard let taker = streamTakers[hello.group] else { return }
-            bridge(connection, hello) { descriptor in
-                if let descriptor { taker(descriptor, hello.nodeID, hello.name.text) }
-            }
+            guard let accept = acceptor(of: hello) else { return }
+            register(stream: connection)
+            accept(connection, hello)
         }
     }
 
@@ -90,18 +89,18 @@ extension MeshCore {
     func receive(guest connection: MeshConnection, _ hello: MeshHello) -> MeshLink {
         let link = MeshLink(core: self, connection: connection, hello: hello, peer: nil)
         connection.user = link
-        guestLinks[ObjectIdentifier(link)] = link
+        guestLinks.append(link)
         return link
     }
 
-    func bridge(_ connection: MeshConnection, _ hello: MeshHello, _ done: @escaping (Int32?) -> Void) {
-        let bridge = StreamBridge(core: self, connection: connection, hello: hello)
-        streams[ObjectIdentifier(bridge)] = bridge
-        counters.streamsOpened += 1
-        bridge.start(done)
+    private func acceptor(of hello: MeshHello) -> ((MeshConnection, MeshHello) -> Void)? {
+        MeshStreamGroup(rawValue: hello.group).flatMap { streamAcceptors[$0] }
     }
 
-    func ended(_ bridge: StreamBridge) { streams[ObjectIdentifier(bridge)] = nil }
+    func register(stream connection: MeshConnection) {
+        streams.append(connection)
+        counters.streamsOpened += 1
+    }
 
     // MARK: Fault injection
 
@@ -143,7 +142,7 @@ extension MeshCore {
 
     func connections(of name: NodeName) -> [MeshConnection] {
         (peers[name]?.link.map { [$0.connection] } ?? [])
-            + guestLinks.values.filter { $0.hello.name == name }.map(\.connection)
-            + streams.values.filter { $0.hello.name == name }.map(\.connection)
+            + guestLinks.filter { $0.hello.name == name }.map(\.connection)
+            + streams.filter { $0.hello?.name == name }
     }
 }

@@ -1,7 +1,5 @@
-import Glibc
+import Buffers
 import NIOCore
-import NIOPosix
-import TLSChannel
 
 /// Connections that this node opens.
 extension MeshCore {
@@ -10,30 +8,10 @@ extension MeshCore {
         _ address: MeshAddress, _ hello: MeshHello, expected: NodeName?,
         _ done: @escaping (Result<MeshConnection, DialFailure>) -> Void
     ) {
-        let connection = MeshConnection(
-            core: self, request: .init(hello: hello, expected: expected, done: done))
-        let tls = tls.client
-        ClientBootstrap(group: loop)
-            .connectTimeout(.milliseconds(Int64(min(options.failureMilliseconds, 2_000))))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(.writeBufferWaterMark, value: Self.waterMark)
-            .channelOption(.recvAllocator, value: Self.receiveAllocator)
-            .connect(host: address.host, port: address.port).assumeIsolated()
-            .whenComplete { result in
-                // Not before: a name's addresses are tried side by side, each over a channel of its own.
-                do {
-                    let channel = try result.get()
-                    try channel.pipeline.syncOperations.addHandlers(
-                        TLSHandler(tls), connection)
-                } catch {
-                    connection.connectFailed(error)
-                }
-            }
+        sockets.connect(
+            to: address, timeout: .milliseconds(Int64(min(options.failureMilliseconds, 2_000))),
+            delegate: MeshConnection(core: self, dialing: .init(hello: hello, expected: expected, done: done)))
     }
-
-    /// One size, so that the channel keeps one buffer.
-    static var receiveAllocator: FixedSizeRecvByteBufferAllocator { .init(capacity: 128 * 1024) }
-    static var waterMark: ChannelOptions.Types.WriteBufferWaterMark { .init(low: 256 * 1024, high: 1024 * 1024) }
 
     /// Where the node says that it is, and where else it may be: somebody else may answer there.
     private func candidates(_ name: NodeName) -> (known: [MeshAddress], guessed: [MeshAddress]) {
@@ -120,11 +98,11 @@ extension MeshCore {
     private func retry(_ peer: PeerState) -> Int {
         peer.failures = min(peer.failures + 1, 5)
         let delay = min(1_000, 25 << peer.failures)
-        return delay * Int.random(in: 75...125) / 100
+        return delay * (75 + random(below: 51)) / 100
     }
 
     func note(_ peer: PeerState, _ failure: String) {
-        let now = NIODeadline.now()
+        let now = loop.now
         // Reasons that take turns fill no log.
         if peer.lastFailure != failure, peer.lastLogged.map({ now - $0 > .seconds(5) }) ?? true {
             peer.lastLogged = now
@@ -132,7 +110,7 @@ extension MeshCore {
                 "Cannot connect to a node.", metadata: ["peer.name": "\(peer.name)", "reason": "\(failure)"])
         }
         peer.lastFailure = failure
-        peer.lastFailureTime = time(nil)
+        peer.lastFailureTime = Int(runtime.unixSeconds)
     }
 
     // MARK: Guests and streams
@@ -184,21 +162,27 @@ extension MeshCore {
         if peer.link == nil { dial(peer, afterMilliseconds: 0) }
     }
 
+    /// - Parameters:
+    ///   - id: that the member must have; 0 for any.
+    ///   - turn: selects among the member's addresses; 0 is the most likely one.
+    ///   - connected: sets the connection's user, or closes it.
     func openStream(
-        to name: NodeName, id: UInt64, group: UInt64, _ connected: @escaping @Sendable (Int32?) -> Void
+        to name: NodeName, id: UInt64, group: MeshStreamGroup, turn: Int,
+        _ connected: @escaping (MeshConnection?) -> Void
     ) {
         let (known, guessed) = candidates(name)
-        guard !isStopped, let address = Self.next(known, guessed, turn: .random(in: 0..<1 << 16)), !isBlocked(name)
-        else { return connected(nil) }
-        open(address, hello(intent: .stream, group: group), expected: name) { [weak self] result in
-            guard let self, case .success(let connection) = result, let hello = connection.hello else {
-                return connected(nil)
-            }
-            guard id == 0 || hello.nodeID == id else {
+        guard !isStopped, let address = Self.next(known, guessed, turn: turn), !isBlocked(name) else {
+            return connected(nil)
+        }
+        let own = hello(intent: .stream, group: group.rawValue)
+        open(address, own, expected: name) { [weak self] result in
+            guard let self, case .success(let connection) = result, connection.isOpen else { return connected(nil) }
+            guard id == 0 || connection.hello?.nodeID == id, own.nodeID == options.nodeID else {
                 connection.close(MeshRefusal.otherID.explanation)
                 return connected(nil)
             }
-            bridge(connection, hello, connected)
+            register(stream: connection)
+            connected(connection)
         }
     }
 }

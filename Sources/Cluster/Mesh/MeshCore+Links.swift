@@ -6,7 +6,7 @@ extension MeshCore {
         let old = peer.link
         let link = MeshLink(core: self, connection: connection, hello: hello, peer: peer)
         peer.link = link
-        peer.lastHeard = .now()
+        peer.lastHeard = loop.now
         peer.lastHello = hello
         peer.links += 1
         peer.failures = 0
@@ -23,7 +23,7 @@ extension MeshCore {
     /// The connection has ended.
     func ended(_ link: MeshLink, _ reason: String) {
         guard let peer = link.peer, !link.isEnding else {
-            guestLinks[ObjectIdentifier(link)] = nil
+            guestLinks.removeAll { $0 === link }
             if guests[link.hello.name] === link { guests[link.hello.name] = nil }
             return
         }
@@ -106,7 +106,16 @@ extension MeshCore {
         logger.log(
             level: isOrderly ? .notice : .warning, isOrderly ? "The link to a node was closed." : "A node is down.",
             metadata: ["peer.name": "\(peer.name)", "reason": "\(reason)"])
+        if !isOrderly { closeRaftStreams(of: identity, reason) }
         for owner in owners { owner?.down(identity) }
+    }
+
+    /// Streams have no keep-alive. One to a process that is gone would lose the next message, and after a partition TCP's
+    /// retransmission timer would delay it.
+    private func closeRaftStreams(of peer: MeshPeer, _ reason: String) {
+        for stream in streams where stream.hello?.incarnation == peer.incarnation && stream.carriesRaft {
+            stream.close(reason)
+        }
     }
 
     func own(_ lane: MeshLane, _ owner: any MeshLaneOwner) {
@@ -136,14 +145,14 @@ extension MeshCore {
 
     /// Shards have left something.
     func wake(_ slot: Int) {
-        guard let peer = slots[slot], peer.pausesUntil > .now() else { return takePosted(slot) }
+        guard let peer = slots[slot], peer.pausesUntil > loop.now else { return takePosted(slot) }
         loop.scheduleTask(deadline: peer.pausesUntil) { [self] in takePosted(slot) }
     }
 
     private func takePosted(_ slot: Int) {
         guard let peer = slots[slot] else { return }
         let before = peer.bytesSent
-        defer { if peer.bytesSent - before > Self.pausingBytes { peer.pausesUntil = .now() + Self.pause } }
+        defer { if peer.bytesSent - before > Self.pausingBytes { peer.pausesUntil = loop.now + Self.pause } }
         guard peer.outbox.drain(into: peer.lanes) else {
             counters.overflows += 1
             return takeDown(
@@ -156,7 +165,7 @@ extension MeshCore {
 
     /// Every keep-alive time.
     func tick(every interval: TimeAmount) {
-        let now = NIODeadline.now()
+        let now = loop.now
         // By how much this thread has stood still is nobody else's silence.
         let lateness = max(.nanoseconds(0), now - lastTick - interval * 2)
         lastTick = now
@@ -176,7 +185,7 @@ extension MeshCore {
             }
             peer.link?.tick(now)
         }
-        for link in Array(guestLinks.values) { link.tick(now) }
+        for link in guestLinks { link.tick(now) }
     }
 
     // MARK: Membership
@@ -192,8 +201,8 @@ extension MeshCore {
             if !peer.isWanted, !mayStay(peer.link?.hello) { retire(peer, "the node is no longer a member") }
         }
         for member in members.values.sorted(by: { $0.name < $1.name }) { enlist(member) }
-        for bridge in Array(streams.values) where !mayStay(bridge.hello) {
-            bridge.connection.close("the node is no longer a member")
+        for stream in streams where !mayStay(stream.hello) {
+            stream.close("the node is no longer a member")
         }
     }
 
@@ -226,7 +235,7 @@ extension MeshCore {
         peer.dialTask?.cancel()
         if let link = peer.link, link.isServing {
             peer.link = nil
-            guestLinks[ObjectIdentifier(link)] = link
+            guestLinks.append(link)
             link.endWhenAnswered(reason)
         }
         peer.link?.connection.close(reason)
@@ -248,7 +257,7 @@ extension MeshCore {
             peer.link?.connection.close("this node's identity has changed")
             takeDown(peer, "this node's identity has changed", isOrderly: true)
         }
-        for bridge in Array(streams.values) { bridge.connection.close("this node's identity has changed") }
+        for stream in streams { stream.close("this node's identity has changed") }
         for connection in opening { connection.close("this node's identity has changed") }
     }
 
@@ -260,7 +269,7 @@ extension MeshCore {
             guard let peer, let link = peer.link, link.isResumed else { return true }
             return peer.lanes.allSatisfy(\.unacknowledged.isEmpty)
         }
-        guard !isDone, .now() < deadline else { return loop.makeSucceededVoidFuture() }
+        guard !isDone, loop.now < deadline else { return loop.makeSucceededVoidFuture() }
         return loop.flatScheduleTask(in: .milliseconds(1)) { [self] in deliverAll(until: deadline) }.futureResult
     }
 
@@ -272,15 +281,15 @@ extension MeshCore {
             settle(peer, "this node is stopping", isOrderly: true)
             link?.sayGoodbye()
         }
-        for link in Array(guestLinks.values) { link.connection.closeAfterFlush("stopped") }
-        for bridge in Array(streams.values) { bridge.connection.closeAfterFlush("stopped") }
+        for link in guestLinks { link.connection.closeAfterFlush("stopped") }
+        for stream in streams { stream.closeAfterFlush("stopped") }
         for connection in opening { connection.close("stopped") }
     }
 
     // MARK: Status
 
     var statuses: [MeshLinkStatus] {
-        let now = NIODeadline.now()
+        let now = loop.now
         return slots.compactMap { $0 }.filter { $0.isWanted || $0.isUp }.map { peer in
             MeshLinkStatus(
                 name: peer.name, address: peer.address, isMember: peer.member != nil, isUp: peer.isUp,

@@ -1,8 +1,6 @@
 import Buffers
-import Glibc
 import Logging
 import NIOCore
-import NIOPosix
 import Synchronization
 
 /// All of a mesh that has one thread. Confined to ``loop``, hence the unchecked conformance; what other threads use is `let`
@@ -16,7 +14,10 @@ final class MeshCore: @unchecked Sendable {
         -> Void
 
     // Safe from any thread.
+    let sockets: any MeshSockets
     let loop: any EventLoop
+    let runtime: any Runtime
+    let backlogLimit: Int
     let outboxes: [PeerOutbox]
     let pool = BufferPool()
     let handlers = Mutex<[MeshMethod: Handler]>([:])
@@ -27,11 +28,13 @@ final class MeshCore: @unchecked Sendable {
     // The loop's.
     var options: MeshOptions
     let logger: Logger
-    var tls: MeshTLS
     var resolver: (@Sendable (NodeName) -> [MeshAddress])?
     var observer: (@Sendable (MeshEvent) -> Void)?
     var owners: [(any MeshLaneOwner)?] = MeshLane.allCases.map { _ in nil }
-    var streamTakers: [UInt64: @Sendable (_ descriptor: Int32, _ id: UInt64, _ name: String) -> Void] = [:]
+    /// Each sets the connection's user.
+    var streamAcceptors: [MeshStreamGroup: (MeshConnection, MeshHello) -> Void] = [:]
+    /// Looked up for each message, because an open stream outlives a Raft member that is replaced.
+    var raftReceivers: [MeshStreamGroup: RaftReceiver] = [:]
     var members: [NodeName: MeshMember] = [:]
     var removed: Set<UInt64> = []
     var peers: [NodeName: PeerState] = [:]
@@ -39,8 +42,9 @@ final class MeshCore: @unchecked Sendable {
     /// Of names that are wanted no more, the one that has been so for the longest time first.
     var retired: [NodeName] = []
     var guests: [NodeName: MeshLink] = [:]
-    var guestLinks: [ObjectIdentifier: MeshLink] = [:]
-    var streams: [ObjectIdentifier: StreamBridge] = [:]
+    var guestLinks: [MeshLink] = []
+    /// Established stream connections, dialed and accepted.
+    var streams: [MeshConnection] = []
     /// Incoming connections that have proven nothing yet, the oldest first.
     var opening: [MeshConnection] = []
     var blocked: [NodeName: MeshBlock] = [:]
@@ -51,29 +55,33 @@ final class MeshCore: @unchecked Sendable {
     /// Before that no link is opened: who owns a lane is not ready for what comes by it.
     private(set) var hasStarted = false
     var isStopped = false
-    var lastTick = NIODeadline.now()
+    var lastTick = NIODeadline.distantPast
     private var complaints: [MeshRefusal: NIODeadline] = [:]
 
-    init(_ options: MeshOptions, loop: any EventLoop, logger: Logger) throws {
+    init(_ options: MeshOptions, sockets: any MeshSockets, runtime: any Runtime, logger: Logger) {
         self.options = options
-        self.loop = loop
+        self.sockets = sockets
+        self.runtime = runtime
         self.logger = logger
+        loop = sockets.loop
+        backlogLimit = options.backlogLimit
         outboxes = (0..<Self.slotCount).map { _ in PeerOutbox(limit: options.backlogLimit) }
         slots = [PeerState?](repeating: nil, count: Self.slotCount)
-        tls = try MeshTLS(options.certificate)
     }
 
     /// Reaches for the members that are known by now.
     func start() {
         hasStarted = true
-        lastTick = .now()
-        for peer in peers.values where peer.isWanted { dialSoon(peer) }
+        lastTick = loop.now
+        for case let peer? in slots where peer.isWanted { dialSoon(peer) }
     }
 
     func hello(intent: MeshIntent, group: UInt64 = 0) -> MeshHello {
         attempts += 1
         return MeshHello(options, intent: intent, group: group, attempt: attempts)
     }
+
+    func random(below limit: Int) -> Int { Int(runtime.random() % UInt64(limit)) }
 
     func tell(_ event: MeshEvent) {
         switch event {
@@ -97,7 +105,7 @@ final class MeshCore: @unchecked Sendable {
 
     /// Says in the log why somebody was turned away; not more than once in ten seconds for each reason.
     func complain(_ refusal: MeshRefusal, _ text: String, from address: String) {
-        let now = NIODeadline.now()
+        let now = loop.now
         if let last = complaints[refusal], now - last < .seconds(10) {
             counters.silencedComplaints += 1
             return
@@ -133,6 +141,7 @@ final class MeshCore: @unchecked Sendable {
     func closed(_ connection: MeshConnection) {
         opening.removeAll { $0 === connection }
         unanswered.removeAll { $0 === connection }
+        streams.removeAll { $0 === connection }
     }
 
     // MARK: Slots
@@ -141,7 +150,7 @@ final class MeshCore: @unchecked Sendable {
     func peer(named name: NodeName) -> PeerState? {
         if let peer = peers[name] { return peer }
         guard let slot = slots.firstIndex(where: { $0 == nil }) ?? reclaim() else { return nil }
-        let peer = PeerState(name: name, slot: slot, outbox: outboxes[slot])
+        let peer = PeerState(name: name, slot: slot, outbox: outboxes[slot], now: loop.now)
         peers[name] = peer
         slots[slot] = peer
         return peer

@@ -38,7 +38,7 @@ package struct MeshCounters: Sendable, Equatable {
     package var callsServed = 0
     package var callsRefused = 0
     package var streamsOpened = 0
-    /// Bytes of raft's streams, both directions.
+    /// Bytes of all streams, both directions.
     package var streamBytes = 0
     /// Log lines left out since they would have repeated others.
     package var silencedComplaints = 0

@@ -1,48 +1,59 @@
+package import Buffers
 package import Cluster
 package import Consensus
-import Glibc
 package import Logging
-import Storage
+package import Storage
 import Synchronization
 
 /// A real cluster for the session log: the node's membership, its mesh, and libraft.
 package final class MeshCluster: SessionCluster {
-    /// The mesh's numbers for the streams.
-    private enum StreamGroup {
-        static let raft: UInt64 = 1
-        static let store: UInt64 = 2
-    }
-
     private struct Request: StoreRequest {
-        let descriptor: Int32
+        let stream: MeshByteStream
+        let runtime: any Runtime
 
         func send(_ copy: StoreCopy) -> any StoreTransfer {
-            let transfer = StreamTransfer()
-            transfer.send(copy, to: descriptor)
+            let transfer = StreamTransfer(runtime: runtime)
+            transfer.send(copy, to: stream)
             return transfer
         }
 
-        func refuse() { close(descriptor) }
+        func refuse() { stream.close() }
     }
 
     /// The mesh retains its handlers, so they must not retain the member.
     private struct Member {
         weak var raft: RaftNode?
+        /// It takes no messages.
+        var isAlone = false
     }
 
     private let node: ClusterNode
     private let mesh: Mesh
     private let snapshotBytes: Int?
     private let logger: Logger
+    private let files: any FileOperations
+    private let runtime: any Runtime
+    private let hasThreads: Bool
     private let member = Mutex(Member())
 
-    /// - Parameter snapshotBytes: of entries, after which Raft takes a snapshot.
-    package init(_ node: ClusterNode, mesh: Mesh, snapshotBytes: Int?, logger: Logger) {
+    /// - Parameters:
+    ///   - snapshotBytes: of entries, after which Raft takes a snapshot.
+    ///   - hasThreads: if false, the owner calls ``poll()``.
+    package init(
+        _ node: ClusterNode, mesh: Mesh, snapshotBytes: Int?, logger: Logger,
+        files: any FileOperations = SystemFiles(), runtime: any Runtime = SystemRuntime(), hasThreads: Bool = true
+    ) {
         self.node = node
         self.mesh = mesh
         self.snapshotBytes = snapshotBytes
         self.logger = logger
+        self.files = files
+        self.runtime = runtime
+        self.hasThreads = hasThreads
     }
+
+    /// Steps a Raft member that has no thread.
+    package func poll() { member.withLock { $0.raft }?.poll() }
 
     package var view: ClusterView { node.view }
     package var links: any MeshLinks { mesh }
@@ -60,44 +71,51 @@ package final class MeshCluster: SessionCluster {
         _ configuration: RaftConfiguration, machine: any StateMachine,
         observer: @escaping @Sendable (ConsensusStatus) -> Void
     ) throws(ConsensusStartError) -> any Consensus {
-        var configuration = configuration
+        var configuration = complete(configuration)
         if let snapshotBytes, snapshotBytes < RaftConfiguration.defaultSnapshotBytes {
             configuration.takeSnapshots(afterBytes: snapshotBytes)
         }
-        let raft = RaftNode(configuration, machine: machine, log: logger) { [mesh] id, name, connected in
-            mesh.openStream(to: id, name: name, group: StreamGroup.raft, connected: connected)
-        }
+        let raft = RaftNode(
+            configuration, machine: machine, log: logger, transport: mesh.makeRaftTransport(group: .sessionLog))
         raft.observe(observer)
         try raft.start()
-        member.withLock { $0.raft = raft }
+        member.withLock { $0 = Member(raft: raft) }
         return raft
     }
 
     package func startAlone(_ configuration: RaftConfiguration, machine: any StateMachine)
         throws(ConsensusStartError) -> (any Consensus)?
     {
+        let configuration = complete(configuration)
         guard try RaftDirectory.inspect(configuration).lastIndex > 0 else { return nil }
         try RaftDirectory.recover(
             configuration, members: [ConsensusMember(id: configuration.id, name: configuration.name, role: .voter)])
-        let raft = RaftNode(configuration, machine: machine, log: logger) { _, _, connected in connected(nil) }
+        let raft = RaftNode(configuration, machine: machine, log: logger, transport: nil)
         try raft.start()
+        member.withLock { $0 = Member(raft: raft, isAlone: true) }
         return raft
     }
 
+    private func complete(_ configuration: RaftConfiguration) -> RaftConfiguration {
+        var configuration = configuration
+        configuration.files = files
+        configuration.runtime = runtime
+        configuration.hasThreads = hasThreads
+        return configuration
+    }
+
     package func fetchStore(from name: String, into directory: String) -> any StoreTransfer {
-        let transfer = StreamTransfer()
-        mesh.openStream(to: 0, name: name, group: StreamGroup.store) { transfer.receive(from: $0, into: directory) }
+        let transfer = StreamTransfer(runtime: runtime)
+        mesh.openStream(to: NodeName(name), group: .store) { [files] in
+            transfer.receive(from: $0, into: directory, files: files)
+        }
         return transfer
     }
 
     package func serveStore(_ handler: @escaping @Sendable (any StoreRequest) -> Void) {
-        mesh.acceptStreams(group: StreamGroup.store) { descriptor, _, _ in handler(Request(descriptor: descriptor)) }
-        mesh.acceptStreams(group: StreamGroup.raft) { [weak self] descriptor, id, name in
-            guard let raft = self?.member.withLock({ $0.raft }) else {
-                close(descriptor)
-                return
-            }
-            raft.accept(stream: descriptor, from: id, name: name)
+        mesh.acceptStreams(group: .store) { [runtime] in handler(Request(stream: $0, runtime: runtime)) }
+        mesh.receiveRaftMessages(group: .sessionLog) { [weak self] message, id, name in
+            self?.member.withLock { $0.isAlone ? nil : $0.raft }?.receive(message, from: id, name: name)
         }
     }
 }

@@ -1,84 +1,82 @@
 import Buffers
+import Cluster
 import Glibc
 import Storage
 import Synchronization
 
-/// One copy of a store over a stream between two cores, on a thread of its own. Thread-safe.
+/// One end of a copy of a store over a stream between two cores, in a background task. Thread-safe.
 final class StreamTransfer: StoreTransfer {
-    /// Milliseconds without progress after which the other core counts as gone.
+    /// Milliseconds without progress after which the transfer fails.
     private static let timeout: Int64 = 15_000
+    /// The wait for a full or empty stream doubles from 1 ms up to this.
+    private static let maxPollMilliseconds: Int64 = 32
 
+    private let runtime: any Runtime
     private let isCancelled = Atomic<Bool>(false)
     private let result = Mutex<Result<Void, StorageError>?>(nil)
-    private let thread = Mutex<NamedThread?>(nil)
+    private let task = Mutex<(any BackgroundTask)?>(nil)
+
+    init(runtime: any Runtime) { self.runtime = runtime }
 
     /// Nil while it runs.
     var outcome: Result<Void, StorageError>? { result.withLock { $0 } }
 
-    /// Takes the descriptor over, like the next.
-    func send(_ copy: StoreCopy, to descriptor: Int32) {
-        run(descriptor) { [self] () throws(StorageError) in
+    /// Closes the stream at the end.
+    func send(_ copy: StoreCopy, to stream: MeshByteStream) {
+        run(stream) { [self] () throws(StorageError) in
             try copy.send { bytes throws(StorageError) in
-                try transfer(bytes.count, descriptor, event: POLLOUT) { done in
-                    Glibc.send(
-                        descriptor, bytes.baseAddress?.advanced(by: done), bytes.count - done,
-                        Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
-                }
+                try transfer(bytes.count) { stream.write(Bytes(rebasing: bytes[$0...])) }
             }
         }
     }
 
-    /// - Parameter descriptor: nil if the other core could not be reached.
-    func receive(from descriptor: Int32?, into directory: String) {
-        guard let descriptor else { return result.withLock { $0 = .failure(Self.failure(ENOTCONN)) } }
-        run(descriptor) { [self] () throws(StorageError) in
-            try StoreCopy.receive(into: directory) { buffer throws(StorageError) in
-                try transfer(buffer.count, descriptor, event: POLLIN) { done in
-                    recv(descriptor, buffer.baseAddress?.advanced(by: done), buffer.count - done, Int32(MSG_DONTWAIT))
-                }
+    /// Closes the stream at the end.
+    /// - Parameter stream: nil if the other core could not be reached.
+    func receive(from stream: MeshByteStream?, into directory: String, files: any FileOperations) {
+        guard let stream else { return result.withLock { $0 = .failure(Self.failure(ENOTCONN)) } }
+        run(stream) { [self] () throws(StorageError) in
+            try StoreCopy.receive(into: directory, files: files) { buffer throws(StorageError) in
+                try transfer(buffer.count) { stream.read(into: .init(rebasing: buffer[$0...])) }
             }
         }
     }
 
-    /// Ends the transfer, and waits for its thread.
+    /// Ends the transfer, and waits for its task.
     func cancel() {
         isCancelled.store(true, ordering: .releasing)
-        thread.withLock { $0.take() }?.join()
+        task.withLock { $0.take() }?.wait()
     }
 
-    private func run(_ descriptor: Int32, _ body: @escaping @Sendable () throws(StorageError) -> Void) {
-        thread.withLock { thread in
-            do throws(StorageError) {
-                guard !isCancelled.load(ordering: .acquiring) else { throw Self.failure(ECANCELED) }
-                thread = try NamedThread("session-copy", orThrow: StorageError.noThread) { [self] in
-                    let outcome = Result(catching: body)
-                    close(descriptor)
-                    result.withLock { $0 = outcome }
-                }
-            } catch {
-                close(descriptor)
-                result.withLock { $0 = .failure(error) }
+    private func run(_ stream: MeshByteStream, _ body: @escaping @Sendable () throws(StorageError) -> Void) {
+        task.withLock { task in
+            guard !isCancelled.load(ordering: .acquiring) else {
+                return finish(.failure(Self.failure(ECANCELED)), stream)
             }
+            task = runtime.run("session-copy") { [self] in finish(Result(catching: body), stream) }
         }
     }
 
-    private func transfer(
-        _ count: Int, _ descriptor: Int32, event: Int32, _ step: (_ done: Int) -> Int
-    ) throws(StorageError) {
-        var (done, deadline) = (0, MonotonicClock.milliseconds + Self.timeout)
-        while done < count {
+    private func finish(_ outcome: Result<Void, StorageError>, _ stream: MeshByteStream) {
+        stream.close()
+        result.withLock { $0 = outcome }
+    }
+
+    /// - Parameter step: moves bytes from that offset on, and returns their number; nil if the stream is closed.
+    private func transfer(_ count: Int, _ step: (_ offset: Int) -> Int?) throws(StorageError) {
+        var offset = 0
+        var waited: Int64 = 0
+        while offset < count {
             guard !isCancelled.load(ordering: .acquiring) else { throw Self.failure(ECANCELED) }
-            let moved = step(done)
+            guard let moved = step(offset) else { throw Self.failure(ECONNRESET) }
+            offset += moved
             if moved > 0 {
-                (done, deadline) = (done + moved, MonotonicClock.milliseconds + Self.timeout)
+                waited = 0
                 continue
             }
-            guard moved < 0, errno == EAGAIN || errno == EINTR else {
-                throw Self.failure(moved == 0 ? ECONNRESET : errno)
-            }
-            guard MonotonicClock.milliseconds < deadline else { throw Self.failure(ETIMEDOUT) }
-            var request = pollfd(fd: descriptor, events: Int16(event), revents: 0)
-            poll(&request, 1, 100)
+            guard waited < Self.timeout else { throw Self.failure(ETIMEDOUT) }
+            let start = runtime.now
+            runtime.sleep(milliseconds: min(max(1, waited), Self.maxPollMilliseconds))
+            waited += runtime.now - start
         }
     }
 

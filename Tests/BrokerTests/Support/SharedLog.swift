@@ -63,6 +63,6 @@ private final class SharedLogHandle: Consensus {
     func change(_ change: MembershipChange, completion: @escaping @Sendable (Result<Void, ProposalError>) -> Void) {
     }
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {}
-    func accept(stream: Int32, from id: UInt64, name: String) { close(stream) }
+    func receive(_ message: [UInt8], from id: UInt64, name: String) {}
     func stop() {}
 }

@@ -137,7 +137,7 @@ final class WorldConsensus: Consensus {
     }
 
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {}
-    func accept(stream: Int32, from id: UInt64, name: String) {}
+    func receive(_ message: [UInt8], from id: UInt64, name: String) {}
     func stop() { world.close(id) }
 }
 
@@ -181,7 +181,7 @@ final class LocalStorage: ClusterStorage {
 
     func open(
         _ identity: ClusterIdentity, name: String, bootstraps: Bool, machine: any StateMachine,
-        dial: @escaping @Sendable (UInt64, String, @escaping @Sendable (Int32?) -> Void) -> Void
+        transport: any RaftTransport
     ) throws(ClusterStorageError) -> any Consensus {
         world.open(identity.id, name, bootstraps: bootstraps, machine: machine)
     }
@@ -268,6 +268,12 @@ final class WorldMesh: ClusterMesh {
 
     func setMembers(_ members: [ClusterMember], removed: Set<UInt64>, asOf sequence: UInt64) {}
     func setBlocked(_ names: [NodeName: MeshBlock]) {}
-    func openStream(to id: UInt64, name: String, connected: @escaping @Sendable (Int32?) -> Void) { connected(nil) }
-    func acceptStreams(_ body: @escaping @Sendable (Int32, UInt64, String) -> Void) {}
+    func makeRaftTransport(group: MeshStreamGroup) -> any RaftTransport { UnusedTransport() }
+    func receiveRaftMessages(group: MeshStreamGroup, _ body: @escaping RaftReceiver) {}
+}
+
+/// The world's log needs no messages.
+private final class UnusedTransport: RaftTransport {
+    func send(_ message: [UInt8], to id: UInt64, name: String) {}
+    func backlog(to id: UInt64) -> Int { 0 }
 }

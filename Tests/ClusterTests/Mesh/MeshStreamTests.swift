@@ -1,138 +1,101 @@
 import Cluster
-import Glibc
 import Synchronization
 import Testing
 
-@Suite("Streams for the consensus engine", .timeLimit(.minutes(1))) struct MeshStreamTests {
-    private let fixture = MeshFixture()
-
-    /// Streams that came, with whose they are.
-    private final class Taken: Sendable {
-        let streams = Mutex<[(descriptor: Int32, id: UInt64, name: String)]>([])
-        func attach(_ node: MeshFixture.Node, group: UInt64 = 0) {
-            node.mesh.acceptStreams(group: group) { descriptor, id, name in
-                self.streams.withLock { $0.append((descriptor, id, name)) }
-            }
-        }
-        var first: (descriptor: Int32, id: UInt64, name: String)? { streams.withLock { $0.first } }
-        deinit { for stream in streams.withLock({ $0 }) { close(stream.descriptor) } }
+@Suite("Byte streams between nodes", .timeLimit(.minutes(1))) struct MeshStreamTests {
+    private final class Accepted: Sendable {
+        let streams = Mutex<[MeshByteStream]>([])
     }
 
-    private let taken = Taken()
+    private let fixture = MeshFixture()
+    private let accepted = Accepted()
 
-    private func open(_ node: MeshFixture.Node, _ other: MeshFixture.Node, id: UInt64? = nil, group: UInt64 = 0) async
-        -> Int32?
+    private func open(_ node: MeshFixture.Node, to name: NodeName, group: MeshStreamGroup = .store) async
+        -> MeshByteStream?
     {
-        await answer {
-            node.mesh.openStream(
-                to: id ?? other.options.nodeID, name: other.options.name.text, group: group, connected: $0)
-        }
+        await answer { node.mesh.openStream(to: name, group: group, connected: $0) }
     }
 
     private func pair() async throws -> (MeshFixture.Node, MeshFixture.Node) {
         let (n1, n2) = (try fixture.node("n1@h"), try fixture.node("n2@h"))
-        taken.attach(n2)
+        n2.mesh.acceptStreams(group: .store) { [accepted] stream in accepted.streams.withLock { $0.append(stream) } }
         try await fixture.join(n1, n2)
         return (n1, n2)
     }
 
-    private func isAtEnd(_ descriptor: Int32) -> Bool {
-        var byte: UInt8 = 0
-        return recv(descriptor, &byte, 1, Int32(MSG_DONTWAIT)) == 0
+    private func connect(_ n1: MeshFixture.Node, _ n2: MeshFixture.Node) async throws -> (
+        here: MeshByteStream, there: MeshByteStream
+    ) {
+        let here = try #require(await open(n1, to: n2.options.name))
+        try await eventually("it is accepted") { accepted.streams.withLock { !$0.isEmpty } }
+        return (here, accepted.streams.withLock { $0.removeFirst() })
     }
 
-    @Test func `A stream carries bytes both ways, and says whose it is`() async throws {
+    /// Nil at the end of the stream.
+    private func read(_ stream: MeshByteStream) -> [UInt8]? {
+        var buffer = [UInt8](repeating: 0, count: 1 << 20)
+        return buffer.withUnsafeMutableBytes { stream.read(into: $0) }.map { Array(buffer[..<$0]) }
+    }
+
+    private func write(_ bytes: [UInt8], to stream: MeshByteStream) -> Int? { bytes.withUnsafeBytes(stream.write) }
+
+    @Test func `A stream carries bytes both ways, and either end's close ends the other`() async throws {
         let (n1, n2) = try await pair()
-        let here = try #require(await open(n1, n2))
-        defer { close(here) }
-        try await eventually("it came") { taken.first != nil }
-        let there = try #require(taken.first)
-        #expect(there.id == n1.options.nodeID && there.name == "n1@h")
-        for (from, to, text) in [(here, there.descriptor, "ping"), (there.descriptor, here, "pong!")] {
-            #expect(write(from, text, text.utf8.count) == text.utf8.count)
-            var bytes = [UInt8](repeating: 0, count: 16)
-            var count = 0
-            try await eventually("it comes") {
-                let more = recv(to, &bytes, bytes.count, Int32(MSG_DONTWAIT))
-                count = max(count, more)
-                return count == text.utf8.count
+        let (here, there) = try await connect(n1, n2)
+        for (from, to, bytes) in [(here, there, [1, 2] as [UInt8]), (there, here, [3, 4, 5])] {
+            #expect(write(bytes, to: from) == bytes.count)
+            var received: [UInt8] = []
+            try await eventually("the bytes arrive") {
+                received += read(to) ?? []
+                return received == bytes
             }
-            #expect(String(decoding: bytes[..<count], as: UTF8.self) == text)
         }
+        here.close()
+        try await eventually("the other end is closed") { read(there) == nil }
+        #expect(write([1], to: here) == nil && write([1], to: there) == nil)
     }
 
-    @Test func `Either end's close ends the other`() async throws {
+    @Test func `A reader that stands still stops the writer at a bound, and a close loses nothing`() async throws {
         let (n1, n2) = try await pair()
-        let here = try #require(await open(n1, n2))
-        try await eventually("it came") { taken.first != nil }
-        close(here)
-        let there = try #require(taken.first).descriptor
-        try await eventually("the other end is told") { isAtEnd(there) }
-    }
-
-    @Test func `A reader that stands still stops the writer at a bound, and loses nothing`() async throws {
-        let (n1, n2) = try await pair()
-        let here = try #require(await open(n1, n2))
-        defer { close(here) }
-        try await eventually("it came") { taken.first != nil }
-        let there = try #require(taken.first).descriptor
+        let (here, there) = try await connect(n1, n2)
         let chunk = [UInt8](repeating: 5, count: 64 * 1024)
         var written = 0
         var stalls = 0
         while stalls < 100 {
-            let count = write(here, chunk, chunk.count)
-            if count > 0 {
-                written += count
-                stalls = 0
-            } else {
-                stalls += 1
-                try await Task.sleep(for: .milliseconds(2))
-            }
-            try #require(written < 64 << 20, "nothing stops the writer")
+            let count = try #require(write(chunk, to: there))
+            written += count
+            stalls = count > 0 ? 0 : stalls + 1
+            if count == 0 { try await Task.sleep(for: .milliseconds(2)) }
+            try #require(written < 24 << 20, "nothing stops the writer")
         }
-        #expect(written < 24 << 20, "\(written)")
-        var read = 0
-        var buffer = [UInt8](repeating: 0, count: 256 * 1024)
-        try await eventually("all comes") {
-            let count = recv(there, &buffer, buffer.count, Int32(MSG_DONTWAIT))
-            if count > 0 { read += count }
-            return read == written
+        there.close()
+        var received = 0
+        try await eventually("the stream ends") {
+            guard let bytes = read(here) else { return true }
+            received += bytes.count
+            return false
         }
+        #expect(received == written)
     }
 
-    @Test func `Streams to wrong ids, strangers and unserved groups come to nothing`() async throws {
+    @Test func `Streams of unserved groups, of non-members and to unknown nodes are refused`() async throws {
         let (n1, n2) = try await pair()
-        #expect(await open(n1, n2, id: 4711) == nil)
-        #expect(await open(n1, n2, group: 9) == nil)
-        let stranger = try fixture.node("n9@h")
-        stranger.mesh.setPeers([n2.member])
-        #expect(await open(stranger, n2) == nil)
-        let nowhere: Int32? = await answer { n1.mesh.openStream(to: 1, name: "nobody@h", connected: $0) }
-        #expect(nowhere == nil)
+        #expect(await open(n1, to: n2.options.name, group: .meta) == nil)
+        let outsider = try fixture.node("n9@h")
+        outsider.mesh.setPeers([n2.member])
+        #expect(await open(outsider, to: n2.options.name) == nil)
+        #expect(await open(n1, to: NodeName("nobody@h")) == nil)
     }
 
     @Test func `Streams of a blocked or removed node are closed`() async throws {
         let (n1, n2) = try await pair()
-        let first = try #require(await open(n1, n2))
-        defer { close(first) }
-        try await eventually("it came") { taken.first != nil }
+        let first = try await connect(n1, n2).here
         n1.mesh.block([n2.options.name])
-        try await eventually("it ends") { isAtEnd(first) }
-        #expect(await open(n1, n2) == nil)
+        try await eventually("it ends") { read(first) == nil }
+        #expect(await open(n1, to: n2.options.name) == nil)
         n1.mesh.unblock()
-        let second = try #require(await open(n1, n2))
-        defer { close(second) }
+        let second = try await connect(n1, n2).here
         n2.mesh.setPeers([], removed: [n1.options.nodeID])
-        try await eventually("it ends") { isAtEnd(second) }
-    }
-
-    @Test func `Each group has its own streams`() async throws {
-        let (n1, n2) = try await pair()
-        let other = Taken()
-        other.attach(n2, group: 3)
-        let here = try #require(await open(n1, n2, group: 3))
-        defer { close(here) }
-        try await eventually("it came") { other.first != nil }
-        #expect(taken.first == nil)
+        try await eventually("it ends") { read(second) == nil }
     }
 }

@@ -223,6 +223,6 @@ final class LocalConsensus: Consensus {
     }
 
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) {}
-    func accept(stream: Int32, from id: UInt64, name: String) {}
+    func receive(_ message: [UInt8], from id: UInt64, name: String) {}
     func stop() {}
 }

@@ -98,7 +98,7 @@ final class RaftMember: Consensus, @unchecked Sendable {
     }
 
     func observe(_ body: @escaping @Sendable (ConsensusStatus) -> Void) { observer = body }
-    func accept(stream: Int32, from id: UInt64, name: String) { preconditionFailure("The model has no streams.") }
+    func receive(_ message: [UInt8], from id: UInt64, name: String) { preconditionFailure("The model has no streams.") }
 
     func stop() {
         stepDown()

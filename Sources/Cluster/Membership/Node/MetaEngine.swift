@@ -1,5 +1,4 @@
 import Consensus
-import Glibc
 import Synchronization
 
 /// What feeds this node's copy of the state: the Raft engine on a core, a stream from a core on a replicant. Thread-safe.
@@ -30,11 +29,8 @@ final class MetaEngine: Sendable {
         let mesh = context.mesh
         let consensus = try context.storage.open(
             identity, name: context.name, bootstraps: bootstraps, machine: context.machine,
-            dial: { id, name, connected in mesh.openStream(to: id, name: name, connected: connected) })
-        mesh.acceptStreams { [weak consensus] descriptor, id, name in
-            guard let consensus else { return _ = Glibc.close(descriptor) }
-            consensus.accept(stream: descriptor, from: id, name: name)
-        }
+            transport: mesh.makeRaftTransport(group: .meta))
+        mesh.receiveRaftMessages(group: .meta) { [weak consensus] in consensus?.receive($0, from: $1, name: $2) }
         consensus.observe(observer)
         source.withLock { $0.consensus = consensus }
         context.store.use(consensus)

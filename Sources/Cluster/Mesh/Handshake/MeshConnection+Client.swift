@@ -1,11 +1,8 @@
-import TLS
-
 /// The handshake of the node that has dialed.
 extension MeshConnection {
-    func open(_ peerCertificate: Certificate?) {
-        guard let der = try? peerCertificate?.der()
-        else { return fail(nil, "the peer sent no certificate", counts: \.garbage) }
-        certificate = MeshCertificate.fingerprint(der)
+    func secured(fingerprint: [UInt8]?) {
+        guard let fingerprint else { return fail(nil, "the peer sent no certificate", counts: \.garbage) }
+        certificate = fingerprint
         let nonce = HandshakeMessages.nonce()
         stage = .opening(nonce: nonce)
         transcript = [HandshakeMessages.opening(nonce)]

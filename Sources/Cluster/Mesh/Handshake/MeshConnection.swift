@@ -1,7 +1,4 @@
-import Glibc
 import NIOCore
-import NIOPosix
-import TLSChannel
 
 /// What uses a connection after the handshake. Called on the mesh's thread.
 protocol ConnectionUser: AnyObject {
@@ -24,11 +21,7 @@ struct DialFailure: Error {
 /// One TLS connection of the mesh: the handshake of ``HandshakeMessages``, then whoever uses it.
 ///
 /// Confined to the mesh's event loop, hence the unchecked conformance.
-final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
-    typealias InboundIn = ByteBuffer
-    typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
+final class MeshConnection: MeshSocketDelegate, @unchecked Sendable {
     /// What a dialing node wants.
     struct Request {
         var hello: MeshHello
@@ -54,8 +47,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     var transcript: [[UInt8]] = []
     var certificate: [UInt8] = []
     private var timeout: Scheduled<Void>?
-    private var isReadWanted = false
-    private(set) var context: ChannelHandlerContext?
+    private var socket: (any MeshSocket)?
     /// Of the other end, once proven.
     var hello: MeshHello?
     let isDialer: Bool
@@ -65,115 +57,85 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Fault injection: whose hello was not answered.
     var unanswered: NodeName?
 
-    init(core: MeshCore, request: Request?) {
+    init(core: MeshCore, dialing request: Request) {
         self.core = core
         self.request = request
-        isDialer = request != nil
-        if !isDialer { certificate = core.options.certificate.fingerprint }
+        isDialer = true
     }
 
-    var isOpen: Bool { context != nil }
-    var isWritable: Bool { context?.channel.isWritable ?? false }
-    var remoteAddress: String {
-        guard let address = context?.remoteAddress, let host = address.ipAddress, let port = address.port else {
-            return ""
-        }
-        return MeshAddress(host: host, port: port).description
+    /// - Parameter fingerprint: of the certificate that this node presents.
+    init(core: MeshCore, accepting fingerprint: [UInt8]) {
+        self.core = core
+        certificate = fingerprint
+        isDialer = false
     }
 
-    // MARK: Channel
+    var isOpen: Bool { socket != nil }
+    var isWritable: Bool { socket?.isWritable ?? false }
+    var remoteAddress: String { socket?.remoteAddress?.description ?? "" }
+    var carriesRaft: Bool { user is RaftStreamReader || user is RaftStreamWriter }
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
+    // MARK: Socket
+
+    func connected(_ socket: any MeshSocket) {
+        self.socket = socket
         // Who dials has another try to make.
         let limit = TimeAmount.milliseconds(
             Int64(
                 min(
                     core.options.handshakeMilliseconds,
                     isDialer ? max(1000, core.options.failureMilliseconds / 2) : .max)))
-        timeout = context.eventLoop.scheduleTask(in: limit) { [weak self] in
+        timeout = core.loop.scheduleTask(in: limit) { [weak self] in
             self?.fail(.malformed, "the handshake timed out", counts: \.timedOut)
         }
         if !isDialer { core.opened(self) }
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if isDialer, let handshake = event as? TLSHandshakeCompleted { open(handshake.peerCertificate) }
-        context.fireUserInboundEventTriggered(event)
+    func connectFailed(_ reason: String, isRefused: Bool) {
+        finish(.failure(DialFailure(isConnectionRefused: isRefused, text: reason)))
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var buffer = unwrapInboundIn(data)
-        if isMuted || self.context == nil { return }
+    func received(_ buffer: inout ByteBuffer) {
+        if isMuted || !isOpen { return }
         if let user { return user.received(&buffer) }
         accumulated.writeBuffer(&buffer)
         readMessages()
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) { user?.readComplete() }
-    func channelWritabilityChanged(context: ChannelHandlerContext) { user?.writabilityChanged() }
-
-    func read(context: ChannelHandlerContext) {
-        if user?.mayRead ?? true { context.read() } else { isReadWanted = true }
-    }
+    func readComplete() { user?.readComplete() }
+    func writabilityChanged() { user?.writabilityChanged() }
+    var mayRead: Bool { user?.mayRead ?? true }
 
     /// Goes on reading after ``ConnectionUser/mayRead`` has become true.
-    func resumeReading() {
-        guard isReadWanted else { return }
-        isReadWanted = false
-        context?.read()
-    }
+    func resumeReading() { socket?.resumeReading() }
 
-    func channelInactive(context: ChannelHandlerContext) {
-        fail(nil, "the peer closed the connection", counts: \.closed)
-        context.fireChannelInactive()
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail(.malformed, channelErrorText(error), counts: \.garbage)
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) { fail(nil, "the connection was closed", counts: \.closed) }
-
-    func connectFailed(_ error: any Error) {
-        let attempt = error as? NIOConnectionError
-        let errors = attempt?.connectionErrors.map(\.error) ?? [error]
-        let codes = errors.map { ($0 as? IOError)?.errnoCode }
-        let text = errors.first.map(channelErrorText) ?? "cannot resolve \(attempt?.host ?? "the host")"
-        finish(
-            .failure(
-                DialFailure(
-                    isConnectionRefused: !codes.isEmpty && codes.allSatisfy { $0 == ECONNREFUSED }, text: text)))
-        end(text)
+    func disconnected(_ reason: String, isError: Bool) {
+        fail(isError ? .malformed : nil, reason, counts: isError ? \.garbage : \.closed)
     }
 
     // MARK: Writing and closing
 
     func write(_ buffer: ByteBuffer) {
-        guard let context, !isMuted else { return }
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
+        if !isMuted { socket?.write(buffer) }
     }
 
     /// Ends it; the user is told.
     func close(_ reason: String) { end(reason) }
 
     /// Ends it when what was written has left.
-    func closeAfterFlush(_ reason: String) {
-        guard let context else { return }
-        let written = context.eventLoop.makePromise(of: Void.self)
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: written)
-        written.futureResult.assumeIsolated().whenComplete { [self] _ in end(reason) }
-        // One that doesn't read keeps nothing open.
-        context.eventLoop.scheduleTask(in: .seconds(1)) { [self] in end(reason) }
+    /// - Parameter timeout: after which it ends anyway, so that a peer that does not read cannot keep it open.
+    func closeAfterFlush(_ reason: String, timeout: TimeAmount = .seconds(1)) {
+        socket?.whenFlushed { [self] in end(reason) }
+        guard isOpen else { return }
+        core.loop.scheduleTask(in: timeout) { [weak self] in self?.end(reason) }
     }
 
     func end(_ reason: String) {
-        guard let context else { return }
-        self.context = nil
+        guard let socket = socket.take() else { return }
         stage = .ended
         timeout?.cancel()
         core.closed(self)
-        context.close(promise: nil)
+        socket.close()
         let user = user
         self.user = nil
         user?.closed(reason)
@@ -184,7 +146,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     func fail(
         _ refusal: MeshRefusal?, _ text: String, counts counter: WritableKeyPath<MeshCounters.Refused, Int>
     ) {
-        guard context != nil else { return }
+        guard isOpen else { return }
         switch stage {
         case .established, .ended: return end(text)
         default: break
@@ -215,7 +177,7 @@ final class MeshConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func readMessages() {
-        while let context, context.channel.isActive, user == nil {
+        while isOpen, user == nil {
             guard let length = accumulated.getInteger(at: accumulated.readerIndex, as: UInt16.self) else { return }
             guard length <= HandshakeMessages.largest else {
                 return fail(.malformed, "a message is too long", counts: \.oversized)

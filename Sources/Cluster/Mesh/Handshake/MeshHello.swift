@@ -21,7 +21,7 @@ package struct MeshHello: Sendable, Equatable {
     /// As of which command of the cluster's state it knows the members: of two nodes that differ over who is one, the higher is right.
     var membersAsOf: UInt64 = 0
     var intent = MeshIntent.link
-    /// Of a stream: which of the engines it is for.
+    /// Of a stream: the number of its ``MeshStreamGroup``.
     var group: UInt64 = 0
     /// Counts the connections that this process has opened: of two, the later counts.
     var attempt: UInt64 = 0

@@ -7,7 +7,7 @@ package struct MeshCertificate: Sendable {
     /// If there are any, both ends need a certificate that these have signed, besides the cookie.
     package var authorities: [Certificate] = []
     /// SHA-256 of the certificate.
-    let fingerprint: [UInt8]
+    package let fingerprint: [UInt8]
 
     private init(_ read: () throws -> TLSIdentity) throws(MeshFileError) {
         do {

@@ -45,16 +45,18 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     private var serving: Set<UInt64> = []
     /// Why it ends when what is being served has been answered: the node is no member any more.
     private var ending: String?
-    private var lastUsed = NIODeadline.now()
-    private var lastHeard = NIODeadline.now()
+    private var lastUsed: NIODeadline
+    private var lastHeard: NIODeadline
 
     init(core: MeshCore, connection: MeshConnection, hello: MeshHello, peer: PeerState?) {
         self.core = core
         self.connection = connection
         self.hello = hello
         self.peer = peer
+        lastUsed = core.loop.now
+        lastHeard = lastUsed
         mine = ResumePoint(
-            association: peer?.association ?? 0, proposal: .random(in: 1...UInt64.max),
+            association: peer?.association ?? 0, proposal: core.runtime.random(),
             received: peer?.lanes.map(\.received) ?? [])
         if let peer {
             control.writeFrame(.resume, body: mine.encoded)
@@ -91,7 +93,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     // MARK: Reading
 
     func received(_ buffer: inout ByteBuffer) {
-        let now = NIODeadline.now()
+        let now = core.loop.now
         lastHeard = now
         peer?.lastHeard = now
         peer?.bytesReceived += buffer.readableBytes
@@ -210,13 +212,13 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         }
         calls[id] = PendingCall(timeout: timeout, completion: completion)
         core.counters.calls += 1
-        lastUsed = .now()
+        lastUsed = core.loop.now
         control.writeFrame(.request, detail: method.rawValue, number: id, body: body)
         pump()
     }
 
     private func takeRequest(_ header: FrameHeader, _ payload: Bytes) {
-        lastUsed = .now()
+        lastUsed = core.loop.now
         let id = header.number
         guard let method = MeshMethod(rawValue: header.detail) else {
             return refuse(id, "method \(header.detail) is unknown here")
@@ -236,7 +238,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
 
     private func answer(_ id: UInt64, _ result: Result<[UInt8], MeshError>) {
         guard connection.isOpen, serving.remove(id) != nil else { return }
-        lastUsed = .now()
+        lastUsed = core.loop.now
         switch result {
         case .success(let body) where control.readableBytes + body.count <= core.options.backlogLimit - FrameHeader.size:
             control.writeFrame(.response, number: id, body: body)
@@ -323,7 +325,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
 
     /// Has what has come acknowledged in a moment.
     private func promise(within delay: TimeAmount) {
-        let deadline = NIODeadline.now() + delay
+        let deadline = core.loop.now + delay
         guard deadline < promisedBy ?? .distantFuture else { return }
         promisedBy = deadline
         core.loop.scheduleTask(deadline: deadline) { [weak self] in

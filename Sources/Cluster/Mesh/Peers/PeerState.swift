@@ -64,13 +64,13 @@ final class PeerState {
     /// Of the incarnation that is up.
     var peer: MeshPeer?
     var link: MeshLink?
-    var lastHeard = NIODeadline.now()
+    var lastHeard: NIODeadline
     var lastHello: MeshHello?
     /// Of the connections that the other end has opened, the latest that was taken.
     var lastAttempt: (incarnation: UInt64, number: UInt64) = (0, 0)
 
     /// What shards leave before that time waits for it.
-    var pausesUntil = NIODeadline.now()
+    var pausesUntil: NIODeadline
 
     // Dialing.
     var isDialing = false
@@ -90,10 +90,12 @@ final class PeerState {
     var bytesSent = 0
     var bytesReceived = 0
 
-    init(name: NodeName, slot: Int, outbox: PeerOutbox) {
+    init(name: NodeName, slot: Int, outbox: PeerOutbox, now: NIODeadline) {
         self.name = name
         self.slot = slot
         self.outbox = outbox
+        lastHeard = now
+        pausesUntil = now
         let lanes = MeshLane.allCases.map { PeerLane($0) }
         self.lanes = lanes
         urgency = [MeshLane.state, .exclusives, .replication, .messages].compactMap { lane in

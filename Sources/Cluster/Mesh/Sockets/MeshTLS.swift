@@ -4,10 +4,12 @@ import TLS
 struct MeshTLS {
     let server: TLSContext
     let client: TLSContext
+    let fingerprint: [UInt8]
 
     init(_ certificate: MeshCertificate) throws(TLSError) {
         server = try Self.context(.server, certificate)
         client = try Self.context(.client, certificate)
+        fingerprint = certificate.fingerprint
     }
 
     private static func context(_ role: TLSSettings.Role, _ certificate: MeshCertificate) throws(TLSError) -> TLSContext

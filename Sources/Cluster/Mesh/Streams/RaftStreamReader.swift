@@ -1,0 +1,62 @@
+import Consensus
+import NIOCore
+
+/// Cuts an accepted stream into Raft messages. It buffers at most one, and closes the stream on bytes that are not a message.
+///
+/// Confined to the mesh's loop.
+final class RaftStreamReader: ConnectionUser {
+    private unowned let core: MeshCore
+    private unowned let connection: MeshConnection
+    private let deliver: ([UInt8]) -> Void
+    /// The start of a message.
+    private var partial = ByteBuffer()
+    /// Of that message, once its header is complete.
+    private var length: Int?
+
+    init(core: MeshCore, connection: MeshConnection, deliver: @escaping ([UInt8]) -> Void) {
+        self.core = core
+        self.connection = connection
+        self.deliver = deliver
+    }
+
+    func received(_ buffer: inout ByteBuffer) {
+        core.counters.streamBytes += buffer.readableBytes
+        guard partial.readableBytes > 0 else { return consume(&buffer) }
+        var joined = exchange(&partial, with: ByteBuffer())
+        joined.writeBuffer(&buffer)
+        consume(&joined)
+    }
+
+    private func consume(_ bytes: inout ByteBuffer) {
+        while bytes.readableBytes > 0, let length = measure(bytes), let message = bytes.readBytes(length: length) {
+            self.length = nil
+            deliver(message)
+        }
+        guard bytes.readableBytes > 0, connection.isOpen else { return }
+        // The copy releases the bytes that were consumed.
+        partial = bytes.readerIndex == 0 ? bytes : ByteBuffer(buffer: bytes)
+    }
+
+    /// - Returns: the length of the first message; nil if its header is incomplete, or the stream has been closed.
+    private func measure(_ bytes: ByteBuffer) -> Int? {
+        if let length { return length }
+        let limit = RaftMessage.maxBytes
+        switch bytes.withUnsafeReadableBytes({ RaftMessage.length(of: $0) }) {
+        case .incomplete where bytes.readableBytes <= limit: break
+        case .bytes(let count) where count <= limit: length = count
+        case .incomplete, .bytes: reject("a Raft message exceeds the limit of \(limit) bytes")
+        case .invalid: reject("a Raft message is malformed")
+        }
+        return length
+    }
+
+    private func reject(_ reason: String) {
+        core.complain(.malformed, reason, from: connection.remoteAddress)
+        connection.close(reason)
+    }
+
+    var mayRead: Bool { true }
+    func readComplete() {}
+    func writabilityChanged() {}
+    func closed(_ reason: String) {}
+}
