@@ -14,6 +14,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 # From the lowest to the highest. docs/ARCHITECTURE.md says what each is for.
 LAYERS = {
+    "Consensus": ["Interface", "Messages", "Log", "Released", "Core", "Group", "Node"],
     "RowQueue": ["Format", "Log", "Identity", "Leases", "Reading", "DeadLetters", "Queue", "Service"],
     "Dispatcher": [
         "Settings",

@@ -41,6 +41,17 @@ import Testing
         try group.run(until: isAcknowledged)
     }
 
+    @Test func `A leader whose disk is far behind hands over`() throws {
+        let group = try ScriptedGroup(voters: 3, unsyncedBytes: 100_000)
+        let first = group[1].lastIndex
+        group.stalledDisks = [1]
+        try group.run {
+            group.members[1]?.node.propose([UInt8](repeating: 0, count: 10_000)) { _ in }
+            return group[2].state == .leader || group[3].state == .leader
+        }
+        #expect((10...11).contains(group[1].lastIndex - first))
+    }
+
     @Test func `A vote is not sent before it is synced`() throws {
         let group = try ScriptedGroup(voters: 3)
         group.stalledDisks = [3]

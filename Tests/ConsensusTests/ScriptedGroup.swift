@@ -66,6 +66,7 @@ final class ScriptedGroup {
     }
 
     private let folders = TestCluster()
+    private let unsyncedBytes: Int
     private let inFlight = Shared<[Message]>([])
     private(set) var members: [UInt64: Member] = [:]
     var passes: (Message) -> Bool = { _ in true }
@@ -74,7 +75,8 @@ final class ScriptedGroup {
     var clocks: Set<UInt64>?
 
     /// Member 1 leads.
-    init(voters: UInt64) throws {
+    init(voters: UInt64, unsyncedBytes: Int = .max) throws {
+        self.unsyncedBytes = unsyncedBytes
         try start(1, bootstraps: true)
         for id in 1..<voters {
             try start(id + 1)
@@ -95,6 +97,7 @@ final class ScriptedGroup {
         var configuration = folders.configuration(id, bootstraps: bootstraps)
         configuration.runtime = runtime
         configuration.hasThreads = false
+        configuration.unsyncedBytes = unsyncedBytes
         let machine = HashMachine()
         let transport = ClosureTransport { [inFlight] bytes, to in
             inFlight.value.withLock { $0.append(Message(bytes: bytes, from: id, to: to)) }

@@ -95,44 +95,43 @@ extension raft_message {
 extension RaftCore.Outgoing {
     init(_ raw: raft_message) {
         self.init(
-            envelope: Envelope(id: raw.server_id, name: String(cString: raw.server_address), message: RaftMessage(raw)),
+            envelope: Envelope(
+                id: raw.server_id, name: String(cString: raw.server_address), message: Self.message(raw)),
             entryCount: raw.type == RAFT_APPEND_ENTRIES ? Int(raw.append_entries.n_entries) : 0)
     }
-}
 
-extension RaftMessage {
-    fileprivate init(_ raw: raft_message) {
+    private static func message(_ raw: raft_message) -> RaftMessage {
         switch raw.type {
         case RAFT_APPEND_ENTRIES:
             let fields = raw.append_entries
-            let append = Append(
+            let append = RaftMessage.Append(
                 previousIndex: fields.prev_log_index, previousTerm: fields.prev_log_term,
                 commitIndex: fields.leader_commit, entries: [])
-            self.init(term: fields.term, body: .append(append))
+            return RaftMessage(term: fields.term, body: .append(append))
         case RAFT_APPEND_ENTRIES_RESULT:
             let fields = raw.append_entries_result
-            let result = AppendResult(
+            let result = RaftMessage.AppendResult(
                 rejected: fields.rejected, lastIndex: fields.last_log_index,
-                disk: DiskReport(features: fields.features, capacity: fields.capacity))
-            self.init(term: fields.term, body: .appendResult(result))
+                disk: .init(features: fields.features, capacity: fields.capacity))
+            return RaftMessage(term: fields.term, body: .appendResult(result))
         case RAFT_REQUEST_VOTE:
             let fields = raw.request_vote
-            let request = VoteRequest(
+            let request = RaftMessage.VoteRequest(
                 candidate: fields.candidate_id, lastIndex: fields.last_log_index, lastTerm: fields.last_log_term,
                 disruptsLeader: fields.disrupt_leader, isPreVote: fields.pre_vote)
-            self.init(term: fields.term, body: .vote(request))
+            return RaftMessage(term: fields.term, body: .vote(request))
         case RAFT_REQUEST_VOTE_RESULT:
             let fields = raw.request_vote_result
-            let result = VoteResult(
+            let result = RaftMessage.VoteResult(
                 isGranted: fields.vote_granted, isPreVote: fields.pre_vote,
-                disk: DiskReport(features: fields.features, capacity: fields.capacity))
-            self.init(term: fields.term, body: .voteResult(result))
+                disk: .init(features: fields.features, capacity: fields.capacity))
+            return RaftMessage(term: fields.term, body: .voteResult(result))
         case RAFT_INSTALL_SNAPSHOT:
-            self.init(term: raw.install_snapshot.term, body: .snapshot(SnapshotPosition(), state: []))
+            return RaftMessage(term: raw.install_snapshot.term, body: .snapshot(SnapshotPosition(), state: []))
         default:
             assert(raw.type == RAFT_TIMEOUT_NOW, "libraft 0.22 has six kinds of message.")
             let fields = raw.timeout_now
-            self.init(
+            return RaftMessage(
                 term: fields.term, body: .timeoutNow(lastIndex: fields.last_log_index, lastTerm: fields.last_log_term))
         }
     }

@@ -21,7 +21,10 @@ final class RaftCore {
 
     struct Failure: Error, CustomStringConvertible {
         var code: Int32
-        var description: String { String(cString: raft_strerror(code)) }
+        var description: String {
+            code == RAFT_SHUTDOWN
+                ? "the leader's log contradicts entries that are committed here" : String(cString: raft_strerror(code))
+        }
         var isNotLeader: Bool { code == RAFT_NOTLEADER }
         var isDiskFull: Bool { code == RAFT_NOSPACE }
     }

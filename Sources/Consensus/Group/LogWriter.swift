@@ -56,7 +56,8 @@ struct LogWriter {
     /// The entries up to this one are synced.
     var storedIndex: UInt64 { stored.lastIndex }
     var isBallotStored: Bool { stored.ballot == queued.ballot }
-    var unsyncedBytes: Int { queued.bytes - stored.bytes }
+    /// A leader then takes no more proposals. A follower is sent no more than the core's 32 unacknowledged entries.
+    var isFarBehind: Bool { queued.bytes - stored.bytes >= configuration.unsyncedBytes }
 
     mutating func add(_ ballot: Ballot) {
         guard ballot != queued.ballot else { return }

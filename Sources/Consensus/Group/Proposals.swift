@@ -9,9 +9,6 @@ struct Proposals {
         var proposals: [Proposal]
     }
 
-    /// The others can commit without the leader's disk. This bounds how far that disk may be behind.
-    private static let maxUnsyncedBytes = 64 << 20
-
     private let configuration: RaftConfiguration
     private let inbox: Inbox
     private var waiting: Deque<Proposal> = []
@@ -30,7 +27,7 @@ struct Proposals {
         if let first = submitted.first, !member.isLeader || first.term != member.term { abandonSubmitted() }
         while !waiting.isEmpty, submitted.count < configuration.entriesInFlight {
             let batch = takeBatch()
-            guard member.writer.unsyncedBytes < Self.maxUnsyncedBytes || !member.isLeader else {
+            guard !member.writer.isFarBehind || !member.isLeader else {
                 fail(batch, .refused("the leader's disk cannot keep up"))
                 continue
             }

@@ -30,6 +30,7 @@ final class RaftGroup: @unchecked Sendable {
     ) throws(ConsensusStartError) {
         self.configuration = configuration
         self.logger = logger
+        try ReleasedConversion(configuration).run()
         var (stored, wal) = try StoredMember.open(configuration)
         applier = Applier(machine)
         do {
@@ -52,7 +53,7 @@ final class RaftGroup: @unchecked Sendable {
     private static func prepare(
         _ stored: inout StoredMember, _ wal: RaftWAL, _ applier: inout Applier, _ configuration: RaftConfiguration
     ) throws(ConsensusStartError) {
-        let cached = try StateCache.read(configuration)
+        let cached = try StoredMember.readCache(configuration)
         try stored.checkNothingIsMissing(cache: cached, configuration)
         if configuration.bootstraps, stored.log.lastIndex == 0, !configuration.files.exists(configuration.markFile) {
             try stored.appoint([ConsensusMember(id: configuration.id, name: configuration.name, role: .voter)], in: wal)
@@ -147,6 +148,7 @@ final class RaftGroup: @unchecked Sendable {
         }
         try applyCommitted()
         catchUp.update(member, applied: applier.index)
+        if member.isLeader, member.writer.isFarBehind, changes.isEmpty { resign() }
         changes.advance(member)
         if !changes.holdsProposals { proposals.submit(to: member) }
         snapshots.advance(applier, member)
@@ -161,6 +163,15 @@ final class RaftGroup: @unchecked Sendable {
             snapshots.applied(entry)
             guard let members = entry.members else { continue }
             member.handle(try member.core.membershipCommitted(Membership(index: index, members: members)))
+        }
+    }
+
+    /// The others can commit without the leader's disk, but the leader holds its unsynced entries in memory.
+    private func resign() {
+        guard member.log.membership.members.count(where: { $0.role == .voter }) > 1 else { return }
+        changes.add(.transfer(to: nil), now: member.core.now) { [logger] result in
+            guard case .success = result else { return }
+            logger.warning("Transferred the leadership of the Raft log, because this disk cannot keep up.")
         }
     }
 

@@ -22,15 +22,6 @@ struct StateCache {
         self.logger = logger
     }
 
-    /// - Returns: nil if there is none, or if it is damaged: the log has the same state.
-    static func read(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Chunks? {
-        let bytes: [UInt8]?
-        do { bytes = try configuration.files.readFile(configuration.cacheFile) } catch {
-            throw ConsensusStartError(error)
-        }
-        return bytes.flatMap { try? Chunks(decoding: $0[...]) }
-    }
-
     var deadline: Int64 { early == nil ? dueAt ?? .max : .max }
 
     mutating func advance(_ applier: Applier, _ member: RaftMember) {

@@ -6,9 +6,8 @@ struct StoredMember {
     var log = RaftLog()
     var snapshot: RaftSnapshot?
 
-    /// Opens the member's files, and converts those of an earlier release first.
+    /// Creates the files if there are none. Convert those of an earlier release first.
     static func open(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> (StoredMember, RaftWAL) {
-        try ReleasedConversion(configuration).run()
         let folder = configuration.raftFolder
         var member = StoredMember()
         let wal: RaftWAL
@@ -27,6 +26,16 @@ struct StoredMember {
             throw error
         }
         return (member, wal)
+    }
+
+    /// The state that the member last applied.
+    /// - Returns: nil if there is none, or if it is damaged: the log has the same state.
+    static func readCache(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Chunks? {
+        let bytes: [UInt8]?
+        do { bytes = try configuration.files.readFile(configuration.cacheFile) } catch {
+            throw ConsensusStartError(error)
+        }
+        return bytes.flatMap { try? Chunks(decoding: $0[...]) }
     }
 
     /// Checks that the entries continue the snapshot.

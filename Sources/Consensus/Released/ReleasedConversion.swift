@@ -17,7 +17,7 @@ struct ReleasedConversion {
         if !files.exists(configuration.raftFolder) {
             member = try ReleasedDirectory(configuration.releasedFolder, files: files).read()
             // A node that refuses to start keeps its old files.
-            try member?.checkNothingIsMissing(cache: StateCache.read(configuration), configuration)
+            try member?.checkNothingIsMissing(cache: StoredMember.readCache(configuration), configuration)
         }
         do throws(StorageError) {
             if let member { try write(member) }

@@ -43,6 +43,8 @@ package struct RaftConfiguration: Sendable {
     /// Proposals beyond these are refused.
     package var queuedCommands = 16384
     package var queuedBytes = 32 * 1024 * 1024
+    /// A leader whose own disk is behind by this many bytes refuses proposals, and transfers its leadership.
+    package var unsyncedBytes = 64 * 1024 * 1024
 
     /// How long after a change the state is written to the cache, at the earliest.
     package var cacheMilliseconds: UInt64 = 1000

@@ -1,4 +1,4 @@
-/// What the members of a group send each other. `Released/RaftMessage+Coding.swift` has the bytes.
+/// What the members of a group send each other. `RaftMessage+Coding.swift` has the bytes.
 package struct RaftMessage: Sendable {
     enum Body: Sendable {
         case append(Append)

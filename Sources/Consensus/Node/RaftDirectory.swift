@@ -31,6 +31,7 @@ package enum RaftDirectory {
     package static func recover(_ configuration: RaftConfiguration, members: [ConsensusMember])
         throws(ConsensusStartError)
     {
+        try ReleasedConversion(configuration).run()
         var (member, wal) = try StoredMember.open(configuration)
         defer { wal.close() }
         guard member.log.lastIndex > 0 else {
