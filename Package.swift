@@ -78,6 +78,16 @@ let package = Package(
         // The switch that turns assertions on.
         .target(name: "CAssertions", path: "Sources/System/CAssertions"),
 
+        // Coroutines for the simulation; no part of the product.
+        .target(
+            name: "CFibers", path: "Sources/System/CFibers",
+            linkerSettings: [
+                .unsafeFlags([
+                    "-Xlinker", "--wrap=pthread_mutex_lock",
+                    "-Xlinker", "--wrap=$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF",
+                ])
+            ]),
+
         // CRC32C by the processor's instruction where it has one.
         .target(name: "CCRC32C", path: "Sources/System/CCRC32C"),
 
@@ -265,8 +275,8 @@ let package = Package(
         .executableTarget(
             name: "Simulation",
             dependencies: [
-                "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Consensus", "Storage",
-                "MQTTCodec", "RuleFiles", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", log,
+                "Control", "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Access", "Storage",
+                "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", log,
             ], path: "Tests/Simulation", swiftSettings: unoptimised),
         .testTarget(
             name: "ClusterTests",

@@ -18,6 +18,7 @@ package struct Readiness {
 
     var state: NodeState { conditions.first ?? .serving }
     package var isReady: Bool { state.isReady }
+    package var needsRestart: Bool { conditions.contains(.diskFailed) }
 
     init(_ node: BrokerNode, _ rules: RuleDeployment, _ evacuation: Evacuation, _ discovery: ClusterDiscovery?) {
         var found = Dictionary(uniqueKeysWithValues: node.conditions.all.map { ($0, Self.phrase(for: $0)) })

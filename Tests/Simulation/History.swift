@@ -1,47 +1,69 @@
-/// One run from a seed: a lone node grows, and goes through episodes of an operator's action, edits of the rules and a fault, while clients
-/// publish and subscribe. Then the faults end, and everything must arrive.
+/// One run from a seed. A lone node grows into a cluster, and goes through episodes of an operator's actions, edits of the
+/// rules and faults, while clients publish and subscribe. Then the faults end, and everything must arrive.
 final class History {
-    private static let episodes = 6
+    private static let episodes = 5
 
     private let world: World
     private let workload: Workload
     private let admin: Operator
     private let editor: RuleEditor
-    private var pendingEdits = 0
+    private let review: ClusterReview
+    /// Edits and actions that a timer will begin.
+    private var scheduled = 0
 
     init(in world: World) {
         self.world = world
         workload = Workload(in: world)
         editor = RuleEditor(in: world)
-        admin = Operator(world: world, editor: editor)
+        admin = Operator(in: world)
+        review = ClusterReview(world: world)
     }
 
     func run() throws(Violation) {
-        defer { world.shutDown() }
-        world.nodes[0].isSupervised = true
+        Membership(world: world).found(on: world.nodes[0])
+        world.every(1000, admin.monitor)
+        try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()
         if world.chance(oneIn: 2) { world.rows.isUnavailable = true }
-        let initialCount = world.chance(oneIn: 3) ? world.draw(0...2) : 3
-        for node in world.nodes.dropFirst().prefix(initialCount) { try admin.add(node) }
+        try grow()
         for _ in 0..<Self.episodes { try runEpisode() }
-        try admin.awaitSettled()
-        try world.wait(for: "the last edit") { pendingEdits == 0 }
+        try review.awaitSettled()
         world.rows.isUnavailable = false
         editor.enableAll()
+        try world.wait(for: "the last rules") { world.deployer.isIdle }
         try workload.finish()
-        try admin.checkCluster()
+        try review.check()
+    }
+
+    /// To one to five cores and up to two replicants.
+    private func grow() throws(Violation) {
+        let cores = world.nodes.filter { $0.role == .core }.prefix(world.pick([1, 2, 3, 3, 3, 3, 4, 5]) ?? 1)
+        let replicants = world.nodes.filter { $0.role == .replicant }.prefix(world.pick([0, 0, 1, 1, 2]) ?? 0)
+        for node in cores.dropFirst() + replicants { schedule(within: 2000) { [self] in admin.add(node) } }
+        try awaitActions()
     }
 
     private func runEpisode() throws(Violation) {
-        if world.chance(oneIn: 20) {
-            try admin.awaitSettled()
-            return try workload.loseWorker()
+        switch world.draw(1...20) {
+        case 1, 2:
+            try review.awaitSettled()
+            return try workload.runSlowEpisode()
+        case 3:
+            try review.awaitSettled()
+            admin.takeDayOff()
+        case 4:
+            try review.awaitSettled()
+            admin.recover()
+        default:
+            for _ in 0..<world.draw(0...3) {
+                schedule(within: 4000) { [self] in admin.begin(world.pick(Operator.Action.allCases + [.join]) ?? .join)
+                }
+            }
         }
-        try admin.perform(world.pick(Operator.Action.allCases) ?? .none) {
-            world.faults.schedule()
-            world.after(world.draw(0...6000), workload.addSubscriber)
-            scheduleEdits()
-        }
+        world.faults.schedule()
+        world.after(world.draw(0...6000), workload.addSubscriber)
+        scheduleEdits()
+        try awaitActions()
         if world.chance(oneIn: 3) { editor.replay() }
         try world.wait(for: "the faults end") { world.faults.isIdle }
         try world.run(for: world.draw(0...2000))
@@ -49,15 +71,22 @@ final class History {
 
     /// The receivers are often unavailable meanwhile, so that the edits meet a backlog.
     private func scheduleEdits() {
-        world.after(world.draw(0...3000)) { [self] in
-            world.rows.isUnavailable = pendingEdits > 0 && world.chance(oneIn: 2)
-        }
+        schedule(within: 3000) { [self] in world.rows.isUnavailable = world.chance(oneIn: 3) }
         for _ in 0..<world.draw(1...3) {
-            pendingEdits += 1
-            world.after(world.draw(0...6000)) { [self] in
-                pendingEdits -= 1
-                if let edit = world.pick(RuleEditor.Edit.allCases) { editor.perform(edit) }
-            }
+            schedule(within: 5000) { [self] in world.pick(RuleEditor.Edit.allCases).map(editor.perform) }
         }
+    }
+
+    private func schedule(within milliseconds: Int64, _ body: @escaping () -> Void) {
+        scheduled += 1
+        world.after(world.draw(0...milliseconds)) { [self] in
+            body()
+            scheduled -= 1
+        }
+    }
+
+    /// Each action has a deadline of its own.
+    private func awaitActions() throws(Violation) {
+        while scheduled > 0 || !admin.isIdle { try world.run(for: 50) }
     }
 }

@@ -2,109 +2,146 @@ import MQTTCodec
 
 /// The clients of a history, and the invariants that take more than one of them to check.
 final class Workload {
+    /// Milliseconds after the last fault in which everything must arrive.
+    static let maxDrainTime: Int64 = 40_000
+
     private unowned let world: World
     private let publishers: [Publisher]
     private var subscribers: [Subscriber]
     private let workers: [Subscriber]
-    private let retainer: RetainedWriter
-    /// By node, the reader that checks it since it has become ready.
-    private var readers: [String: RetainedReader] = [:]
+    private let cleanSubscriber: CleanSubscriber
+    private let statusSubscriber: StatusSubscriber
+    private let retained: RetainedAudit
+    private let overload: Overload
+    private let status: StatusAudit
 
     init(in world: World) {
         self.world = world
-        let streams = [Stream("t/1", qos: .atLeastOnce), Stream("t/2", qos: .exactlyOnce)]
+        let streams = [
+            Stream("t/1", qos: .atLeastOnce), Stream("t/2", qos: .exactlyOnce), Stream("t/0", qos: .atMostOnce),
+        ]
         let jobs = Account(Stream("jobs", qos: .atLeastOnce))
-        publishers = (streams + [jobs.stream] + world.rows.streams + world.state.streams).map {
-            Publisher("publisher-\($0.topic)", streams: [$0], in: world)
+        func pair(_ name: String, _ path: Stream.Path) -> [Stream] {
+            [Stream("\(name)/1", qos: .atLeastOnce, path: path), Stream("\(name)/2", qos: .exactlyOnce, path: path)]
         }
-        subscribers = [("steady", UInt32.max), ("mobile", .max), ("short-lived", 12)].map { name, expiry in
-            Subscriber(name, filter: "t/#", accounts: streams.map(Account.init), expiry: expiry, in: world)
+        let delayed = pair("later", .delayed(seconds: world.draw(1...3)))
+        let republished = pair("copy", .republished)
+        let paces: [(streams: [Stream], interval: Int64)] =
+            [
+                ([streams[0], streams[2]], 120), ([streams[1]], 200), ([jobs.stream], 300), (delayed, 500),
+                (republished, 400),
+            ]
+            + [
+                ([world.rows.streams[0], world.rows.qos0.stream], 120), ([world.rows.streams[1]], 160),
+                (world.state.streams, 160),
+            ]
+        publishers = paces.map { Publisher($0.streams, every: $0.interval, in: world) }
+        let sessions: [(name: String, filter: String, streams: [Stream], expiry: UInt32)] = [
+            ("steady", "t/#", streams, .max), ("mobile", "t/#", streams, .max),
+            ("short-lived", "t/2", [streams[1]], 12),
+            ("delayed", "later/#", delayed, .max), ("republished", "copy/#", republished, .max),
+        ]
+        subscribers = sessions.map {
+            Subscriber($0.name, filter: $0.filter, accounts: $0.streams.map(Account.init), expiry: $0.expiry, in: world)
         }
         subscribers[1].isMobile = true
         workers = (1...2).map { Subscriber("worker-\($0)", filter: "$share/g/jobs", accounts: [jobs], in: world) }
-        retainer = RetainedWriter(in: world)
+        cleanSubscriber = CleanSubscriber("clean", filter: "t/#", streams: streams, in: world)
+        statusSubscriber = StatusSubscriber(in: world)
+        retained = RetainedAudit(in: world)
+        overload = Overload(bystander: subscribers[0].accounts[0], in: world)
+        status = StatusAudit(in: world)
+        subscribers += workers + [overload.subscriber, statusSubscriber]
     }
 
     func start() throws(Violation) {
         try world.wait(for: "the first subscriptions") {
-            (subscribers + workers).allSatisfy(\.isSubscribed) && retainer.hasBulk
+            subscribers.allSatisfy(\.isSubscribed) && retained.writer.hasBulk
         }
+        statusSubscriber.devices = [
+            Device("persistent-device", isPersistent: true, in: world),
+            Device("clean-device", isPersistent: false, in: world),
+        ]
         setPublishing(true)
-        checkReadyNodes()
+        retained.start()
+        if world.chance(oneIn: 2) {
+            world.after(world.draw(0...60_000)) { [self] in if publishers[0].isPublishing { overload.begin() } }
+        }
     }
 
     private func setPublishing(_ isPublishing: Bool) {
         for publisher in publishers { publisher.isPublishing = isPublishing }
-        retainer.isPublishing = isPublishing
+        for device in statusSubscriber.devices { device.isActive = isPublishing }
+        retained.writer.isPublishing = isPublishing
     }
 
     /// Adds a session with a filter that no node has, and publishes for it.
     func addSubscriber() {
         let stream = Stream("late/\(subscribers.count)", qos: .atLeastOnce)
-        subscribers.append(Subscriber(stream.topic, filter: stream.topic, accounts: [Account(stream)], in: world))
-        for publisher in publishers.prefix(1) { publisher.streams = [publisher.streams[0], stream] }
+        subscribers.append(
+            Subscriber(stream.topic, filter: stream.topic, accounts: [Account(forNewFilter: stream)], in: world))
+        publishers[0].streams = publishers[0].streams.prefix(2) + [stream]
+    }
+
+    /// An episode for a cluster without faults: a client, and perhaps a receiver, is slow.
+    func runSlowEpisode() throws(Violation) {
+        if world.chance(oneIn: 3) { return try loseWorker() }
+        try world.run(for: 2000)
+        overload.begin()
+        try world.wait(for: "the overload ends") { !overload.isActive }
     }
 
     /// A member of the shared group hangs until it has a backlog, and never comes back.
-    func loseWorker() throws(Violation) {
+    private func loseWorker() throws(Violation) {
         let worker = workers[1]
-        guard !worker.isHung else { return }
+        guard worker.stall == nil else { return }
         try world.wait(for: "the worker's connection") { worker.isConnected }
-        worker.isHung = true
+        worker.stall = .acknowledgesNothing
         try world.run(for: 8000)
-        worker.disconnect(for: .max / 2)
-    }
-
-    /// A node that is ready has the retained messages.
-    private func checkReadyNodes() {
-        let sample = stride(from: 0, to: RetainedWriter.bulk.count, by: 9).map { RetainedWriter.bulk[$0] }
-        for node in world.nodes {
-            guard node.isReady else {
-                readers.removeValue(forKey: node.name)?.end()
-                continue
-            }
-            let reader = readers[node.name] ?? RetainedReader(sample, on: node)
-            readers[node.name] = reader
-            if let values = reader.values, values.count < sample.count {
-                world.report(
-                    .retainedMissing,
-                    "\(node.name) is ready, and has \(values.count) of \(sample.count) retained messages")
-            }
-        }
-        world.after(20) { [self] in checkReadyNodes() }
+        worker.stall = .isOffline
     }
 
     /// Once the faults have ended, messages flow, and all that was acknowledged arrives.
     func finish() throws(Violation) {
         let start = world.now
-        try world.wait(for: "an acknowledgement for each publisher") {
-            publishers.allSatisfy { $0.acknowledgedAt > start }
+        let cleanCount = cleanSubscriber.receivedCount
+        try world.wait(for: "an acknowledgement for each publisher, and a message for the clean subscriber") {
+            publishers.allSatisfy { $0.acknowledgedAt > start } && cleanSubscriber.receivedCount > cleanCount
+                && !overload.isActive
         }
         setPublishing(false)
         subscribers[1].isMobile = false
-        try world.wait(for: "the last acknowledgements") { publishers.allSatisfy(\.isIdle) && retainer.isIdle }
-        for subscriber in subscribers + workers {
-            for account in subscriber.accounts {
-                while let missing = account.firstMissing(before: .max) {
-                    try world.wait(for: "\(subscriber.id) has not got \(missing)", else: .messageLost) {
-                        account.firstMissing(before: .max) != missing
-                    }
-                }
-            }
+        try world.wait(for: "the last acknowledgements") {
+            (publishers + overload.publishers).allSatisfy(\.isIdle) && retained.writer.isIdle
         }
-        for node in world.nodes where node.isMember { try checkRetained(on: node) }
+        try finishSubscribers()
+        try retained.finish()
         try world.rows.finish()
         try world.state.finish()
     }
 
-    private func checkRetained(on node: SimulatedNode) throws(Violation) {
-        var reader = RetainedReader(RetainedWriter.changing, on: node)
-        try world.wait(for: "\(node.name) has other retained messages than were acknowledged", else: .retainedWrong) {
-            guard let values = reader.values else { return false }
-            if RetainedWriter.changing.allSatisfy({ retainer.allows(values[$0] ?? "", on: $0) }) { return true }
-            reader = RetainedReader(RetainedWriter.changing, on: node)
-            reader.nextAttempt = world.now + 1000
-            return false
+    private func finishSubscribers() throws(Violation) {
+        let devices = statusSubscriber.devices
+        try world.run(atMost: Self.maxDrainTime) {
+            subscribers.allSatisfy { $0.accounts.allSatisfy(\.isComplete) }
+                && devices.allSatisfy { $0.awaitedWill == nil }
         }
+        for device in devices {
+            if let number = device.awaitedWill {
+                world.report(.willLost, "\(device.id) has no will for connection \(number)")
+            }
+        }
+        var drops = 0
+        for subscriber in subscribers where subscriber !== workers[1] {
+            for account in subscriber.accounts {
+                account.settle(before: .max, for: subscriber.id, in: world)
+                drops += account.countableDrops
+            }
+        }
+        guard drops > 0 else { return }
+        try world.run(for: 1000)
+        guard drops > world.drops.total.messages else { return }
+        world.report(
+            .dropNotCounted, "full queues dropped \(drops) messages, and \(world.drops.total.messages) were counted")
     }
 }

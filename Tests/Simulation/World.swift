@@ -1,121 +1,119 @@
-import Broker
 import Buffers
 import Cluster
 import ClusterSimulation
 import Logging
 import Storage
 
-/// Three cores, a replicant, their network and their clients, on one clock and one seed.
+/// The machines, their network and their clients, on one clock and one seed. [ADR-0035]
 final class World {
-    private static let stepMilliseconds: Int64 = 5
-
-    let runtime: ManualRuntime
-    let network: SimulatedNetwork
-    /// Of each lane of a link, in bytes per millisecond.
+    /// Of the clients and the operator. Its wall clock is right.
+    let runtime: SimulatedRuntime
+    let network: SimulatedTCP
+    /// Of each connection, in bytes per millisecond.
     let bandwidth: Int
-    /// Raft entries between snapshots.
-    let snapshotInterval: Int
+    /// `cluster.snapshot_after`.
+    let snapshotKilobytes: Int
     let durability: Durability
+    let limits: Limits
+    /// Five for cores and two for replicants. Only those run that the operator starts.
     private(set) var nodes: [SimulatedNode] = []
-    private(set) var cluster: ClusterRecord!
     private(set) var rows: RowAudit!
     private(set) var state: StateAudit!
+    private(set) var drops: DropCounters!
+    private(set) var readiness: ReadinessAudit!
     private(set) lazy var faults = FaultInjector(in: self)
+    private(set) lazy var console = Console(in: self)
+    private(set) lazy var deployer = RuleDeployer(in: self)
     var clients: [SimulatedClient] = []
-    /// Pairs of names between which Raft's and the cluster's messages do not pass.
-    var cuts: Set<Set<String>> = []
-    /// By node, the times in which it may have lost a session by a forced attach, without being fenced.
-    var silences: [String: [ClosedRange<Int64>]] = [:]
-    /// Milliseconds that messages between nodes take longer.
-    var delay = 0 {
-        didSet { network.setExtraDelay(milliseconds: delay) }
-    }
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
     /// The first of each check, in order.
     private(set) var violations: [Violation] = []
 
+    private let scheduler = Scheduler()
     private let isTracing: Bool
     private var random: SplitMix64
     private var disturbances = 0
     private var disturbedAt: Int64 = 0
-    private var timers: [(due: Int64, body: () -> Void)] = []
     /// The one that ends the history.
     private var violation: Violation?
-    private var deadline: (at: Int64, check: Check, goal: String) = (.max, .noProgress, "")
-    /// A background task of an ended process may still be asleep.
-    private var endedBrokers: [EmbeddedBroker] = []
+    private var areClientsBlocked = false
 
     init(seed: UInt64, isTracing: Bool) {
         var random = SplitMix64(seed: seed)
         self.isTracing = isTracing
-        runtime = ManualRuntime(seed: random.next())
-        network = SimulatedNetwork(seed: random.next())
+        runtime = SimulatedRuntime(on: scheduler, seed: random.next())
+        network = SimulatedTCP(seed: random.next())
         bandwidth = [50, 500, 50_000][Int(random.next() % 3)]
-        snapshotInterval = [20, 200, 2000][Int(random.next() % 3)]
+        snapshotKilobytes = [4, 64, 1024][Int(random.next() % 3)]
         durability = random.next() % 2 == 0 ? .process : .fsync
+        limits = Limits(using: &random)
         self.random = random
-        network.setBandwidth(bytesPerMillisecond: bandwidth)
-        nodes = ["n1", "n2", "n3", "r4"].map { SimulatedNode($0, role: $0 == "r4" ? .replicant : .core, in: self) }
-        cluster = nodes[0].membership.cluster
+        network.bytesPerMillisecond = bandwidth
+        nodes =
+            (1...5).map { SimulatedNode(host: "n\($0)", role: .core, in: self) }
+            + (6...7).map { SimulatedNode(host: "r\($0)", role: .replicant, in: self) }
         rows = RowAudit(in: self)
         state = StateAudit(in: self)
-        runtime.whileSleeping = { [unowned self] in step() }
+        drops = DropCounters(in: self)
+        readiness = ReadinessAudit(in: self)
+        scheduler.onStep = { [unowned self] in step() }
     }
 
-    var now: Int64 { runtime.elapsed }
+    var now: Int64 { scheduler.now }
+    /// The newest rules that the operator has submitted.
+    var book: RuleBook { deployer.book }
 
     func node(named name: String) -> SimulatedNode? { nodes.first { $0.name == name } }
 
-    func isConnected(_ one: SimulatedNode, _ other: SimulatedNode) -> Bool {
-        one.isRunning && other.isRunning && (cuts.isEmpty || !cuts.contains([one.name, other.name]))
-    }
-
-    func retain(_ broker: EmbeddedBroker) { endedBrokers.append(broker) }
+    /// For another process.
+    func makeRuntime() -> SimulatedRuntime { SimulatedRuntime(on: scheduler, seed: random.next()) }
 
     // MARK: Chance
 
     func draw<Number: FixedWidthInteger>(_ range: ClosedRange<Number>) -> Number { .random(in: range, using: &random) }
     func chance(oneIn count: Int) -> Bool { draw(1...count) == 1 }
     func pick<Element>(_ elements: [Element]) -> Element? { elements.randomElement(using: &random) }
-    func isReplicationDue() -> Bool { chance(oneIn: 2 + delay / Int(Self.stepMilliseconds)) }
 
     // MARK: Time
 
-    func after(_ milliseconds: Int64, _ body: @escaping () -> Void) { timers.append((now + milliseconds, body)) }
-
-    func run(for milliseconds: Int64) throws(Violation) {
-        let end = now + milliseconds
-        try wait(for: "the clock") { now >= end }
+    /// Runs `body` as a task of its own, which may block, like the next.
+    func after(_ milliseconds: Int64, _ body: @escaping () -> Void) {
+        scheduler.after(milliseconds) { [runtime] in runtime.spawn(body) }
     }
 
-    /// Runs until the condition holds, which it must within two minutes.
-    func wait(for goal: @autoclosure () -> String, else check: Check = .noProgress, until condition: () -> Bool)
-        throws(Violation)
-    {
-        deadline = (now + 120_000, check, goal())
-        defer { deadline.at = .max }
-        while violation == nil, !condition() { runtime.sleep(milliseconds: 50) }
+    func spawn(_ body: @escaping () throws(Violation) -> Void) {
+        runtime.spawn { [self] in
+            do throws(Violation) { try body() } catch { fail(error.check, error.detail) }
+        }
+    }
+
+    func setClocks(forward milliseconds: Int64) { scheduler.wallOffset += milliseconds }
+
+    func run(for milliseconds: Int64) throws(Violation) {
+        runtime.sleep(milliseconds: milliseconds)
+        if let violation { throw violation }
+    }
+
+    /// Blocks until the condition holds, which it must within two minutes.
+    /// - Parameter interval: milliseconds between two tests of the condition.
+    func wait(
+        for goal: @autoclosure () -> String, else check: Check = .noProgress, every interval: Int64 = 50,
+        until condition: () -> Bool
+    ) throws(Violation) {
+        let isMet = runtime.wait(until: runtime.now + 120_000, every: interval) { violation != nil || condition() }
+        if !isMet { fail(check, "timed out: \(goal())") }
         if let violation { throw violation }
     }
 
     private func step() {
-        runtime.elapsed += Self.stepMilliseconds
-        if now > deadline.at { fail(deadline.check, "timed out: \(deadline.goal)") }
-        // Ending the nodes wakes their background tasks.
-        guard violation == nil else { return shutDown() }
-        while let index = timers.firstIndex(where: { $0.due <= now }) { timers.remove(at: index).body() }
-        network.advance(milliseconds: Int(Self.stepMilliseconds))
+        network.advance(to: now)
         for node in nodes { node.step() }
-        for client in clients { client.step() }
-        rows.step()
-        runtime.runTasks()
-    }
-
-    func shutDown() {
-        for node in nodes where node.broker != nil { node.kill(for: .max / 2) }
-        timers = []
-        clients = []
+        guard !exchange(&areClientsBlocked, with: true) else { return }
+        runtime.spawn { [unowned self] in
+            for client in clients { client.step(at: now) }
+            areClientsBlocked = false
+        }
     }
 
     // MARK: Reporting
@@ -162,7 +160,7 @@ final class World {
 
 private struct TraceLogHandler: LogHandler {
     let name: String
-    let runtime: ManualRuntime
+    let runtime: SimulatedRuntime
     var metadata: Logger.Metadata = [:]
     var logLevel = Logger.Level.info
 

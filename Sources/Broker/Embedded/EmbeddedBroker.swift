@@ -7,8 +7,7 @@ import RuleState
 import Storage
 import Synchronization
 
-/// A node without threads or sockets, on a manual clock and seeded random numbers, for deterministic tests. With
-/// ``NodeOptions/storage`` it has persistence, and with a cluster also links and a part in the session log. [ADR-0035]
+/// Runs a ``BrokerNode`` without threads or sockets, for deterministic tests. [ADR-0035]
 ///
 /// Nothing happens until the caller runs a tick. Not thread-safe.
 package final class EmbeddedBroker {
@@ -70,8 +69,6 @@ package final class EmbeddedBroker {
     package var sessionCount: Int { core.services.registry.count }
     package var sessionLog: SessionService? { core.persistence.service }
     package var state: NodeState { core.services.conditions.state }
-    package var hasStorageFailed: Bool { core.persistence.hasFailed }
-    package var coresLackingRetained: [String] { core.links?.retainedSync.coresLackingOurs ?? [] }
     package var alarms: AlarmTable { core.alarms }
     /// Whether listeners would be closed.
     package var refusesConnections: Bool { node.closures.withLock { !$0.isEmpty } }
@@ -80,20 +77,6 @@ package final class EmbeddedBroker {
     package func metric(_ name: String) -> Int {
         shards.flatMap(\.counters.metrics).reduce(0) { $0 + ($1.name == name ? $1.value : 0) }
     }
-
-    package func drain() {
-        let redirection = Redirection(to: nil)
-        core.services.redirector.current = redirection
-        for (index, shard) in shards.enumerated() {
-            tick(index) {
-                for connection in shard.connections.sorted(by: { $0.endpoints.number < $1.endpoints.number }) {
-                    core.services.redirector.redirect(connection, redirection)
-                }
-            }
-        }
-    }
-
-    package func undrain() { core.services.redirector.current = nil }
 
     // MARK: Running
 

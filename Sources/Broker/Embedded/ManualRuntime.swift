@@ -57,10 +57,6 @@ package final class ManualRuntime: Runtime, @unchecked Sendable {
 
     /// Milliseconds since the start.
     package var elapsed: Int64 = 0
-    /// Milliseconds by which the wall clock was set.
-    package var wallOffset: Int64 = 0
-    /// Lets the rest of the world run, and moves the clock, while a task sleeps.
-    package var whileSleeping: (() -> Void)?
     private var generator: SplitMix64
     private var tasks: [(due: Int64, task: Task)] = []
 
@@ -70,16 +66,12 @@ package final class ManualRuntime: Runtime, @unchecked Sendable {
 
     package func read() -> ClockReading {
         ClockReading(
-            uptimeNanoseconds: now * 1_000_000, wallNanoseconds: (Self.wallAtStart + wallOffset + elapsed) * 1_000_000)
+            uptimeNanoseconds: now * 1_000_000, wallNanoseconds: (Self.wallAtStart + elapsed) * 1_000_000)
     }
 
     package func random() -> UInt64 { .random(in: 1 ... .max, using: &generator) }
 
-    package func sleep(milliseconds: Int64) {
-        let end = elapsed + milliseconds
-        guard let whileSleeping else { return elapsed = end }
-        while elapsed < end { whileSleeping() }
-    }
+    package func sleep(milliseconds: Int64) { elapsed += milliseconds }
 
     package func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask {
         let task = Task(body)

@@ -38,6 +38,8 @@ package final class RunningCluster: Sendable {
     package let address: String
     package let mesh: Mesh
     private let runtime: any Runtime
+    private let storage: RaftStorage
+    private let sessions: MeshCluster
     private let alarms: ClusterAlarms
 
     /// - Throws: for an invalid configuration, and for files that cannot be read or written.
@@ -51,7 +53,7 @@ package final class RunningCluster: Sendable {
         let role: NodeRole = configuration.node.role == .core ? .core : .replicant
         let bind = settings.bind(nodeName: name)
         address = settings.address(nodeName: name)
-        let storage = RaftStorage(
+        storage = RaftStorage(
             dataDirectory: directory, snapshotBytes: settings.snapshotAfter.bytes, files: broker.files,
             runtime: runtime, hasThreads: broker.hasThreads, logger: logger)
         let featureLevel = try Self.featureLevel(settings, logger)
@@ -78,8 +80,10 @@ package final class RunningCluster: Sendable {
         clusterOptions.autocleanMilliseconds = settings.autoclean.finite.map { max(1, $0.components.seconds * 1000) }
         let node = ClusterNode(clusterOptions, storage: storage, mesh: mesh, logger: logger)
         self.node = node
-        broker.sessionLog?.join(
-            MeshCluster(node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes, logger: logger))
+        sessions = MeshCluster(
+            node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes, logger: logger, files: broker.files,
+            runtime: runtime, hasThreads: broker.hasThreads)
+        broker.sessionLog?.join(sessions)
         mesh.observe { [weak node] in node?.handle($0) }
         node.observeExclusion { [weak broker] refusal in
             guard let refusal else {
@@ -152,6 +156,11 @@ package final class RunningCluster: Sendable {
     private static func ports(_ settings: ClusterSettings, own: Int) -> [Int] {
         settings.listen == nil ? [own] + (5370...5379).filter { $0 != own } : [own]
     }
+
+    // MARK: Without threads
+
+    package func pollMetaLog() { storage.poll() }
+    package func pollSessionLog() { sessions.poll() }
 
     // MARK: Start and stop
 

@@ -10,21 +10,70 @@ enum Check: String, CaseIterable {
     case setup
     case protocolError = "protocol-error"
 
+    // The operator's commands.
+    case commandHangs = "command-hangs"
+    case joinStuck = "join-stuck"
+    case leaveStuck = "leave-stuck"
+    case clusterUnsettled = "cluster-unsettled"
+    case storesDiffer = "stores-differ"
+    case alarmStays = "alarm-stays"
+
     // Messages and sessions.
     case messageLost = "message-lost"
+    /// A node acknowledged a message for a persistent subscription whose filter it had not learned.
+    case messageLostForNewFilter = "message-lost-new-filter"
     case messageDuplicated = "message-duplicated"
+    case messageOrder = "message-order"
     case sessionLost = "session-lost"
+    case cleanMessageLost = "clean-message-lost"
+    /// A message that another node got after the SUBACK did not reach a clean subscriber.
+    case subackWithoutRoute = "suback-without-route"
     case retainedMissing = "retained-missing"
     case retainedWrong = "retained-wrong"
+    case delayedLost = "delayed-lost"
+    case delayedEarly = "delayed-early"
+    case delayedDuplicated = "delayed-duplicated"
+    case delayedDuplicatedAfterMove = "delayed-duplicated-after-move"
+    case republishLost = "republish-lost"
+    case republishDuplicated = "republish-duplicated"
+    case willLost = "will-lost"
+    case willUnexpected = "will-unexpected"
+    case willOverwritesRetained = "will-overwrites-retained"
+    case banIgnored = "ban-ignored"
+    case banUnexpected = "ban-unexpected"
 
-    // Rows and the rules' state.
+    // Rows and the rules' state. "After move": the publisher sent the message again to another node.
     case rowLost = "row-lost"
     case rowMisdirected = "row-misdirected"
     case rowOrder = "row-order"
     case rowTwoIDs = "row-two-ids"
+    case rowTwoIDsAfterMove = "row-two-ids-after-move"
+    case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
     case inputCountedTwice = "input-counted-twice"
+    case inputCountedTwiceAfterMove = "input-counted-twice-after-move"
     case resultTwoIDs = "result-two-ids"
+
+    // Bounds and progress.
+    case boundExceeded = "bound-exceeded"
+    case droppedBelowBound = "dropped-below-bound"
+    case dropNotCounted = "drop-not-counted"
+    /// A slow client or receiver stopped the others.
+    case slowStopsOthers = "slow-stops-others"
+    /// An action sends no requests, although its rows are acknowledged.
+    case rowsStalled = "rows-stalled"
+
+    // What a node says of itself.
+    case readyCannotServe = "ready-cannot-serve"
+    case readyWithoutLink = "ready-without-link"
+    case readyWithOldRules = "ready-with-old-rules"
+    /// No node acknowledges, and one says `serving`.
+    case servingWithoutQuorum = "serving-without-quorum"
+    case statusLeader = "status-leader"
+    case statusVoters = "status-voters"
+    case statusLag = "status-lag"
+    case statusCounters = "status-counters"
+    case alarmMissing = "alarm-missing"
 }
 
 struct Violation: Error, CustomStringConvertible {

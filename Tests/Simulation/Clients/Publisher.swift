@@ -1,79 +1,66 @@
 import MQTTCodec
 
-/// The numbered messages of one topic, and which of them were acknowledged.
-final class Stream {
-    struct Acknowledgement {
-        let number: Int
-        let at: Int64
-        let node: String
-        /// See ``SimulatedNode/knowsFiltersUntil``.
-        let knownFiltersUntil: Int64
-    }
-
-    let topic: String
-    let qos: QoS
-    /// By number, when the message was first sent.
-    var sentAt: [Int64] = []
-    /// In the order of their arrival.
-    var acknowledgements: [Acknowledgement] = []
-    /// Sent to a second node during one of the first one's ``World/silences``, so that both nodes may commit their rows.
-    var mayHaveTwoRows: Set<Int> = []
-
-    init(_ topic: String, qos: QoS) {
-        self.topic = topic
-        self.qos = qos
-    }
-
-    /// Of a QoS 2 message.
-    func maxRows(of number: Int) -> Int { mayHaveTwoRows.contains(number) ? 2 : 1 }
-}
-
 /// Publishes on its streams with a persistent session, and sends again what is not acknowledged.
 final class Publisher: SimulatedClient {
     private struct Flow {
         let identifier: UInt16
         let stream: Stream
         let number: Int
-        let firstNode: String?
         /// PUBREC has come.
         var isReceived = false
     }
 
-    private static let window = 3
-
     var streams: [Stream]
+    /// It publishes at its own pace, and changes its node now and then.
     var isPublishing = false
+    /// Messages that it sends as fast as its window allows.
+    var backlog = 0
     private(set) var acknowledgedAt: Int64 = 0
+    /// Milliseconds between two messages, on average.
+    private let interval: Int64
+    private let window: Int
     private var flows: [Flow] = []
     private var lastIdentifier: UInt16 = 0
 
-    init(_ id: String, streams: [Stream], in world: World) {
+    init(_ streams: [Stream], every interval: Int64, window: Int = 3, in world: World) {
         self.streams = streams
-        super.init(id, expiry: .max, in: world)
+        self.interval = interval
+        self.window = window
+        super.init("publisher-\(streams[0].topic)", expiry: .max, in: world)
     }
 
-    var isIdle: Bool { flows.isEmpty }
+    convenience init(bursting stream: Stream, in world: World) {
+        self.init([stream], every: 250, window: 20, in: world)
+    }
 
-    override func connected(isPresent: Bool) {
-        for flow in flows {
-            let waited = flow.stream.sentAt[flow.number]...world.now
-            if !flow.isReceived, let first = flow.firstNode, first != node?.name,
-                world.silences[first]?.contains(where: waited.overlaps) == true
-            {
-                flow.stream.mayHaveTwoRows.insert(flow.number)
-            }
-            transmit(flow, isDuplicate: true)
+    var isIdle: Bool { flows.isEmpty && backlog == 0 }
+
+    override func connected(isPresent: Bool) { for flow in flows { transmit(flow, isDuplicate: true) } }
+
+    override func act() -> Int64 {
+        sendBacklog()
+        guard isPublishing else { return interval }
+        if world.chance(oneIn: Int(4000 / interval)) {
+            // Often with messages in flight.
+            world.after(world.draw(0...20)) { [self] in disconnect(for: world.draw(0...200)) }
+        }
+        for _ in 0..<(world.chance(oneIn: 4) ? window : 1) where flows.count < window { publish() }
+        return world.draw(0...3 * interval)
+    }
+
+    private func sendBacklog() {
+        while backlog > 0, flows.count < window {
+            backlog -= 1
+            publish()
         }
     }
 
-    override func act() {
-        guard isPublishing else { return }
-        if world.chance(oneIn: 800) { return disconnect(for: world.draw(0...200)) }
-        guard flows.count < Self.window, world.chance(oneIn: 16), let stream = world.pick(streams) else { return }
+    private func publish() {
+        guard let stream = world.pick(streams) else { return }
         lastIdentifier = lastIdentifier % 60_000 + 1
-        let flow = Flow(identifier: lastIdentifier, stream: stream, number: stream.sentAt.count, firstNode: node?.name)
-        stream.sentAt.append(world.now)
-        flows.append(flow)
+        let flow = Flow(
+            identifier: stream.qos == .atMostOnce ? 0 : lastIdentifier, stream: stream, number: stream.count)
+        if stream.qos != .atMostOnce { flows.append(flow) }
         transmit(flow, isDuplicate: false)
     }
 
@@ -83,6 +70,7 @@ final class Publisher: SimulatedClient {
         case .pubcomp(let answer): flows.removeAll { $0.identifier == answer.packetIdentifier }
         default: break
         }
+        sendBacklog()
     }
 
     private func handle(_ answer: AckPacket) {
@@ -92,8 +80,7 @@ final class Publisher: SimulatedClient {
         let flow = flows[index]
         if !answer.reason.isError {
             acknowledgedAt = world.now
-            flow.stream.acknowledgements.append(
-                .init(number: flow.number, at: world.now, node: node.name, knownFiltersUntil: node.knowsFiltersUntil))
+            flow.stream.noteAcknowledgement(of: flow.number, by: node)
         }
         guard flow.stream.qos == .exactlyOnce, !answer.reason.isError else { return _ = flows.remove(at: index) }
         flows[index].isReceived = true
@@ -102,10 +89,12 @@ final class Publisher: SimulatedClient {
 
     private func transmit(_ flow: Flow, isDuplicate: Bool) {
         guard !flow.isReceived else { return send(.pubrel(AckPacket(packetIdentifier: flow.identifier))) }
+        guard let node else { preconditionFailure("Only a connected client publishes.") }
+        flow.stream.noteTransmission(of: flow.number, to: node, connection: connectionCount)
         send(
             .publish(
                 PublishPacket(
-                    topic: flow.stream.topic, payload: Array("\(flow.number)".utf8), qos: flow.stream.qos,
+                    topic: flow.stream.publishedTopic, payload: Array("\(flow.number)".utf8), qos: flow.stream.qos,
                     isDuplicate: isDuplicate, packetIdentifier: flow.identifier)))
     }
 }

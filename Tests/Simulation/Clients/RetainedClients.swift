@@ -24,8 +24,12 @@ final class RetainedWriter: SimulatedClient {
 
     override func connected(isPresent: Bool) { finish(isAcknowledged: false) }
 
-    override func act() {
-        guard pending == nil, !hasBulk || isPublishing && world.chance(oneIn: 60) else { return }
+    override func act() -> Int64 {
+        if pending == nil, !hasBulk || isPublishing { write() }
+        return hasBulk ? world.draw(0...800) : 0
+    }
+
+    private func write() {
         let topic = hasBulk ? Self.changing[world.draw(0...Self.changing.count - 1)] : Self.bulk[writes]
         let value = !hasBulk ? String(repeating: "x", count: 2000) : world.chance(oneIn: 2) ? "" : "\(world.now)"
         pending = (topic, value)

@@ -8,9 +8,15 @@ private final class MemoryTransport: Transport {
     let written = OutputBuffer()
     private(set) var isReading = true
     private(set) var isClosed = false
+    /// The client does not read, and the socket's buffer is full.
+    var isBlocked = false
+    /// The client has something to do.
+    var hasNews = false
 
     override func write(_ out: OutputBuffer) -> Bool {
         guard !isClosed else { return false }
+        guard !isBlocked else { return true }
+        hasNews = true
         written.append(out.bytes)
         out.removeAll()
         return true
@@ -18,7 +24,10 @@ private final class MemoryTransport: Transport {
 
     override func pauseReading() { isReading = false }
     override func resumeReading() { isReading = true }
-    override func close() { isClosed = true }
+    override func close() {
+        isClosed = true
+        hasNews = true
+    }
 }
 
 /// An MQTT 5 client behind a load balancer without health checks: it connects to any node that listens, and again when
@@ -36,6 +45,8 @@ class SimulatedClient {
     /// Milliseconds after which it notices a frozen node, as by its keep alive.
     private static let silenceTimeout: Int64 = 4000
     private static let connectTimeout: Int64 = 15_000
+    /// Milliseconds after which an idle client checks its connection.
+    private static let idleInterval: Int64 = 100
 
     let id: String
     unowned let world: World
@@ -44,11 +55,19 @@ class SimulatedClient {
     /// It stays offline until then.
     var nextAttempt: Int64 = 0
     private(set) var isConnected = false
+    /// The CONNECT packets that it has sent.
+    private(set) var connectionCount = 0
+    /// Whether it takes bytes from its socket once it is connected.
+    var isReading = true {
+        didSet { if isReading, !oldValue { unblock() } }
+    }
     /// Seconds; 0 for a clean session.
     private let expiry: UInt32
     private var link: Link?
     private let unsent = OutputBuffer()
     private var aliveAt: Int64 = 0
+    private var nextStep: Int64 = 0
+    private var nextAction: Int64 = 0
     /// Milliseconds of the wall clock at which it last had a working connection; nil before the first.
     private var onlineAt: Int64?
     private var awaitsConnack = false
@@ -64,11 +83,16 @@ class SimulatedClient {
 
     var node: SimulatedNode? { link?.node }
 
+    var mayConnect: Bool { true }
+    var will: WillMessage? { nil }
+
     /// - Parameter isPresent: the broker had the session.
     func connected(isPresent: Bool) {}
     func received(_ packet: Packet) {}
-    /// Called in each step while it is connected.
-    func act() {}
+    func refused(_ reason: ReasonCode) {}
+    /// Called while it is connected.
+    /// - Returns: the milliseconds until the next call.
+    func act() -> Int64 { 60_000 }
 
     final func send(_ packet: Packet) { packet.encode(to: unsent, version: .v5) }
 
@@ -93,7 +117,24 @@ class SimulatedClient {
         }
     }
 
-    final func step() {
+    private func unblock() {
+        guard let link, exchange(&link.transport.isBlocked, with: false), link.node.broker === link.broker else {
+            return
+        }
+        link.node.pendingEvents.append {
+            if !link.transport.isClosed { link.broker.tick(link.shard) { link.connection.transportWritable() } }
+        }
+    }
+
+    /// - Parameter now: ``World/now``.
+    final func step(at now: Int64) {
+        guard now >= nextStep || link?.transport.hasNews == true || !unsent.isEmpty else { return }
+        link?.transport.hasNews = false
+        step()
+        nextStep = min(now + Self.idleInterval, link == nil ? nextAttempt : isConnected ? nextAction : .max)
+    }
+
+    private func step() {
         if link == nil, world.now >= nextAttempt { connect() }
         guard let link else { return }
         read(link.transport.written)
@@ -106,7 +147,8 @@ class SimulatedClient {
         }
         if isConnected {
             if link.node.isRunning { onlineAt = world.runtime.read().wall }
-            act()
+            link.transport.isBlocked = !isReading
+            if world.now >= nextAction { nextAction = world.now + act() }
         }
         guard self.link != nil, !unsent.isEmpty, link.node.isRunning, !link.node.isBusy, link.transport.isReading
         else { return }
@@ -115,6 +157,7 @@ class SimulatedClient {
     }
 
     private func connect() {
+        guard mayConnect else { return nextAttempt = world.now + 250 }
         let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter { $0.isListening && $0.isRunning && !$0.isBusy }
         guard let node = world.pick(nodes), let broker = node.broker else { return nextAttempt = world.now + 100 }
         let shard = world.draw(0...SimulatedNode.shards - 1)
@@ -127,8 +170,10 @@ class SimulatedClient {
             connection: broker.accept(transport, listener: listener, on: shard), openedAt: world.now)
         aliveAt = world.now
         awaitsConnack = true
+        connectionCount += 1
         var packet = ConnectPacket(version: .v5, clientID: id, cleanStart: expiry == 0 || needsCleanStart, keepAlive: 0)
         packet.properties.sessionExpiryInterval = expiry
+        packet.will = will
         send(.connect(packet))
     }
 
@@ -148,13 +193,17 @@ class SimulatedClient {
     private func handle(_ connack: ConnackPacket) {
         let name = node?.name ?? ""
         awaitsConnack = false
-        guard connack.reason == .success else { return world.trace(id, "is refused by \(name): \(connack.reason)") }
+        guard connack.reason == .success else {
+            world.trace(id, "is refused by \(name): \(connack.reason)")
+            return refused(connack.reason)
+        }
         world.trace(id, "is connected to \(name)")
         if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
             world.report(.sessionLost, "\(id) has lost its session, on \(name)")
         }
         isConnected = true
         needsCleanStart = false
+        nextAction = world.now
         connected(isPresent: connack.sessionPresent)
     }
 }

@@ -1,54 +1,38 @@
 import MQTTCodec
 
-/// What a session, or a shared group, is owed of a stream.
-final class Account {
-    let stream: Stream
-    /// When the subscription was acknowledged.
-    var subscribedAt = Int64.max
-    private(set) var received: Set<Int> = []
-    /// The acknowledgements before this one are settled.
-    private var checked = 0
-
-    init(_ stream: Stream) { self.stream = stream }
-
-    /// - Returns: false for a duplicate.
-    func add(_ number: Int) -> Bool { received.insert(number).inserted }
-
-    /// The first message that was acknowledged before that time, is owed, and has not arrived.
-    func firstMissing(before time: Int64) -> String? {
-        while checked < stream.acknowledgements.count, case let next = stream.acknowledgements[checked], next.at < time
-        {
-            let isOwed = subscribedAt < min(stream.sentAt[next.number], next.knownFiltersUntil)
-            guard received.contains(next.number) || !isOwed else {
-                return "message \(next.number) of \(stream.topic), which \(next.node) acknowledged at \(next.at) ms"
-            }
-            checked += 1
-        }
-        return nil
+/// A persistent subscriber that checks each message: none that was acknowledged earlier is missing, unless the queue was
+/// full, and only one of QoS 1 comes twice.
+class Subscriber: SimulatedClient {
+    enum Stall: String, CaseIterable {
+        case acknowledgesNothing = "acknowledges nothing"
+        case readsNothing = "reads nothing"
+        case isOffline = "is offline"
     }
-}
 
-/// A persistent subscriber that checks each message: none that was acknowledged earlier is missing, and one of QoS 2
-/// comes once.
-final class Subscriber: SimulatedClient {
     let accounts: [Account]
     /// It goes offline now and then.
     var isMobile = false
-    /// It reads, and acknowledges nothing.
-    var isHung = false
+    var stall: Stall? {
+        didSet { stallChanged(from: oldValue) }
+    }
     private(set) var isSubscribed = false
     private let filter: String
+    private let isShared: Bool
     private var awaitingRelease: Set<UInt16> = []
+    /// The answers that it owes on this connection.
+    private var withheld: [Packet] = []
+    /// When the last message from its queue had been published.
+    private var position: Int64 = 0
 
     init(_ id: String, filter: String, accounts: [Account], expiry: UInt32 = .max, in world: World) {
         self.filter = filter
         self.accounts = accounts
+        isShared = filter.hasPrefix("$share/")
         super.init(id, expiry: expiry, in: world)
     }
 
-    private var isShared: Bool { filter.hasPrefix("$share/") }
-
     override func connected(isPresent: Bool) {
+        withheld = []
         if !isPresent, isSubscribed {
             // It was offline for longer than its session lasts.
             isSubscribed = false
@@ -58,8 +42,16 @@ final class Subscriber: SimulatedClient {
         if !isSubscribed { subscribe(to: [filter], qos: .exactlyOnce) }
     }
 
-    override func act() {
-        if isMobile, world.chance(oneIn: 600) { disconnect(for: world.draw(0...4000)) }
+    override func act() -> Int64 {
+        if isMobile, world.chance(oneIn: 6) { disconnect(for: world.draw(0...4000)) }
+        return 500
+    }
+
+    private func stallChanged(from old: Stall?) {
+        isReading = stall != .readsNothing
+        if stall == .isOffline { disconnect(for: .max / 2) }
+        if old == .isOffline { nextAttempt = world.now }
+        if stall == nil, isConnected { exchange(&withheld, with: []).forEach(send) }
     }
 
     override func received(_ packet: Packet) {
@@ -72,9 +64,7 @@ final class Subscriber: SimulatedClient {
         case .publish(let message):
             let identifier = message.packetIdentifier
             if message.qos != .exactlyOnce || awaitingRelease.insert(identifier).inserted { check(message) }
-            guard !isHung else { return }
-            let answer = AckPacket(packetIdentifier: identifier)
-            send(message.qos == .exactlyOnce ? .pubrec(answer) : .puback(answer))
+            if message.qos != .atMostOnce { acknowledge(message) }
         case .pubrel(let release):
             awaitingRelease.remove(release.packetIdentifier)
             send(.pubcomp(AckPacket(packetIdentifier: release.packetIdentifier)))
@@ -82,19 +72,50 @@ final class Subscriber: SimulatedClient {
         }
     }
 
-    private func check(_ message: PublishPacket) {
+    private func acknowledge(_ message: PublishPacket) {
+        let identifier = AckPacket(packetIdentifier: message.packetIdentifier)
+        let answer: Packet = message.qos == .exactlyOnce ? .pubrec(identifier) : .puback(identifier)
+        guard stall == .acknowledgesNothing else { return send(answer) }
+        withheld.append(answer)
+        if withheld.count > Limits.inflight {
+            world.report(.boundExceeded, "\(id) has \(withheld.count) messages in flight")
+        }
+    }
+
+    /// Called once for each QoS 2 flow.
+    func check(_ message: PublishPacket) {
         guard let account = accounts.first(where: { $0.stream.topic == message.topic }),
-            let number = Int(String(decoding: message.payload, as: UTF8.self)), number < account.stream.sentAt.count
-        else {
-            return world.report(.protocolError, "\(id) got a message that nobody published for it, on \(message.topic)")
+            let number = account.stream.number(in: message.payload)
+        else { return world.report(.protocolError, "\(id) got a message that nobody published, on \(message.topic)") }
+        let stream = account.stream
+        guard account.add(number, at: world.now) else {
+            guard stream.qos != .atLeastOnce else { return }
+            return world.report(
+                account.duplicateCheck(for: number), "\(id) got message \(number) of \(stream.topic) twice")
         }
-        guard account.add(number) else {
-            if message.qos == .exactlyOnce {
-                world.report(.messageDuplicated, "\(id) got QoS 2 message \(number) of \(message.topic) twice")
-            }
-            return
+        guard stream.qos != .atMostOnce else { return }
+        let sent = stream.messages[number]
+        noteQueueLength(at: sent)
+        guard stream.delay == 0 else { return checkDelay(of: number, in: stream) }
+        if !isShared { account.settle(before: sent.sentAt, for: id, in: world) }
+    }
+
+    /// A full queue drops its oldest messages, so the next one to arrive has a full queue's worth of later ones.
+    private func noteQueueLength(at message: Stream.Message) {
+        defer { position = message.sentAt }
+        guard world.now - message.sentAt > 100 else { return }
+        let queued = accounts.reduce(0) {
+            $0 + ($1.stream.qos == .atMostOnce ? 0 : $1.stream.transmissions(since: message.sentAt))
         }
-        guard !isShared, let missing = account.firstMissing(before: account.stream.sentAt[number]) else { return }
-        world.report(.messageLost, "\(id) got message \(number), and has not got \(missing)")
+        guard queued >= world.limits.queueMessages - world.limits.readAhead else { return }
+        let period = min(position, message.sentAt)...(message.acknowledgement?.at ?? world.now)
+        for account in accounts where account.overflows.last != period { account.overflows.append(period) }
+    }
+
+    private func checkDelay(of number: Int, in stream: Stream) {
+        let waited = world.runtime.read().wall - stream.messages[number].wallTime
+        guard waited < stream.delay else { return }
+        world.report(
+            .delayedEarly, "\(id) got message \(number) of \(stream.topic) after \(waited) of \(stream.delay) ms")
     }
 }

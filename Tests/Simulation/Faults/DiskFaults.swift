@@ -35,8 +35,8 @@ final class DiskFaults {
         }
         world.after(delay) { [self] in
             for node in nodes {
-                node.kill(for: duration - delay)
-                if losesPower, node.broker == nil { loseUnsyncedWrites(of: node) }
+                node.kill(for: duration - delay, losesPower: losesPower)
+                if losesPower { loseUnsyncedWrites(of: node) }
             }
         }
     }

@@ -4,6 +4,9 @@ enum Fault: CaseIterable {
     /// All nodes lose power at once.
     case blackout
     case cutLink, oneWayCut, isolation
+    /// Its connections are reset, and it can only open new ones itself.
+    case closedPort
+    case wrongClock
     /// Of all links.
     case delay
     case readErrors, fullDisk, slowDisk, stalledDisk, flippedByte

@@ -94,27 +94,23 @@ final class FaultInjector {
         case .powerLoss: disks.crash([node], losesPower: true, for: duration)
         case .blackout: disks.crash(world.nodes.filter(\.isSupervised), losesPower: true, for: duration)
         case .freeze:
-            guard node.broker != nil, !node.isBusy else { return }
-            hold("process \(node.name)") {
-                node.isFrozen = $0
-                if $0 { world.network.pause(node.name) } else { world.network.wake(node.name) }
-            }
+            hold("process \(node.name)") { node.isFrozen = $0 }
         case .cutLink, .oneWayCut, .isolation:
             for peer in peers {
                 hold("link \([node.name, peer.name].sorted())") { isCut in
-                    if !isCut {
-                        world.cuts.remove([node.name, peer.name])
-                        return world.network.heal(node.name, peer.name)
-                    }
-                    world.cuts.insert([node.name, peer.name])
-                    if fault == .oneWayCut {
-                        world.network.cut(from: node.name, to: peer.name)
-                    } else {
-                        world.network.cut(node.name, peer.name)
-                    }
+                    guard isCut else { return world.network.heal(node.host, peer.host) }
+                    world.network.cut(from: node.host, to: peer.host)
+                    if fault != .oneWayCut { world.network.cut(from: peer.host, to: node.host) }
                 }
             }
-        case .delay: hold("delay") { world.delay = $0 ? world.draw(20...400) : 0 }
+        case .closedPort:
+            for peer in world.nodes where peer !== node { world.network.reset(node.host, peer.host) }
+            hold("port \(node.name)") { world.network.setInboundClosed(node.host, $0) }
+        case .wrongClock:
+            hold("clock \(node.name)") {
+                node.clockOffset = $0 ? world.pick([-300_000, -5000, 5000, 300_000]) ?? 0 : 0
+            }
+        case .delay: hold("delay") { world.network.extraDelay = $0 ? world.draw(20...400) : 0 }
         case .readErrors: hold("reads \(diskName)") { disk.failsReads = $0 }
         case .fullDisk: hold("room \(diskName)") { disk.room = $0 ? world.draw(0...4000) : nil }
         case .slowDisk: disks.slowDown(disk, until: world.now + duration, latency: world.draw(20...400))

@@ -1,30 +1,21 @@
 import Broker
-import ConfigSchema
 import Dispatcher
 import RowQueue
-import RuleFiles
 
 /// The rules in one process of a node.
 final class NodeRules {
     let active: ActiveRules
+    /// Of the ``RuleBook`` that is installed; 0 for none.
     private(set) var generation: UInt64 = 0
+    private var installCount = 0
 
     init(_ active: ActiveRules) { self.active = active }
 
-    /// Installs what the node has heard from its cluster.
-    func follow(_ membership: MembershipModel, in world: World) {
-        let book = membership.rules
-        guard book.generation > generation, let cluster = membership.cluster else { return }
-        generation = book.generation
-        let loaded = RuleFileLoader.load(
-            [SourceFile(name: "rules.yaml", bytes: Array(book.text.utf8))],
-            .init(environment: Environment(variables: [:])))
-        guard loaded.isValid else {
-            return world.fail(.setup, "the rules are invalid: \(loaded.problems.map(\.headline))")
-        }
-        do {
-            _ = try active.install(loaded, as: .init(clusterID: cluster.id, number: book.generation)) { _ in false }
-        } catch { world.fail(.setup, "the rules cannot be installed: \(error.reason)") }
+    /// Blocks while rules are being installed.
+    func update() {
+        guard case let count = active.installCount, exchange(&installCount, with: count) != count else { return }
+        let sql = active.ruleStatuses.first { $0.id == RuleDeployer.markerRule }?.sql
+        generation = sql.flatMap { UInt64($0.filter(\.isNumber)) } ?? 0
     }
 
     /// Of the actions that exist, the rows that no other node has.

@@ -2,178 +2,198 @@ import Broker
 import Dispatcher
 import RowQueue
 
-/// The receivers, and the invariants of the rows: each acknowledged one reaches its own receiver, as its action is configured and
-/// in its client's order, or is a dead letter. A QoS 2 message has one id.
+/// The receivers, and the outcome of each acknowledged row: it reaches its own receiver as its action is configured, is a
+/// dead letter, or was dropped by a full buffer and counted.
 final class RowAudit {
-    struct Row: Hashable {
-        let topic: String
-        let number: Int
+    enum Outage { case refusing, unavailable, unreachable(from: SimulatedNode) }
 
-        var receiver: Int { number % RuleBook.receivers }
-    }
-
-    enum Outage { case refusing, unreachable(from: SimulatedNode) }
-
+    /// Of the receivers of the edited webhooks, like the next.
     var outage: Outage?
     var isUnavailable = false
+    var slowReceiver: Outage?
     let streams = [Stream("rows/1", qos: .atLeastOnce), Stream("rows/2", qos: .exactlyOnce)]
+    let burst = Stream(RuleBook.burstTopic, qos: .atLeastOnce)
+    let deadLetters: DeadLetterAudit
+    let qos0: QoS0RowAudit
 
     private unowned let world: World
-    /// The rank of each row's first arrival, and the ids that it has come with.
-    private var arrivals: [Row: (rank: Int, ids: Set<String>)] = [:]
-    private var everDead: Set<Row> = []
-    /// On disks that the operator has given up.
+    private let order: RowOrder
+    /// Oldest first.
+    private var books: [RuleBook] = []
+    /// Acknowledged while their action was enabled, in that order.
+    private var owed: [Row] = []
+    /// Lost with a disk, as docs/guide/durability.md says.
     private var abandoned: Set<Row> = []
-    /// By receiver, the times in which all members had its action enabled.
-    private var periods: [[ClosedRange<Int64>]] = Array(repeating: [], count: RuleBook.receivers)
-    private var openPeriods: Set<Int> = []
-    /// The times in which a member had rows of its own beside other nodes, or was late with the rules. Order and ids are not promised then.
-    private var disturbances: [ClosedRange<Int64>] = []
-    private var nodesWithOwnRows: Set<String> = []
+    private var bursts: [(numbers: Range<Int>, period: ClosedRange<Int64>)] = []
+    /// By receiver.
+    private var lastRequests: [Int: Int64] = [:]
+    /// By receiver, when the first row since its last request was acknowledged.
+    private var waitingSince: [Int: Int64] = [:]
 
-    init(in world: World) { self.world = world }
+    init(in world: World) {
+        self.world = world
+        order = RowOrder(in: world)
+        deadLetters = DeadLetterAudit(in: world)
+        qos0 = QoS0RowAudit(in: world)
+        for stream in streams + [burst] {
+            stream.onAcknowledgement = { [unowned self, topic = stream.topic] in
+                noteAcknowledgement(of: Row(topic: topic, number: $0.number), by: $0.node)
+            }
+        }
+    }
 
-    // MARK: Events
+    private func stream(of row: Row) -> Stream { streams.first { $0.topic == row.topic } ?? burst }
+
+    // MARK: Rules and publishers
+
+    func rulesChanged() { books.append(world.book) }
+
+    /// The rules that a node may have made the row with, and all later ones.
+    func books(since row: Row) -> ArraySlice<RuleBook> {
+        let oldest = stream(of: row).messages[row.number].oldestGeneration
+        return books[(books.lastIndex { $0.generation <= oldest } ?? 0)...]
+    }
+
+    private func noteAcknowledgement(of row: Row, by node: SimulatedNode) {
+        let receiver = row.receiver
+        guard books(since: row).allSatisfy({ $0.isEnabled(receiver) }) else { return waitingSince[receiver] = nil }
+        owed.append(row)
+        order.noteAcknowledgement(of: row, by: node, stream: stream(of: row))
+        guard row.topic != burst.topic else { return }
+        let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)
+        waitingSince[receiver] = since
+        guard world.now - since > Streaks.tolerance, lastRequest(to: receiver) < since else { return }
+        world.report(
+            .rowsStalled, "receiver \(receiver) has had no request since \(since) ms, while its rows are acknowledged")
+    }
+
+    // MARK: Receivers
 
     func receive(_ frames: [RowFrame], at receiver: Int, version: Int, from node: SimulatedNode) -> Verdict {
-        for frame in frames {
-            let (rendered, row) = Self.parse(frame)
-            if row.receiver != receiver {
-                world.report(.rowMisdirected, "\(node.name) has sent \(row) to receiver \(receiver)")
-            }
-            if rendered != version {
+        lastRequests[receiver] = world.now
+        waitingSince[receiver] = nil
+        let rows = frames.compactMap { frame -> (row: Row, frame: RowFrame)? in
+            guard let (rendered, row) = Row.parse(frame), row.receiver == receiver, rendered == version else {
+                let body = String(decoding: frame.body.prefix(40), as: UTF8.self)
                 world.report(
-                    .rowMisdirected,
-                    "\(node.name) has sent \(row) as version \(rendered ?? -1) of its action, not \(version)")
+                    .rowMisdirected, "\(node.name) has sent '\(body)' to version \(version) of receiver \(receiver)")
+                return nil
             }
+            return (row, frame)
         }
-        switch outage {
-        case .refusing: return .permanent(reason: "refused")
+        switch outage(of: receiver) {
+        case .refusing:
+            for (row, frame) in rows { deadLetters.noteRefusal(of: row, bytes: frame.length) }
+            return .permanent(reason: "refused")
+        case .unavailable: return .retryable(reason: "unavailable")
         case .unreachable(let cutOff) where cutOff === node: return .retryable(reason: "no route", fault: .noConnection)
-        default: if isUnavailable { return .retryable(reason: "unavailable") }
+        default: if isUnavailable, receiver < RuleBook.receivers { return .retryable(reason: "unavailable") }
         }
-        for frame in frames {
-            let row = Self.parse(frame).row
+        for (row, frame) in rows {
             world.note(UInt64(row.number))
-            let rank = arrivals.count
-            arrivals[row, default: (rank, [])].ids.insert(frame.id.text)
+            order.noteArrival(of: row, in: frame, from: node, stream: stream(of: row))
         }
         return .delivered
     }
 
-    private static func parse(_ frame: RowFrame) -> (version: Int?, row: Row) {
-        let words = String(decoding: frame.body, as: UTF8.self).split(separator: " ")
-        return (Int(words[0]), Row(topic: String(words[1]), number: Int(words[2]) ?? -1))
+    private func outage(of receiver: Int) -> Outage? {
+        receiver == RuleBook.slowReceiver ? slowReceiver : receiver == RuleBook.healthyReceiver ? nil : outage
     }
 
-    func rulesChanged() { openPeriods.formIntersection(world.cluster.state.rules.enabled) }
+    func lastRequest(to receiver: Int) -> Int64 { lastRequests[receiver] ?? 0 }
 
-    func step() {
-        let book = world.cluster.state.rules
-        let members = world.nodes.filter(\.isMember)
-        let areCurrent = members.allSatisfy { $0.membership.rules.generation == book.generation }
-        for receiver in book.enabled where areCurrent && openPeriods.insert(receiver).inserted {
-            periods[receiver].append(world.now...world.now)
-        }
-        for receiver in openPeriods { periods[receiver].extendLast(to: world.now) }
-        for node in members {
-            guard let rules = node.rules else { continue }
-            if rules.ownRows > 0 { nodesWithOwnRows.insert(node.name) } else { nodesWithOwnRows.remove(node.name) }
-        }
-        guard !areCurrent || members.count > 1 && members.contains(where: { nodesWithOwnRows.contains($0.name) }) else {
-            return
-        }
-        if disturbances.last?.upperBound ?? .min < world.now - 50 { disturbances.append(world.now - 10...world.now) }
-        disturbances.extendLast(to: world.now + 10)
+    // MARK: Bursts
+
+    func noteBurst(_ numbers: Range<Int>, during period: ClosedRange<Int64>) { bursts.append((numbers, period)) }
+
+    func burstRows(_ numbers: Range<Int>, for receiver: Int) -> (acknowledged: Int, delivered: Int) {
+        let rows = numbers.clamped(to: 0..<burst.count).filter(burst.isAcknowledged)
+            .map { Row(topic: burst.topic, number: $0) }.filter { $0.receiver == receiver }
+        return (rows.count, rows.count(where: order.hasArrived))
     }
 
-    /// Those that the node answers for.
-    func noteDeadLetters(on node: SimulatedNode) -> [(letter: DeadLetter, row: Row)] {
-        var found: [(letter: DeadLetter, row: Row)] = []
-        do {
-            try node.rules?.active.runtime.queues.deadLetters.forEachPage(matching: DeadLetterFilter()) { page in
-                found += page.map { ($0, $0.withFrame(Self.parse).row) }
-                return true
-            }
-        } catch { world.trace(node.name, "cannot list its dead letters: \(error.reason)") }
-        everDead.formUnion(found.map(\.row))
-        return found
+    private func mayBeDropped(_ row: Row) -> Bool {
+        row.receiver == RuleBook.slowReceiver && world.limits.fullPolicy != .block
     }
+
+    // MARK: Disks
+
+    /// Lists and checks the dead letters that the node answers for. Blocks.
+    func noteDeadLetters(on node: SimulatedNode) -> [(letter: DeadLetter, row: Row)] { deadLetters.list(on: node) }
 
     /// Whether the node has no rows of its own, as the alarm `rows_not_replicated` asks before its disk is given up.
     func isReleasable(_ node: SimulatedNode) -> Bool {
         node.rules?.ownRows == 0 && !node.disk.failsReads && node.disk.room == nil
     }
 
-    /// Gives up the node's own dead letters.
+    /// Whether a fault may have taken rows from the node's own buffer, which has no other copy.
+    func mayHaveLostData(_ node: SimulatedNode, since time: Int64) -> Bool {
+        let period = time...world.now
+        return world.faults.wasActive([.flippedByte], at: node.name, during: period)
+            || world.durability != .fsync
+                && (world.faults.wasActive([.powerLoss], at: node.name, during: period)
+                    || world.faults.wasActive([.blackout], during: period))
+    }
+
+    /// The node's disk is destroyed, with the rows and dead letters that only its own buffer has.
     func release(_ node: SimulatedNode) {
-        abandoned.formUnion(noteDeadLetters(on: node).filter { !$0.letter.isShared }.map(\.row))
+        qos0.release(node)
+        abandoned.formUnion(
+            owed.filter { !order.hasArrived($0) && order.holder(of: $0) === node })
     }
 
     // MARK: The end
 
-    private func acknowledged(on stream: Stream) -> [(row: Row, during: ClosedRange<Int64>)] {
-        stream.acknowledgements.map { (Row(topic: stream.topic, number: $0.number), stream.sentAt[$0.number]...$0.at) }
-            .filter { row, during in
-                periods[row.receiver].contains {
-                    $0.lowerBound < during.lowerBound && during.upperBound < $0.upperBound
-                }
-            }
-            .sorted { $0.row.number < $1.row.number }
-    }
-
     /// Once the faults have ended and all actions are enabled.
     func finish() throws(Violation) {
-        try world.run(for: 100)
-        var missing = streams.flatMap(acknowledged).map(\.row)
-        while true {
-            let dead = Set(world.nodes.filter(\.isMember).flatMap(noteDeadLetters).map(\.row))
-            missing.removeAll { arrivals[$0] != nil || dead.contains($0) || abandoned.contains($0) }
-            guard let first = missing.first else { break }
-            var nextListing = world.now + 1000
-            try world.wait(for: "\(first) is neither delivered nor a dead letter", else: .rowLost) {
-                guard world.now >= nextListing else { return arrivals[first] != nil }
-                nextListing = world.now + 5000
-                return world.nodes.filter(\.isMember).flatMap(noteDeadLetters).contains { $0.row == first }
-            }
-        }
-        for stream in streams { check(stream) }
-        try world.wait(for: "the queues drain") {
-            world.nodes.allSatisfy {
-                !$0.isMember || $0.rules?.active.runtime.queues.queues.allSatisfy { $0.clusterRows == 0 } == true
-            }
-        }
-        for node in world.nodes where node.isMember { purge(node) }
+        var missing = owed.filter { !order.hasArrived($0) && !abandoned.contains($0) }
+        let end = world.now + Workload.maxDrainTime
+        repeat {
+            try world.run(for: 1000)
+            let dead = Set(world.nodes.filter(\.isMember).flatMap(deadLetters.list).map(\.row))
+            missing.removeAll { order.hasArrived($0) || dead.contains($0) }
+        } while world.now < end
+            && (hasQueuedRows || missing.contains { !mayBeDropped($0) && !deadLetters.mayBeEvicted($0) })
+        if hasQueuedRows { world.report(.rowsStalled, "rows stay queued after the faults have ended") }
+        world.drops.watch(for: 1500)
+        try world.run(for: 1500)
+        account(for: missing)
+        qos0.finish()
+        checkOrder()
+        for node in world.nodes where node.isMember { deadLetters.purge(on: node) }
     }
 
-    private func check(_ stream: Stream) {
-        var latest: [Int: (row: Row, rank: Int)] = [:]
-        for (row, during) in acknowledged(on: stream)
-        where !everDead.contains(row) && !disturbances.contains(where: during.overlaps) {
-            guard let (rank, ids) = arrivals[row] else { continue }
-            if let before = latest[row.receiver], rank < before.rank {
-                world.report(.rowOrder, "\(row), published during \(during) ms, has overtaken \(before.row)")
-            }
-            if stream.qos == .exactlyOnce, ids.count > stream.maxRows(of: row.number) {
+    private var hasQueuedRows: Bool {
+        world.nodes.contains {
+            $0.isMember && $0.rules?.active.runtime.queues.queues.contains { $0.clusterRows > 0 } != false
+        }
+    }
+
+    private func account(for missing: [Row]) {
+        deadLetters.checkEvictions(missing.count { deadLetters.mayBeEvicted($0) && !mayBeDropped($0) })
+        var dropped = 0
+        for row in missing where !deadLetters.mayBeEvicted(row) {
+            if mayBeDropped(row), let burst = bursts.first(where: { $0.numbers.contains(row.number) }) {
+                if world.drops.isComplete(during: burst.period) { dropped += 1 }
+            } else if let acknowledgement = stream(of: row).messages[row.number].acknowledgement {
+                if let holder = order.holder(of: row), mayHaveLostData(holder, since: acknowledgement.at) { continue }
                 world.report(
-                    .rowTwoIDs, "\(row), published during \(during) ms, has arrived with the ids \(ids.sorted())")
+                    .rowLost,
+                    "\(row), which \(acknowledgement.node.name) acknowledged at \(acknowledgement.at) ms, is neither delivered nor a dead letter"
+                )
             }
-            latest[row.receiver] = (row, rank)
+        }
+        guard dropped > world.drops.total.rows else { return }
+        world.report(
+            .dropNotCounted, "\(dropped) rows of a full buffer are gone, and \(world.drops.total.rows) were counted")
+    }
+
+    private func checkOrder() {
+        let rows = owed.filter { !deadLetters.wasDead($0) }.sorted { $0.number < $1.number }
+        for (_, group) in Dictionary(grouping: rows, by: { "\($0.topic) \($0.receiver)" }).sorted(by: {
+            $0.key < $1.key
+        }) {
+            order.check(group, of: stream(of: group[0]))
         }
     }
-
-    /// So that the alarms of removed actions end.
-    private func purge(_ node: SimulatedNode) {
-        guard let letters = node.rules?.active.runtime.queues.deadLetters else { return }
-        do throws(SinkFailure) {
-            try letters.forEachPage(matching: DeadLetterFilter()) { page throws(SinkFailure) in
-                try letters.remove(page)
-                return true
-            }
-        } catch { world.fail(.setup, "\(node.name) cannot purge its dead letters: \(error.reason)") }
-    }
-}
-
-extension [ClosedRange<Int64>] {
-    fileprivate mutating func extendLast(to end: Int64) { self[count - 1] = self[count - 1].lowerBound...end }
 }

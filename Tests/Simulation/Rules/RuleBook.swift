@@ -1,5 +1,5 @@
-/// One generation of the cluster's rules: a rule with inline webhooks, and that of the ``StateAudit``. Each webhook takes other
-/// messages, so a row shows whose it is.
+/// One generation of the cluster's rules: a rule with inline webhooks, which the operator edits, and those of the
+/// ``StateAudit``, the ``QoS0RowAudit``, the ``Overload`` and the republished messages.
 struct RuleBook: Equatable {
     struct Webhook: Equatable {
         /// Its receiver. It takes the messages whose numbers leave this remainder.
@@ -10,9 +10,19 @@ struct RuleBook: Equatable {
         var isNamed = false
         var isEnabled = true
         var isBatched = false
+
+        var url: String { "http://receiver\(receiver).test/\(movesURL ? version : 0)" }
     }
 
+    /// Of the edited webhooks.
     static let receivers = 4
+    static let healthyReceiver = 7
+    static let slowReceiver = 8
+    static let burstTopic = "burst/rows"
+    /// Of each body for the slow receiver.
+    static let paddingBytes = 3000
+    /// An upper estimate of what such a row takes in a buffer.
+    static let maxPaddedRowBytes = paddingBytes + 600
 
     var generation: UInt64 = 0
     var ruleName = "rule0"
@@ -20,8 +30,11 @@ struct RuleBook: Equatable {
     var webhooks: [Webhook] = []
     var stateVariant = 0
     var grace = 500
+    var fullPolicy = Limits.FullPolicy.block
 
-    var enabled: Set<Int> { Set(webhooks.filter(\.isEnabled).map(\.receiver)) }
+    func isEnabled(_ receiver: Int) -> Bool {
+        receiver >= Self.receivers || webhooks.contains { $0.receiver == receiver && $0.isEnabled }
+    }
 
     var text: String {
         """
@@ -30,23 +43,53 @@ struct RuleBook: Equatable {
           \(ruleName):
             sql: SELECT topic, int(payload) AS number FROM "rows/#"
             actions: [\(webhooks.map(text).joined(separator: ", "))]
+          copies:
+            sql: SELECT payload, qos FROM "source/copy/+"
+            actions: [{republish: {topic: 'copy/${qos}', payload: '${payload}', qos: '${qos}'}}]
+          quick:
+            sql: SELECT topic, int(payload) AS number FROM "\(QoS0RowAudit.topic)"
+            actions: [\(qos0Actions)]
+          bursts:
+            sql: SELECT topic, int(payload) AS number FROM "\(Self.burstTopic)"
+            actions: [\(burstActions)]
         \(StateAudit.rule(variant: stateVariant, grace: grace))
         """
     }
 
+    private func buffer(onFull: Limits.FullPolicy = .block) -> String {
+        "replicate: \(policy), max_age: infinity, max_bytes: \(Limits.bufferBytes), on_full: \(onFull.rawValue)"
+    }
+
+    private var qos0Actions: String {
+        [(QoS0RowAudit.receiver, buffer()), (QoS0RowAudit.witnessReceiver, "mode: memory, max_age: infinity")]
+            .map { text(of: Webhook(receiver: $0, isNamed: true), when: "number >= 0", buffer: $1) }.joined(
+                separator: ", ")
+    }
+
+    private var burstActions: String {
+        let slow = Webhook(receiver: Self.slowReceiver, isNamed: true)
+        let healthy = Webhook(receiver: Self.healthyReceiver, isNamed: true, isBatched: true)
+        let padding = " " + String(repeating: "x", count: Self.paddingBytes)
+        return text(of: slow, when: "number mod 2 = 0", padding: padding, buffer: buffer(onFull: fullPolicy)) + ", "
+            + text(of: healthy, when: "number mod 2 = 1", buffer: buffer())
+    }
+
     private func text(of webhook: Webhook) -> String {
+        text(of: webhook, when: "number mod \(Self.receivers) = \(webhook.receiver)", buffer: buffer())
+    }
+
+    private func text(of webhook: Webhook, when condition: String, padding: String = "", buffer: String) -> String {
         let keys = [
-            "url: 'http://receiver\(webhook.receiver).test/\(webhook.movesURL ? webhook.version : 0)'",
+            "url: '\(webhook.url)'",
             "headers: {content-type: text/plain, x-version: '\(webhook.version)'}",
-            "body: '\(webhook.version) ${topic} ${number}'",
+            "body: '\(webhook.version) ${topic} ${number}\(padding)'",
             "enable: \(webhook.isEnabled)",
             "batch: {max_messages: \(webhook.isBatched ? 5 : 1), format: ndjson}",
-            "buffer: {replicate: \(policy), max_age: infinity}",
+            "buffer: {\(buffer)}",
             "retry: {initial: 100ms, max: 1s}",
             "circuit_breaker: {open_for: 1s}",
         ]
         let name = webhook.isNamed ? "name: hook\(webhook.receiver), " : ""
-        return
-            "{\(name)when: number mod \(Self.receivers) = \(webhook.receiver), webhook: {\(keys.joined(separator: ", "))}}"
+        return "{\(name)when: \(condition), webhook: {\(keys.joined(separator: ", "))}}"
     }
 }

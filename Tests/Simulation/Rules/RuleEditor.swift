@@ -13,11 +13,12 @@ final class RuleEditor {
         self.world = world
         var book = RuleBook()
         book.policy = world.chance(oneIn: 2) ? "always" : "auto"
+        book.fullPolicy = world.limits.fullPolicy
         book.webhooks = [webhook(for: 0), webhook(for: 1)]
         commit(book)
     }
 
-    private var book: RuleBook { world.cluster.state.rules }
+    private var book: RuleBook { world.book }
 
     private func webhook(for receiver: Int) -> RuleBook.Webhook {
         RuleBook.Webhook(
@@ -29,12 +30,12 @@ final class RuleEditor {
         var next = edited
         next.generation = book.generation + 1
         history.append(next)
-        world.cluster.state.rules = next
+        world.deployer.submit(next)
         world.rows.rulesChanged()
     }
 
     func perform(_ edit: Edit) {
-        guard !world.cluster.quorum(in: world).isEmpty else { return }
+        guard world.deployer.isIdle else { return }
         var book = book
         let index = world.pick(Array(book.webhooks.indices))
         switch (edit, index) {
@@ -73,21 +74,25 @@ final class RuleEditor {
     func replay() {
         world.trace("operator", "replay")
         for node in world.nodes where node.isMember && node.isRunning && node.rules?.generation == book.generation {
-            guard let runtime = node.rules?.active.runtime else { continue }
-            let letters = world.rows.noteDeadLetters(on: node)
-            for (letter, row) in letters.prefix(20) where letter.isOrphan {
-                guard let index = book.webhooks.firstIndex(where: { $0.receiver == row.receiver }),
-                    node.rules?.generation == book.generation
-                else { continue }
-                var filter = DeadLetterFilter()
-                filter.id = "\(letter.number)"
-                replay(filter, to: "http:\(book.ruleName)~\(index + 1)", on: runtime)
-            }
-            _ = world.rows.noteDeadLetters(on: node)
-            var filter = DeadLetterFilter()
-            filter.until = world.runtime.read().wall - 1
-            replay(filter, to: nil, on: runtime)
+            node.perform { [self] _ in replay(on: node) }
         }
+    }
+
+    private func replay(on node: SimulatedNode) {
+        guard let runtime = node.rules?.active.runtime else { return }
+        let letters = world.rows.noteDeadLetters(on: node)
+        for (letter, row) in letters.prefix(20) where letter.isOrphan {
+            guard let index = book.webhooks.firstIndex(where: { $0.receiver == row.receiver }),
+                node.rules?.generation == book.generation
+            else { continue }
+            var filter = DeadLetterFilter()
+            filter.id = "\(letter.number)"
+            replay(filter, to: "http:\(book.ruleName)~\(index + 1)", on: runtime)
+        }
+        _ = world.rows.noteDeadLetters(on: node)
+        var filter = DeadLetterFilter()
+        filter.until = world.runtime.read().wall - 1
+        replay(filter, to: nil, on: runtime)
     }
 
     private func replay(_ filter: DeadLetterFilter, to target: String?, on runtime: SinkRuntime) {

@@ -2,7 +2,7 @@ import Buffers
 import Dispatcher
 import RowQueue
 
-/// Takes a webhook's place, and gives its requests to the ``RowAudit`` or the ``StateAudit``.
+/// Takes a webhook's place, and gives its requests to the audit of its rule.
 final class SimulatedSink: Sink {
     /// `@unchecked Sendable`: the simulation has one thread.
     private struct Host: @unchecked Sendable {
@@ -41,6 +41,8 @@ final class SimulatedSink: Sink {
         var verdict = Verdict.delivered
         if receiver == StateAudit.receiver {
             frames.forEach(world.state.receive)
+        } else if receiver == QoS0RowAudit.receiver || receiver == QoS0RowAudit.witnessReceiver {
+            for frame in frames { world.rows.qos0.receive(frame, at: receiver, from: node) }
         } else {
             verdict = world.rows.receive(frames, at: receiver, version: version, from: node)
         }

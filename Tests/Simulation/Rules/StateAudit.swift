@@ -34,7 +34,7 @@ final class StateAudit {
                   url: http://receiver\(receiver).test/
                   headers: {content-type: text/plain, x-version: '0'}
                   body: '${result} ${topic} ${block} ${counts}'
-                  buffer: {replicate: always, max_age: infinity}
+                  buffer: {replicate: always, max_age: infinity, max_bytes: \(Limits.bufferBytes), on_full: block}
 
         """
     }
@@ -53,20 +53,24 @@ final class StateAudit {
             let number = block * Self.digits + place
             let count = counts[words[1], default: [:]][number, default: 0] + digits >> (4 * place) & 15
             counts[words[1], default: [:]][number] = count
-            if words[1] == streams[1].topic, count > streams[1].maxRows(of: number) {
-                world.report(.inputCountedTwice, "\(words[1]) \(number) was counted twice")
+            if words[1] == streams[1].topic, count > 1 {
+                let hasMoved = number < streams[1].count && streams[1].messages[number].hasMoved
+                world.report(
+                    hasMoved ? .inputCountedTwiceAfterMove : .inputCountedTwice,
+                    "\(words[1]) \(number) was counted twice")
             }
         }
     }
 
     /// Once the faults have ended.
     func finish() throws(Violation) {
-        for stream in streams {
-            for number in stream.acknowledgements.map(\.number) {
-                try world.wait(for: "\(stream.topic) \(number) is in no result", else: .inputLost) {
-                    counts[stream.topic[...]]?[number] ?? 0 > 0
-                }
-            }
+        var missing = streams.flatMap { stream in
+            stream.acknowledgements.map { (topic: stream.topic[...], number: $0.number) }
         }
+        try world.run(atMost: Workload.maxDrainTime) {
+            missing.removeAll { counts[$0.topic]?[$0.number] ?? 0 > 0 }
+            return missing.isEmpty
+        }
+        if let first = missing.first { world.report(.inputLost, "\(first.topic) \(first.number) is in no result") }
     }
 }

@@ -1,0 +1,154 @@
+import Broker
+import Dispatcher
+
+/// A subscriber and a receiver stop, while a burst fills the session's queue and the action's buffer or the dead letters.
+///
+/// The ``Subscriber`` and the ``RowAudit`` account for each drop. If no fault interferes, this also checks the exact
+/// sizes and counts, the alarms, and that the other clients and receivers go on.
+final class Overload {
+    private struct Burst {
+        let startedAt: Int64
+        let messages: Range<Int>
+        let rows: Range<Int>
+        let counted: DropCounters.Counts
+        let isRefusing: Bool
+    }
+
+    /// Half of them go to the slow receiver, and need about twice its buffer.
+    private static let rowCount = 4 * Limits.bufferBytes / RuleBook.paddingBytes
+
+    let subscriber: Subscriber
+    let publishers: [Publisher]
+    private(set) var isActive = false
+    private unowned let world: World
+    private let messages = Stream("burst/messages", qos: .atLeastOnce)
+    /// Of a subscriber that keeps up.
+    private let bystander: Account
+
+    init(bystander: Account, in world: World) {
+        self.world = world
+        self.bystander = bystander
+        subscriber = Subscriber("slow", filter: messages.topic, accounts: [Account(messages)], in: world)
+        publishers = [messages, world.rows.burst].map { Publisher(bursting: $0, in: world) }
+    }
+
+    func begin() {
+        guard !exchange(&isActive, with: true) else { return }
+        world.drops.watch(for: 600)
+        world.after(600) { [self] in stall() }
+    }
+
+    private func stall() {
+        let count = world.limits.queueMessages + world.limits.readAhead + 40
+        let rows = world.rows.burst
+        let burst = Burst(
+            startedAt: world.now, messages: messages.count..<messages.count + count,
+            rows: rows.count..<rows.count + Self.rowCount, counted: world.drops.total,
+            isRefusing: world.chance(oneIn: 3))
+        subscriber.stall = world.pick(Subscriber.Stall.allCases)
+        world.rows.slowReceiver = burst.isRefusing ? .refusing : .unavailable
+        world.trace(
+            "overload", "begins: the subscriber \(subscriber.stall?.rawValue ?? ""), refusing: \(burst.isRefusing)")
+        publishers[0].backlog += burst.messages.count
+        publishers[1].backlog += burst.rows.count
+        let mayBlock = world.limits.fullPolicy == .block && !burst.isRefusing
+        when { [self] in
+            publishers[0].isIdle && (publishers[1].isIdle || mayBlock)
+        } then: { [self] in
+            let fullAt = world.now
+            when { [self] in
+                world.now >= fullAt + 3000
+            } then: { [self] in
+                resume(burst, fullAt: fullAt)
+            }
+        }
+    }
+
+    private func resume(_ burst: Burst, fullAt: Int64) {
+        if isUndisturbed(burst) { checkOthers(burst, since: fullAt) }
+        world.trace("overload", "ends")
+        subscriber.stall = nil
+        world.rows.slowReceiver = nil
+        let resumedAt = world.now
+        when { [self] in
+            world.now >= resumedAt + 3000 && publishers[1].isIdle
+                && subscriber.accounts[0].received.contains(burst.messages.upperBound - 1)
+        } then: { [self] in
+            world.rows.noteBurst(burst.rows, during: burst.startedAt...world.now)
+            if isUndisturbed(burst) {
+                checkQueue(burst)
+                if !burst.isRefusing, world.limits.fullPolicy != .block { checkBuffer(burst) }
+            }
+            isActive = false
+        }
+    }
+
+    /// Goes on when the condition holds, or after 20 seconds.
+    private func when(_ condition: @escaping () -> Bool, deadline: Int64? = nil, then body: @escaping () -> Void) {
+        world.drops.watch(for: 1000)
+        let deadline = deadline ?? world.now + 20_000
+        guard world.now < deadline, !condition() else { return body() }
+        world.after(250) { [self] in when(condition, deadline: deadline, then: body) }
+    }
+
+    private func isUndisturbed(_ burst: Burst) -> Bool {
+        world.isCalm(since: burst.startedAt - 2000) && world.readiness.hasServed(since: burst.startedAt - 2000)
+    }
+
+    // MARK: While both are full
+
+    private func checkOthers(_ burst: Burst, since fullAt: Int64) {
+        if !publishers[0].isIdle { world.report(.slowStopsOthers, "a slow subscriber has stopped its publisher") }
+        if bystander.receivedAt < fullAt { world.report(.slowStopsOthers, "another subscriber gets no messages") }
+        let rows = world.rows.burstRows(burst.rows, for: RuleBook.healthyReceiver)
+        if rows.delivered == 0
+            || rows.delivered < rows.acknowledged
+                && world.rows.lastRequest(to: RuleBook.healthyReceiver) < world.now - 1000
+        {
+            world.report(.slowStopsOthers, "a healthy receiver has \(rows.delivered) of \(rows.acknowledged) rows")
+        }
+        if let node = subscriber.node { expectAlarm("session_dropping", on: node) }
+        guard !burst.isRefusing else { return }
+        for node in world.nodes where node.claimsReadiness {
+            if world.limits.fullPolicy != .block { expectAlarm("rows_lost", on: node) }
+            node.inspect { [world] _, rules in
+                guard rules.sinkStatuses.allSatisfy({ $0.clusterRows < 8 }) else { return }
+                world.report(.statusCounters, "\(node.name) shows no backlog for an action whose buffer is full")
+            }
+        }
+    }
+
+    private func expectAlarm(_ kind: String, on node: SimulatedNode) {
+        node.inspect { [world] broker, _ in
+            guard !broker.alarms.activated.contains(where: { $0.name.hasPrefix(kind) }) else { return }
+            world.report(.alarmMissing, "\(node.name) does not raise \(kind)")
+        }
+    }
+
+    // MARK: Afterwards
+
+    private func checkQueue(_ burst: Burst) {
+        let limit = world.limits.queueMessages
+        let acknowledged = burst.messages.filter(messages.isAcknowledged)
+        let kept = acknowledged.count(where: subscriber.accounts[0].received.contains)
+        let counted = world.drops.total.messages - burst.counted.messages
+        let detail =
+            "a queue of \(limit) kept \(kept) of \(acknowledged.count) messages, and \(counted) drops were counted"
+        if kept > limit + Limits.inflight { world.report(.boundExceeded, detail) }
+        if kept < min(limit, acknowledged.count) { world.report(.droppedBelowBound, detail) }
+        if counted < acknowledged.count - kept { world.report(.dropNotCounted, detail) }
+        if counted > acknowledged.count - kept { world.report(.statusCounters, detail) }
+    }
+
+    private func checkBuffer(_ burst: Burst) {
+        let (acknowledged, kept) = world.rows.burstRows(burst.rows, for: RuleBook.slowReceiver)
+        let counted = world.drops.total.rows - burst.counted.rows
+        let detail = "a buffer kept \(kept) of \(acknowledged) rows, and \(counted) drops were counted"
+        if kept * RuleBook.paddingBytes > Limits.bufferBytes { world.report(.boundExceeded, detail) }
+        if kept < acknowledged, (kept + 1) * RuleBook.maxPaddedRowBytes < Limits.bufferBytes {
+            world.report(.droppedBelowBound, detail)
+        }
+        if counted < acknowledged - kept { world.report(.dropNotCounted, detail) }
+        if counted > acknowledged - kept { world.report(.statusCounters, detail) }
+    }
+}

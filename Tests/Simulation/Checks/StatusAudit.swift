@@ -1,0 +1,57 @@
+import Broker
+import Replication
+
+/// Compares what each member says about the session log with the facts. A status that names no leader says that it is
+/// incomplete, and then needs the alarm.
+final class StatusAudit {
+    private unowned let world: World
+    private var streaks = Streaks()
+    /// By node, its last answer.
+    private var answers: [String: (status: SessionLogStatus, time: Int64)] = [:]
+
+    init(in world: World) {
+        self.world = world
+        world.every(1000) { [unowned self] in
+            for node in self.world.nodes where node.isRunning && node.isListening && node.isMember { ask(node) }
+        }
+    }
+
+    private func ask(_ node: SimulatedNode) {
+        node.inspect { [self] broker, _ in
+            guard let status = broker.sessionLog?.status() else { return }
+            answers[node.name] = (status, world.now)
+            guard let leader = status.leader else { return checkAlarm(of: broker, on: node) }
+            checkMembers(status, leader: leader, on: node)
+            checkLag(status, on: node)
+        }
+    }
+
+    private func checkAlarm(of broker: EmbeddedBroker, on node: SimulatedNode) {
+        guard broker.state.isReady, !broker.alarms.activated.contains(where: { $0.name == "sessions_unavailable" }),
+            streaks.extend("alarm \(node.name)", to: world.now)
+        else { return }
+        world.report(.alarmMissing, "\(node.name) is ready, has no leader, and does not raise sessions_unavailable")
+    }
+
+    private func checkMembers(_ status: SessionLogStatus, leader: String, on node: SimulatedNode) {
+        for other in world.nodes where !other.isRunning {
+            if other.name == leader, streaks.extend("leader \(node.name) \(leader)", to: world.now) {
+                world.report(.statusLeader, "\(node.name) names \(leader) as the leader, which is down")
+            }
+            if status.voters.contains(other.name), !status.outdatedVoters.contains(other.name),
+                streaks.extend("voter \(node.name) \(other.name)", to: world.now)
+            {
+                world.report(.statusVoters, "\(node.name) shows \(other.name) as a current voter, which is down")
+            }
+        }
+    }
+
+    /// A store that stands still while the leader's is ahead has a lag.
+    private func checkLag(_ status: SessionLogStatus, on node: SimulatedNode) {
+        guard status.lag == 0, let applied = status.applied, let leader = status.leader, let answer = answers[leader],
+            world.now - answer.time <= 2000, let ahead = answer.status.applied, ahead > applied,
+            streaks.extend("lag \(node.name) \(applied)", to: world.now)
+        else { return }
+        world.report(.statusLag, "\(node.name) shows no lag at entry \(applied), while \(leader) is at \(ahead)")
+    }
+}

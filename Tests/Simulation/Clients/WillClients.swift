@@ -1,0 +1,138 @@
+import MQTTCodec
+
+/// A client that retains `online N` on its status topic, and has the retained will `offline N`, for its Nth connection.
+/// It ends each connection in one of three ways, and checks its wills.
+final class Device: SimulatedClient {
+    private enum Ending: CaseIterable {
+        /// With DISCONNECT.
+        case normal
+        /// It comes back at once.
+        case reconnect
+        /// It stays offline until its will has arrived.
+        case vanish
+    }
+
+    private struct Connection {
+        let acceptedAt: Int64
+        var end: (how: Ending, at: Int64)?
+    }
+
+    let topic: String
+    var isActive = true
+    /// The connection whose will is due.
+    private(set) var awaitedWill: Int?
+    /// Seconds.
+    private let willDelay: UInt32
+    private let isPersistent: Bool
+    private var connections: [Int: Connection] = [:]
+    /// When it ends this connection; nil until `online` is acknowledged.
+    private var leavesAt: Int64?
+
+    init(_ id: String, isPersistent: Bool, in world: World) {
+        topic = "status/\(id)"
+        willDelay = isPersistent && world.chance(oneIn: 2) ? 2 : 0
+        self.isPersistent = isPersistent
+        super.init(id, expiry: isPersistent ? .max : 0, in: world)
+    }
+
+    override var will: WillMessage? {
+        var will = WillMessage(
+            topic: topic, payload: Array("offline \(connectionCount)".utf8), qos: .atLeastOnce, retain: true)
+        will.properties.willDelayInterval = willDelay
+        return will
+    }
+
+    override func connected(isPresent: Bool) {
+        connections[connectionCount] = Connection(acceptedAt: world.now)
+        leavesAt = nil
+        let payload = Array("online \(connectionCount)".utf8)
+        send(
+            .publish(
+                PublishPacket(topic: topic, payload: payload, qos: .atLeastOnce, isRetained: true, packetIdentifier: 1))
+        )
+    }
+
+    /// Before it leaves, it reads its status.
+    override func act() -> Int64 {
+        guard isActive, world.now >= leavesAt ?? .max else { return 500 }
+        leavesAt = .max
+        subscribe(to: [topic], qos: .atMostOnce)
+        return 500
+    }
+
+    override func received(_ packet: Packet) {
+        switch packet {
+        case .puback(let answer):
+            guard !answer.reason.isError else { return disconnect(for: 1000) }
+            leavesAt = world.now + world.draw(500...10_000)
+        case .suback: send(.unsubscribe(UnsubscribePacket(packetIdentifier: 2, filters: [topic])))
+        case .publish(let message):
+            guard message.isRetained, let number = Self.connection(ofWill: message), number < connectionCount else {
+                return
+            }
+            world.report(
+                .willOverwritesRetained,
+                "\(id) is online with connection \(connectionCount), and the will of \(number) is retained")
+        case .unsuback: end(world.pick(Ending.allCases) ?? .normal)
+        default: break
+        }
+    }
+
+    private func end(_ how: Ending) {
+        world.trace(id, "ends connection \(connectionCount): \(how)")
+        connections[connectionCount]?.end = (how, world.now)
+        switch how {
+        case .normal: send(.disconnect(DisconnectPacket()))
+        case .reconnect: disconnect(for: world.draw(0...300))
+        case .vanish:
+            let number = connectionCount
+            awaitedWill = number
+            disconnect(for: .max / 2)
+            // A node that cannot store it does not keep the will of a clean session.
+            guard !isPersistent else { return }
+            let endedAt = world.now
+            world.after(2000) { [self] in
+                if awaitedWill == number, !world.isCalm(since: endedAt - 2000) { comeBack() }
+            }
+        }
+    }
+
+    private func comeBack() {
+        awaitedWill = nil
+        nextAttempt = world.now + world.draw(0...1000)
+    }
+
+    private static func connection(ofWill message: PublishPacket) -> Int? {
+        let words = String(decoding: message.payload, as: UTF8.self).split(separator: " ")
+        return words.count == 2 && words[0] == "offline" ? Int(words[1]) : nil
+    }
+
+    /// A subscriber has got a message on the status topic.
+    func noteStatus(_ message: PublishPacket) {
+        guard let number = Self.connection(ofWill: message) else { return }
+        if awaitedWill == number { comeBack() }
+        // A fault may end a connection without the client's knowledge, or lose its DISCONNECT.
+        guard let connection = connections[number], world.isCalm(since: connection.acceptedAt - 2000),
+            let objection = objection(toWillOf: connection, number: number)
+        else { return }
+        world.report(.willUnexpected, "the will of connection \(number) of \(id) was published, although \(objection)")
+    }
+
+    /// [MQTT-3.1.2-8] [MQTT-3.1.3-9] [MQTT-3.14.4-3]
+    private func objection(toWillOf connection: Connection, number: Int) -> String? {
+        guard let end = connection.end else { return isConnected && number == connectionCount ? "it is open" : nil }
+        guard end.how != .normal else { return "it ended with DISCONNECT" }
+        let dueAt = end.at + Int64(willDelay) * 1000
+        if world.now < dueAt { return "its delay had not passed" }
+        return connections[number + 1]?.acceptedAt ?? .max < dueAt ? "the session was resumed in time" : nil
+    }
+}
+
+/// Gives the messages on the status topics to their devices.
+final class StatusSubscriber: Subscriber {
+    var devices: [Device] = []
+
+    init(in world: World) { super.init("status-subscriber", filter: "status/+", accounts: [], in: world) }
+
+    override func check(_ message: PublishPacket) { devices.first { $0.topic == message.topic }?.noteStatus(message) }
+}

@@ -1,0 +1,86 @@
+import MQTTCodec
+import RowQueue
+
+/// The arrivals of the rows: a client's come in order, and a QoS 2 message has one delivery id.
+///
+/// The only exceptions to the order are those of docs/guide/durability.md: a dead letter that is replayed, and a row in a
+/// node's own buffer, which is ordered only among the rows of that node.
+final class RowOrder {
+    private struct Arrival {
+        let rank: Int
+        let id: String
+        /// The node that has sent it from its own buffer.
+        let buffer: SimulatedNode?
+    }
+
+    private unowned let world: World
+    /// The first of each row.
+    private var arrivals: [Row: Arrival] = [:]
+    /// The node whose own buffer may have the row. It had rows there right after the acknowledgement, or did not say.
+    private var holders: [Row: SimulatedNode] = [:]
+    /// By their last answer.
+    private var nodesWithOwnRows: Set<String> = []
+
+    init(in world: World) { self.world = world }
+
+    func hasArrived(_ row: Row) -> Bool { arrivals[row] != nil }
+
+    func noteArrival(of row: Row, in frame: RowFrame, from node: SimulatedNode, stream: Stream) {
+        guard let first = arrivals[row] else {
+            return arrivals[row] = Arrival(
+                rank: arrivals.count, id: frame.id.text, buffer: frame.place.isShared ? nil : node)
+        }
+        guard stream.qos == .exactlyOnce, first.id != frame.id.text else { return }
+        let message = stream.messages[row.number]
+        world.report(
+            message.hasMoved ? .rowTwoIDsAfterMove : .rowTwoIDs,
+            "\(row), first sent to \(message.firstNode.name) at \(message.sentAt) ms, has arrived with two ids")
+    }
+
+    /// The node whose own buffer may have the only copy of the row.
+    func holder(of row: Row) -> SimulatedNode? { holders[row] }
+
+    func noteAcknowledgement(of row: Row, by node: SimulatedNode, stream: Stream) {
+        let first = stream.messages[row.number].firstNode
+        // A QoS 2 message gives its row where it arrives first.
+        if stream.qos == .exactlyOnce, first !== node, nodesWithOwnRows.contains(first.name) {
+            return holders[row] = first
+        }
+        holders[row] = node
+        node.inspect { [self] _, rules in
+            guard rules.runtime.queues.queues.allSatisfy({ $0.ownRows == 0 }) else {
+                return _ = nodesWithOwnRows.insert(node.name)
+            }
+            nodesWithOwnRows.remove(node.name)
+            holders[row] = nil
+        }
+    }
+
+    /// - Parameter rows: of one stream and one receiver, ascending, and none has been a dead letter.
+    func check(_ rows: [Row], of stream: Stream) {
+        let arrived = rows.compactMap { row in arrivals[row].map { (row: row, arrival: $0) } }
+        var highestRank = -1
+        for (index, later) in arrived.enumerated() {
+            defer { highestRank = max(highestRank, later.arrival.rank) }
+            guard later.arrival.rank < highestRank else { continue }
+            for earlier in arrived[..<index]
+            where later.arrival.rank < earlier.arrival.rank && !mayOvertake(later, earlier, in: stream) {
+                let message = stream.messages[later.row.number]
+                return world.report(
+                    .rowOrder,
+                    "\(later.row), sent to \(message.firstNode.name) at \(message.sentAt) ms, has overtaken \(earlier.row)"
+                )
+            }
+        }
+    }
+
+    private func mayOvertake(
+        _ later: (row: Row, arrival: Arrival), _ earlier: (row: Row, arrival: Arrival), in stream: Stream
+    ) -> Bool {
+        if let buffer = later.arrival.buffer { return earlier.arrival.buffer !== buffer }
+        guard let node = earlier.arrival.buffer ?? holders[earlier.row]
+        else { return false }
+        let message = stream.messages[later.row.number]
+        return message.hasMoved || message.firstNode !== node
+    }
+}
