@@ -1,6 +1,10 @@
+import Cluster
+
 /// One run from a seed. A lone node grows into a cluster, and goes through episodes of an operator's actions, edits of the
 /// rules and faults, while clients publish and subscribe. Then the faults end, and everything must arrive.
 final class History {
+    static let machines: [(host: String, role: NodeRole)] =
+        (1...5).map { ("n\($0)", .core) } + (6...7).map { ("r\($0)", .replicant) }
     private static let episodes = 5
 
     private let world: World

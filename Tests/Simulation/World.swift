@@ -15,7 +15,7 @@ final class World {
     let snapshotKilobytes: Int
     let durability: Durability
     let limits: Limits
-    /// Five for cores and two for replicants. Only those run that the operator starts.
+    /// Only those run that the operator starts.
     private(set) var nodes: [SimulatedNode] = []
     private(set) var rows: RowAudit!
     private(set) var state: StateAudit!
@@ -39,7 +39,7 @@ final class World {
     private var violation: Violation?
     private var areClientsBlocked = false
 
-    init(seed: UInt64, isTracing: Bool) {
+    init(seed: UInt64, machines: [(host: String, role: NodeRole)] = History.machines, isTracing: Bool) {
         var random = SplitMix64(seed: seed)
         self.isTracing = isTracing
         runtime = SimulatedRuntime(on: scheduler, seed: random.next())
@@ -50,9 +50,7 @@ final class World {
         limits = Limits(using: &random)
         self.random = random
         network.bytesPerMillisecond = bandwidth
-        nodes =
-            (1...5).map { SimulatedNode(host: "n\($0)", role: .core, in: self) }
-            + (6...7).map { SimulatedNode(host: "r\($0)", role: .replicant, in: self) }
+        nodes = machines.map { SimulatedNode(host: $0.host, role: $0.role, in: self) }
         rows = RowAudit(in: self)
         state = StateAudit(in: self)
         drops = DropCounters(in: self)

@@ -10,6 +10,9 @@ func main() throws(RunnerError) -> Bool {
         execv("/proc/self/exe", CommandLine.unsafeArgv)
         throw RunnerError(failed: "restart the program")
     }
+    if CommandLine.arguments.dropFirst().first == "--scenario" {
+        return try runScenario(Array(CommandLine.arguments.dropFirst(2)))
+    }
     let options = try RunnerOptions(Array(CommandLine.arguments.dropFirst()))
     if options.isChild {
         SeedProcess.runChild(seed: options.seeds.lowerBound)

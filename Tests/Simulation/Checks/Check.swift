@@ -8,6 +8,8 @@ enum Check: String, CaseIterable {
     case endlessLoop = "endless-loop"
     /// The simulation's own rules or data were not accepted.
     case setup
+    /// A scripted scenario expected something else.
+    case scenario
     case protocolError = "protocol-error"
 
     // The operator's commands.

@@ -33,6 +33,7 @@ final class NodeProcess: @unchecked Sendable {
     /// Nil until it runs, like the next.
     private(set) var broker: EmbeddedBroker?
     private(set) var rules: NodeRules?
+    private(set) var acceptsCommands = false
     var pendingEvents: [() -> Void] = []
 
     private unowned let node: SimulatedNode
@@ -41,7 +42,6 @@ final class NodeProcess: @unchecked Sendable {
     private let loops = (mesh: Loop(), metaLog: Loop(), sessionLog: Loop(), shards: Loop(), rules: Loop())
     private var assembly: NodeAssembly?
     private var acceptsClients = false
-    private var acceptsCommands = false
     private var runningCommands = 0
     private var isStopping = false
 

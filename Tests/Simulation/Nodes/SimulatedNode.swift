@@ -25,6 +25,8 @@ final class SimulatedNode {
     var isBalanced = false
     var usesDiscovery = false
     var featureLevel: Int?
+    /// Further keys of the `cluster` section, with their values.
+    var clusterKeys: [String] = []
 
     /// Milliseconds by which its wall clock is wrong.
     var clockOffset: Int64 = 0 {
@@ -47,7 +49,7 @@ final class SimulatedNode {
             ["name: simulated", "close_listeners: true", "snapshot_after: \(world.snapshotKilobytes)KB"]
             + (usesDiscovery
                 ? ["discovery_strategy: static", "static: {seeds: [\(seeds)]}", "expected_cores: 64"] : [])
-            + (featureLevel.map { ["feature_level: \($0)"] } ?? [])
+            + (featureLevel.map { ["feature_level: \($0)"] } ?? []) + clusterKeys
         return """
             node: {name: \(name), role: \(role), data_dir: \(NodeProcess.dataDirectory), shards: \(Self.shards)}
             cluster: {\(cluster.joined(separator: ", "))}

@@ -77,12 +77,13 @@ final class Console {
 extension ClusterSummary {
     func entry(of node: SimulatedNode) -> Node? { nodes?.first { $0.node == node.name } }
 
-    /// Why the manual would not yet let the operator touch another core; nil if this node is up, votes and has no lag.
+    /// Why the manual would not yet let the operator touch another core; nil if this node is up and votes.
     func problem(of node: SimulatedNode) -> String? {
         guard let entry = entry(of: node) else { return "\(node.name) is not listed" }
         guard ["up", "draining", "drained"].contains(entry.state) else { return "\(node.name) is \(entry.state)" }
         guard let log = entry.sessionLog, log.leader != nil else { return "\(node.name) has no session log leader" }
         guard node.role == .core else { return nil }
+        guard entry.part != "standby" else { return nil }
         guard entry.part == "voter" else { return "\(node.name) is \(entry.part) in the Raft log" }
         let votes = log.part == "lone" ? voters == 1 : log.part != "copying" && log.voters.contains(node.name)
         return votes ? nil : "\(node.name) does not vote in the session log, where it is \(log.part)"

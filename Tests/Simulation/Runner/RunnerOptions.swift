@@ -11,6 +11,7 @@ struct RunnerError: Error {
 struct RunnerOptions {
     static let usage = """
         usage: Simulation FIRST [LAST] [OPTION...]
+               Simulation --scenario FILE [SEED] [--trace]
           --trace         print the events and the nodes' logs of one seed, which runs in this process
           --twice         check that each seed runs the same way again
           --jobs N        run N seeds at once (default: the number of CPUs)
