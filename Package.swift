@@ -83,7 +83,7 @@ let package = Package(
             name: "CFibers", path: "Sources/System/CFibers",
             linkerSettings: [
                 .unsafeFlags([
-                    "-Xlinker", "--wrap=pthread_mutex_lock",
+                    "-Xlinker", "--wrap=pthread_mutex_lock", "-Xlinker", "--wrap=pthread_cond_wait",
                     "-Xlinker", "--wrap=$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF",
                 ])
             ]),

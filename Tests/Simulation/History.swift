@@ -24,7 +24,7 @@ final class History {
     }
 
     func run() throws(Violation) {
-        Membership(world: world).found(on: world.nodes[0])
+        try Membership(world: world).found(on: world.nodes[0])
         world.every(1000, admin.monitor)
         try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()

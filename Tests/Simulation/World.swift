@@ -15,6 +15,7 @@ final class World {
     let snapshotKilobytes: Int
     let durability: Durability
     let limits: Limits
+    let usesDiscovery: Bool
     /// Only those run that the operator starts.
     private(set) var nodes: [SimulatedNode] = []
     private(set) var rows: RowAudit!
@@ -47,6 +48,7 @@ final class World {
         bandwidth = [50, 500, 50_000][Int(random.next() % 3)]
         snapshotKilobytes = [4, 64, 1024][Int(random.next() % 3)]
         durability = random.next() % 2 == 0 ? .process : .fsync
+        usesDiscovery = random.next() % 3 == 0
         limits = Limits(using: &random)
         self.random = random
         network.bytesPerMillisecond = bandwidth

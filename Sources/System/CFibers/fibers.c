@@ -61,6 +61,16 @@ int __wrap_pthread_mutex_lock(pthread_mutex_t *mutex) {
     return result;
 }
 
+int __real_pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex);
+
+// Returns as a spurious wake-up does.
+int __wrap_pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex) {
+    if (!wait_for_lock) return __real_pthread_cond_wait(condition, mutex);
+    pthread_mutex_unlock(mutex);
+    wait_for_lock();
+    return __wrap_pthread_mutex_lock(mutex);
+}
+
 // The slow path of Synchronization.Mutex, whose word is 0 or the holder's thread id. It traps if that is the caller's.
 #define LOCK_SLOW "$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF"
 #define SWIFT_METHOD __attribute__((swiftcall))

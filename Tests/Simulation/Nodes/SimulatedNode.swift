@@ -23,7 +23,8 @@ final class SimulatedNode {
     var isMember = false
     /// The load balancer sends it new clients.
     var isBalanced = false
-    var usesDiscovery = false
+    /// `cluster.expected_cores`; nil for a node without discovery.
+    var expectedCores: Int?
     var featureLevel: Int?
     /// Further keys of the `cluster` section, with their values.
     var clusterKeys: [String] = []
@@ -42,13 +43,14 @@ final class SimulatedNode {
         self.world = world
     }
 
-    /// Read at each start. A node with discovery never founds a cluster, since it expects more cores than there are.
+    /// Read at each start.
     var configuration: String {
         let seeds = world.nodes.filter { $0.role == .core }.map(\.name).joined(separator: ", ")
         let cluster =
             ["name: simulated", "close_listeners: true", "snapshot_after: \(world.snapshotKilobytes)KB"]
-            + (usesDiscovery
-                ? ["discovery_strategy: static", "static: {seeds: [\(seeds)]}", "expected_cores: 64"] : [])
+            + (expectedCores.map {
+                ["discovery_strategy: static", "static: {seeds: [\(seeds)]}", "expected_cores: \($0)"]
+            } ?? [])
             + (featureLevel.map { ["feature_level: \($0)"] } ?? []) + clusterKeys
         return """
             node: {name: \(name), role: \(role), data_dir: \(NodeProcess.dataDirectory), shards: \(Self.shards)}

@@ -6,18 +6,24 @@ struct Membership {
 
     private var console: Console { world.console }
 
-    /// Starts the first core.
-    func found(on node: SimulatedNode) {
+    /// Starts the first core. With discovery, it alone may found the cluster, and only at this start.
+    func found(on node: SimulatedNode) throws(Violation) {
+        node.expectedCores = world.usesDiscovery ? 1 : nil
         (node.isSupervised, node.isMember, node.isBalanced) = (true, true, true)
+        try world.wait(for: "the first core is ready") { node.isReady }
+        node.expectedCores = expectedCores
     }
+
+    /// More than there are, so that empty nodes found no second cluster.
+    private var expectedCores: Int? { world.usesDiscovery ? 64 : nil }
 
     /// Starts a node with an empty disk, and joins it by command or by discovery.
     func add(_ node: SimulatedNode) throws(Violation) {
         retire(node)
         node.wipe()
-        node.usesDiscovery = world.chance(oneIn: 2)
+        node.expectedCores = expectedCores
         node.isSupervised = true
-        try join(node, byCommand: !node.usesDiscovery)
+        try join(node, byCommand: !world.usesDiscovery)
     }
 
     /// It enters the load balancer once it is in the cluster.

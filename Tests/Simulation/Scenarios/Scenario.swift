@@ -111,7 +111,8 @@ final class Scenario {
             leader = status.leader.flatMap(world.node(named:))
             return leader != nil
         }
-        leader.map(Membership(world: world).found)
+        leader?.isMember = true
+        leader?.isBalanced = true
         for node in world.nodes where node !== leader { try Membership(world: world).join(node, byCommand: true) }
         let review = ClusterReview(world: world)
         try review.awaitSettled()

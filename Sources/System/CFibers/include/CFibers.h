@@ -14,5 +14,5 @@ void sluice_fiber_resume(sluice_fiber *_Nonnull fiber);
 void sluice_fiber_yield(sluice_fiber *_Nonnull fiber);
 
 /// From here on, a lock that this thread finds taken calls `wait` until it is free, because its holder is a suspended
-/// fiber. This covers pthread mutexes and Swift's `Mutex`, through the linker's `--wrap`.
+/// fiber. This covers pthread mutexes and conditions, and Swift's `Mutex`, through the linker's `--wrap`.
 void sluice_fiber_on_contention(void (*_Nonnull wait)(void));
