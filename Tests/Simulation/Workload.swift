@@ -11,6 +11,7 @@ final class Workload {
     private let workers: [Subscriber]
     private let cleanSubscriber: CleanSubscriber
     private let statusSubscriber: StatusSubscriber
+    private var devices: [Device] = []
     private let retained: RetainedAudit
     private let overload: Overload
     private let status: StatusAudit
@@ -58,11 +59,16 @@ final class Workload {
         try world.wait(for: "the first subscriptions") {
             subscribers.allSatisfy(\.isSubscribed) && retained.writer.hasBulk
         }
-        statusSubscriber.devices = [
+        devices = [
             Device("persistent-device", isPersistent: true, in: world),
             Device("clean-device", isPersistent: false, in: world),
         ]
+        let banned = BannedClient(in: world)
+        statusSubscriber.observers[banned.topic] = banned.noteWill
+        for device in devices { statusSubscriber.observers[device.topic] = device.noteStatus }
         setPublishing(true)
+        world.spawn { [self] () throws(Violation) in try banned.alternate { publishers[0].isPublishing } }
+        world.spawn(status.askClusterStatus)
         retained.start()
         if world.chance(oneIn: 2) {
             world.after(world.draw(0...60_000)) { [self] in if publishers[0].isPublishing { overload.begin() } }
@@ -71,7 +77,7 @@ final class Workload {
 
     private func setPublishing(_ isPublishing: Bool) {
         for publisher in publishers { publisher.isPublishing = isPublishing }
-        for device in statusSubscriber.devices { device.isActive = isPublishing }
+        for device in devices { device.isActive = isPublishing }
         retained.writer.isPublishing = isPublishing
     }
 
@@ -121,7 +127,6 @@ final class Workload {
     }
 
     private func finishSubscribers() throws(Violation) {
-        let devices = statusSubscriber.devices
         try world.run(atMost: Self.maxDrainTime) {
             subscribers.allSatisfy { $0.accounts.allSatisfy(\.isComplete) }
                 && devices.allSatisfy { $0.awaitedWill == nil }

@@ -38,7 +38,6 @@ final class World {
     private var disturbedAt: Int64 = 0
     /// The one that ends the history.
     private var violation: Violation?
-    private var areClientsBlocked = false
 
     init(seed: UInt64, machines: [(host: String, role: NodeRole)] = History.machines, isTracing: Bool) {
         var random = SplitMix64(seed: seed)
@@ -108,12 +107,8 @@ final class World {
 
     private func step() {
         network.advance(to: now)
+        for client in clients { client.step(at: now) }
         for node in nodes { node.step() }
-        guard !exchange(&areClientsBlocked, with: true) else { return }
-        runtime.spawn { [unowned self] in
-            for client in clients { client.step(at: now) }
-            areClientsBlocked = false
-        }
     }
 
     // MARK: Reporting

@@ -73,6 +73,10 @@ enum Check: String, CaseIterable {
     case servingWithoutQuorum = "serving-without-quorum"
     case statusLeader = "status-leader"
     case statusVoters = "status-voters"
+    case statusQuorum = "status-quorum"
+    case statusAlive = "status-alive"
+    /// It advises `cluster recover` while it can reach a leader.
+    case statusAdvice = "status-advice"
     case statusLag = "status-lag"
     case statusCounters = "status-counters"
     case alarmMissing = "alarm-missing"

@@ -17,8 +17,8 @@ extension World {
 
     func every(_ milliseconds: Int64, _ body: @escaping () -> Void) {
         after(milliseconds) { [unowned self] in
-            body()
             every(milliseconds, body)
+            body()
         }
     }
 

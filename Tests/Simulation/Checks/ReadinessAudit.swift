@@ -6,6 +6,8 @@ final class ReadinessAudit {
     private unowned let world: World
     private let probes: [Probe]
     private var streaks = Streaks()
+    /// By node.
+    private var readySince: [String: Int64] = [:]
     /// Some node has acknowledged stored messages without a pause since then; nil if none does.
     private(set) var servingSince: Int64?
 
@@ -18,6 +20,11 @@ final class ReadinessAudit {
     /// Whether the cluster has acknowledged stored messages without a pause since that time.
     func hasServed(since time: Int64) -> Bool { servingSince ?? .max <= time }
 
+    /// By the last check, so it never blocks.
+    func isReady(_ node: SimulatedNode, since time: Int64) -> Bool {
+        readySince[node.name] ?? .max <= time
+    }
+
     /// Whether the node has acknowledged a stored message that it got after that time.
     func hasStored(on node: SimulatedNode, after time: Int64) -> Bool {
         probes.contains { $0.target === node && $0.storedUpTo > time }
@@ -25,6 +32,8 @@ final class ReadinessAudit {
 
     private func check() {
         let ready = probes.filter(\.target.claimsReadiness)
+        readySince = Dictionary(
+            uniqueKeysWithValues: ready.map { ($0.target.name, readySince[$0.target.name] ?? world.now) })
         let served = ready.filter(\.isServed)
         servingSince = served.isEmpty ? nil : servingSince ?? world.now
         for probe in ready {

@@ -1,8 +1,10 @@
 import Broker
+import ClusterSimulation
+import Control
 import Replication
 
-/// Compares what each member says about the session log with the facts. A status that names no leader says that it is
-/// incomplete, and then needs the alarm.
+/// Compares what each member says about the cluster and the session log with the facts. A status that names no
+/// leader says that it is incomplete, and then needs the alarm.
 final class StatusAudit {
     private unowned let world: World
     private var streaks = Streaks()
@@ -15,6 +17,58 @@ final class StatusAudit {
             for node in self.world.nodes where node.isRunning && node.isListening && node.isMember { ask(node) }
         }
     }
+
+    // MARK: The cluster
+
+    /// Runs `cluster status` on one member after another, and stays with one whose answer is wrong. Never returns.
+    func askClusterStatus() throws(Violation) {
+        var suspect: SimulatedNode?
+        while true {
+            try world.run(for: suspect == nil ? 3000 : 1000)
+            guard let node = suspect.take() ?? world.pick(world.nodes.filter(\.isBalanced)), node.isRunning,
+                node.isBalanced,
+                let summary = world.console.status(on: node)
+            else { continue }
+            for (check, error) in errors(in: summary, of: node) {
+                suspect = node
+                if streaks.extend("\(node.name) \(error)", to: world.now) {
+                    world.report(check, "\(node.name) \(error)")
+                }
+            }
+        }
+    }
+
+    private func errors(in summary: ClusterSummary, of node: SimulatedNode) -> [(Check, String)] {
+        var errors: [(Check, String)] = []
+        let entries = summary.nodes ?? []
+        func isDown(_ entry: ClusterSummary.Node) -> Bool {
+            world.node(named: entry.node).map { $0.process == nil || $0.isFrozen } ?? true
+        }
+        for entry in entries where entry.alive && isDown(entry) {
+            errors.append((.statusAlive, "shows \(entry.node) as \(entry.state), which is down"))
+        }
+        let voters = entries.filter { $0.part == "voter" }
+        if summary.quorum == true, !voters.isEmpty, 2 * voters.count(where: isDown) >= voters.count {
+            errors.append((.statusQuorum, "shows a quorum, while half of the voters are down"))
+        }
+        if summary.advice?.contains("cluster recover") == true, let leader = servingLeader,
+            world.network.isReachable(from: node.host, to: leader.host),
+            world.network.isReachable(from: leader.host, to: node.host)
+        {
+            errors.append((.statusAdvice, "advises cluster recover, while it can reach the leader"))
+        }
+        return errors
+    }
+
+    /// The leader of the session log, while messages are acknowledged.
+    private var servingLeader: SimulatedNode? {
+        guard world.readiness.hasServed(since: world.now) else { return nil }
+        return world.nodes.first { node in
+            answers[node.name].map { $0.status.leader == node.name && world.now - $0.time <= 2000 } == true
+        }
+    }
+
+    // MARK: The session log
 
     private func ask(_ node: SimulatedNode) {
         node.inspect { [self] broker, _ in

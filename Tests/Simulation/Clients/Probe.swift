@@ -36,7 +36,7 @@ final class Probe: SimulatedClient {
     /// Whether it is subscribed, and has not got the other's recent messages.
     func misses(_ other: Probe) -> Bool { isConnected && isSubscribed && heardAt[other.topic] ?? .min < recently }
 
-    override var mayConnect: Bool { target.claimsReadiness }
+    override var mayConnect: Bool { world.readiness.isReady(target, since: world.now) }
 
     override func connected(isPresent: Bool) {
         sentAt = nil

@@ -5,7 +5,11 @@ import MQTTCodec
 import NodeConfig
 
 private final class MemoryTransport: Transport {
+    /// Nil until the node has accepted the connection, and once it has closed it.
+    var delegate: (any TransportDelegate)?
     let written = OutputBuffer()
+    /// What the client has sent, and the node has not read.
+    let unread = OutputBuffer()
     private(set) var isReading = true
     private(set) var isClosed = false
     /// The client does not read, and the socket's buffer is full.
@@ -23,9 +27,14 @@ private final class MemoryTransport: Transport {
     }
 
     override func pauseReading() { isReading = false }
-    override func resumeReading() { isReading = true }
+    override func resumeReading() {
+        isReading = true
+        hasNews = true
+    }
+
     override func close() {
         isClosed = true
+        delegate = nil
         hasNews = true
     }
 }
@@ -38,8 +47,16 @@ class SimulatedClient {
         let broker: EmbeddedBroker
         let shard: Int
         let transport: MemoryTransport
-        let connection: any TransportDelegate
         let openedAt: Int64
+
+        /// Runs in the node's process, which may be frozen, block or end first.
+        func notify(_ event: @escaping (any TransportDelegate) -> Void) {
+            guard node.broker === broker else { return }
+            node.pendingEvents.append {
+                guard !transport.isClosed, let delegate = transport.delegate else { return }
+                broker.tick(shard) { event(delegate) }
+            }
+        }
     }
 
     /// Milliseconds after which it notices a frozen node, as by its keep alive.
@@ -111,22 +128,15 @@ class SimulatedClient {
         if awaitsConnack, let onlineAt, world.runtime.read().wall - onlineAt >= Int64(expiry) * 1000 {
             needsCleanStart = true
         }
-        guard link.node.broker === link.broker else { return }
-        link.node.pendingEvents.append {
-            if !link.transport.isClosed { link.broker.tick(link.shard) { link.connection.peerEnded("tcp_closed") } }
-        }
+        link.notify { $0.peerEnded("tcp_closed") }
     }
 
     private func unblock() {
-        guard let link, exchange(&link.transport.isBlocked, with: false), link.node.broker === link.broker else {
-            return
-        }
-        link.node.pendingEvents.append {
-            if !link.transport.isClosed { link.broker.tick(link.shard) { link.connection.transportWritable() } }
-        }
+        guard let link, exchange(&link.transport.isBlocked, with: false) else { return }
+        link.notify { $0.transportWritable() }
     }
 
-    /// - Parameter now: ``World/now``.
+    /// Must not block.
     final func step(at now: Int64) {
         guard now >= nextStep || link?.transport.hasNews == true || !unsent.isEmpty else { return }
         link?.transport.hasNews = false
@@ -150,24 +160,34 @@ class SimulatedClient {
             link.transport.isBlocked = !isReading
             if world.now >= nextAction { nextAction = world.now + act() }
         }
-        guard self.link != nil, !unsent.isEmpty, link.node.isRunning, !link.node.isBusy, link.transport.isReading
-        else { return }
-        link.broker.tick(link.shard) { link.connection.receive(unsent.bytes) }
+        if self.link != nil { flush(to: link) }
+    }
+
+    private func flush(to link: Link) {
+        let transport = link.transport
+        transport.unread.append(unsent.bytes)
         unsent.removeAll()
+        guard !transport.unread.isEmpty, transport.isReading else { return }
+        link.notify { connection in
+            guard transport.isReading, !transport.unread.isEmpty else { return }
+            // The node may block while it has the bytes, and the client go on sending.
+            let bytes = Array(transport.unread.bytes)
+            transport.unread.removeAll()
+            bytes.withUnsafeBytes(connection.receive)
+        }
     }
 
     private func connect() {
         guard mayConnect else { return nextAttempt = world.now + 250 }
-        let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter { $0.isListening && $0.isRunning && !$0.isBusy }
+        let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter { $0.isListening && $0.isRunning }
         guard let node = world.pick(nodes), let broker = node.broker else { return nextAttempt = world.now + 100 }
         let shard = world.draw(0...SimulatedNode.shards - 1)
         let transport = MemoryTransport()
         let listener = ListenerContext(
             ListenerOptions(kind: .tcp, name: "simulated", host: "127.0.0.1", port: 0),
             logger: world.logger(for: node.name))
-        link = Link(
-            node: node, broker: broker, shard: shard, transport: transport,
-            connection: broker.accept(transport, listener: listener, on: shard), openedAt: world.now)
+        link = Link(node: node, broker: broker, shard: shard, transport: transport, openedAt: world.now)
+        node.pendingEvents.append { transport.delegate = broker.accept(transport, listener: listener, on: shard) }
         aliveAt = world.now
         awaitsConnack = true
         connectionCount += 1

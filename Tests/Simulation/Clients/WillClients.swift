@@ -128,11 +128,12 @@ final class Device: SimulatedClient {
     }
 }
 
-/// Gives the messages on the status topics to their devices.
+/// Gives the messages on the status topics to the clients that they belong to.
 final class StatusSubscriber: Subscriber {
-    var devices: [Device] = []
+    /// By topic.
+    var observers: [String: (PublishPacket) -> Void] = [:]
 
     init(in world: World) { super.init("status-subscriber", filter: "status/+", accounts: [], in: world) }
 
-    override func check(_ message: PublishPacket) { devices.first { $0.topic == message.topic }?.noteStatus(message) }
+    override func check(_ message: PublishPacket) { observers[message.topic]?(message) }
 }

@@ -1,6 +1,4 @@
 import Broker
-import Dispatcher
-import RowQueue
 
 /// The rules in one process of a node.
 final class NodeRules {
@@ -17,7 +15,4 @@ final class NodeRules {
         let sql = active.ruleStatuses.first { $0.id == RuleDeployer.markerRule }?.sql
         generation = sql.flatMap { UInt64($0.filter(\.isNumber)) } ?? 0
     }
-
-    /// Of the actions that exist, the rows that no other node has.
-    var ownRows: Int { active.runtime.queues.queues.reduce(0) { $0 + ($1.isRemoved ? 0 : $1.ownRows) } }
 }

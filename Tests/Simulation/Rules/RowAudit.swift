@@ -121,11 +121,6 @@ final class RowAudit {
     /// Lists and checks the dead letters that the node answers for. Blocks.
     func noteDeadLetters(on node: SimulatedNode) -> [(letter: DeadLetter, row: Row)] { deadLetters.list(on: node) }
 
-    /// Whether the node has no rows of its own, as the alarm `rows_not_replicated` asks before its disk is given up.
-    func isReleasable(_ node: SimulatedNode) -> Bool {
-        node.rules?.ownRows == 0 && !node.disk.failsReads && node.disk.room == nil
-    }
-
     /// Whether a fault may have taken rows from the node's own buffer, which has no other copy.
     func mayHaveLostData(_ node: SimulatedNode, since time: Int64) -> Bool {
         let period = time...world.now
