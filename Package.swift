@@ -266,11 +266,11 @@ let package = Package(
         .testTarget(
             name: "ConsensusTests", dependencies: ["Consensus", "Storage", "Buffers", log],
             swiftSettings: unoptimised),
-        // Links between nodes on a clock and a network of the test's own; for tests alone.
+        // A simulated network for the real mesh; only for tests.
         .target(
             name: "ClusterSimulation",
             dependencies: ["Cluster", "Buffers", .product(name: "NIOCore", package: "swift-nio")],
-            path: "Tests/ClusterSimulation", swiftSettings: unoptimised),
+            path: "Tests/ClusterSimulation", swiftSettings: settings),
         // Several embedded nodes in one thread, from a seed; `make simulate`.
         .executableTarget(
             name: "Simulation",

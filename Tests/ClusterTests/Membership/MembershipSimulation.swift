@@ -2,6 +2,7 @@ import Buffers
 import Cluster
 import ClusterSimulation
 import Consensus
+import Testing
 
 /// Nodes that come and go while others fail. Runs a scenario: a step a line. Times in milliseconds.
 ///
@@ -16,7 +17,7 @@ import Consensus
 ///     votes 7                     how many do
 ///     said b done|refused|unknown what came of the node's last wish
 struct MembershipSimulation: Scenario {
-    private let network: SimulatedNetwork
+    private let hosts: SimulatedHosts
     private let log: SimulatedLog
     private let nodes = Nodes()
     private var random: SplitMix64
@@ -51,8 +52,9 @@ struct MembershipSimulation: Scenario {
     }
 
     init(seed: UInt64) {
-        network = SimulatedNetwork(seed: seed, delays: 1...20)
-        log = SimulatedLog(network: network, seed: seed)
+        hosts = SimulatedHosts([], seed: seed, stepMilliseconds: 10)
+        hosts.network.delay = 1...10
+        log = SimulatedLog(hosts: hosts, seed: seed)
         random = SplitMix64(seed: seed)
         let (nodes, log) = (nodes, log)
         log.reaches = { [unowned nodes] in nodes.reaches($0, $1) }
@@ -79,7 +81,7 @@ struct MembershipSimulation: Scenario {
         case "wipe": wipe(name)
         case "cut": cut(name, words[1])
         case "heal" where words.count == 2:
-            network.heal(name, words[1])
+            hosts.network.heal(name, words[1])
             nodes.cuts.remove([name, words[1]])
         case "heal": heal()
         case "wait": wait(Int(name) ?? 0)
@@ -98,9 +100,11 @@ struct MembershipSimulation: Scenario {
 
     private func start(_ name: String) {
         guard nodes.running[name] == nil, let role = nodes.roles[name] else { return }
-        nodes.running[name] = SimulatedMember(
-            name, role, nodes.disks.removeValue(forKey: name), network: network, log: log,
-            takeID: { [unowned nodes] in nodes.takeID() })
+        do {
+            nodes.running[name] = try SimulatedMember(
+                name, role, nodes.disks.removeValue(forKey: name), hosts: hosts, log: log,
+                takeID: { [unowned nodes] in nodes.takeID() })
+        } catch { Issue.record(error) }
     }
 
     private func crash(_ name: String) {
@@ -114,21 +118,21 @@ struct MembershipSimulation: Scenario {
     }
 
     private func cut(_ one: String, _ other: String) {
-        network.cut(one, other)
+        hosts.network.cut(one, other)
         nodes.cuts.insert([one, other])
     }
 
     private func heal() {
-        network.healAll()
+        hosts.network.healAll()
         nodes.cuts = []
     }
 
     // MARK: Time
 
     private mutating func wait(_ milliseconds: Int) {
-        let end = network.now + milliseconds
-        while network.now < end {
-            network.advance(milliseconds: min(100, end - network.now))
+        let end = Int(hosts.now) + milliseconds
+        while Int(hosts.now) < end {
+            hosts.sleep(milliseconds: Int64(min(100, end - Int(hosts.now))))
             ticks += 1
             link()
             log.elect()
@@ -182,7 +186,7 @@ struct MembershipSimulation: Scenario {
     private mutating func check() {
         guard problem == nil else { return }
         problem = (log.problems + nodes.sorted.flatMap(\.problems)).first ?? wrong()
-        if let found = problem { problem = "after \(network.now) ms: \(found)" }
+        if let found = problem { problem = "after \(Int(hosts.now)) ms: \(found)" }
     }
 
     private func wrong() -> String? {

@@ -1,6 +1,5 @@
 import Buffers
 import Cluster
-import ClusterSimulation
 import Consensus
 import Foundation
 
@@ -37,7 +36,7 @@ final class SimulatedLog: @unchecked Sendable {
     /// The leader has all entries.
     var committed: () -> Void = {}
 
-    private let network: SimulatedNetwork
+    private let hosts: SimulatedHosts
     private var random: SplitMix64
     private var waiting: [Proposal] = []
     private var inherited: [Entry] = []
@@ -47,8 +46,8 @@ final class SimulatedLog: @unchecked Sendable {
     /// After which a leader without a majority is none, and a change that can't be made has failed.
     private static let electionMilliseconds = 1000, changeMilliseconds = 60_000
 
-    init(network: SimulatedNetwork, seed: UInt64) {
-        self.network = network
+    init(hosts: SimulatedHosts, seed: UInt64) {
+        self.hosts = hosts
         random = SplitMix64(seed: seed)
     }
 
@@ -61,7 +60,7 @@ final class SimulatedLog: @unchecked Sendable {
     private static let isTold = ProcessInfo.processInfo.environment["SLUICE_TRACE"] != nil
 
     /// What happens, for who looks for the cause of a failure: `SLUICE_TRACE=1`.
-    func tell(_ text: @autoclosure () -> String) { if Self.isTold { print(network.now, text()) } }
+    func tell(_ text: @autoclosure () -> String) { if Self.isTold { print(Int(hosts.now), text()) } }
 
     func found(by id: UInt64, _ name: String) {
         members = [ConsensusMember(id: id, name: name, role: .voter)]
@@ -80,13 +79,13 @@ final class SimulatedLog: @unchecked Sendable {
         let number = lastNumber
         waiting.append(
             Proposal(
-                number: number, entry: entry, due: network.now + Self.changeMilliseconds, completion: completion))
+                number: number, entry: entry, due: Int(hosts.now) + Self.changeMilliseconds, completion: completion))
         later(2...20) { self.attempt(number) }
     }
 
     private func later(_ range: ClosedRange<Int>, _ body: @escaping () -> Void) {
         let call = Callback(body)
-        network.schedule(afterMilliseconds: .random(in: range, using: &random)) { call.body() }
+        hosts.schedule(afterMilliseconds: .random(in: range, using: &random)) { call.body() }
     }
 
     private func attempt(_ number: Int) {
@@ -101,7 +100,7 @@ final class SimulatedLog: @unchecked Sendable {
                 return proposal.completion(.success(answer))
             }
             waiting[index].hasSpread = proposal.hasSpread || reached.contains { $0.id != leader }
-        } else if network.now >= proposal.due {
+        } else if Int(hosts.now) >= proposal.due {
             waiting.remove(at: index)
             return proposal.completion(.failure(.refused("the member does not catch up")))
         }
@@ -167,9 +166,9 @@ final class SimulatedLog: @unchecked Sendable {
             lostSince = nil
             return
         }
-        let since = lostSince ?? network.now
+        let since = lostSince ?? Int(hosts.now)
         lostSince = since
-        guard network.now - since >= Self.electionMilliseconds else { return }
+        guard Int(hosts.now) - since >= Self.electionMilliseconds else { return }
         if let leader { ended(leader) }
         guard voters.contains(where: { hasMajority($0.id) }) else { return }
         inherit()

@@ -37,8 +37,9 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
     private(set) var outcome: MetaFailure?
     private(set) var isAnswered = true
 
-    private let mesh: SimulatedMesh
-    private let network: SimulatedNetwork
+    private let mesh: Mesh
+    private let process: SimulatedSockets
+    private let hosts: SimulatedHosts
     private let log: SimulatedLog
     private let takeID: () -> UInt64
     private var isServing = false
@@ -51,19 +52,22 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
     static let patience = 60_000, autoclean: Int64 = 60_000
 
     init(
-        _ name: String, _ role: NodeRole, _ disk: Disk?, network: SimulatedNetwork, log: SimulatedLog,
+        _ name: String, _ role: NodeRole, _ disk: Disk?, hosts: SimulatedHosts, log: SimulatedLog,
         takeID: @escaping () -> UInt64
-    ) {
+    ) throws {
         self.name = name
         self.role = role
-        self.network = network
+        self.hosts = hosts
         self.log = log
         self.takeID = takeID
         let id = disk?.id ?? takeID()
         self.disk = disk ?? Disk(id: id, cluster: id)
         admission = MeshAdmission(
             own: MeshStanding(role: role, nodeID: id, clusterID: 0, epoch: 0, membersAsOf: 0))
-        mesh = network.node(name, role: role)
+        // The meshes link all nodes; the scenario decides which of these links are admitted.
+        let node = try hosts.start(name)
+        mesh = node.mesh
+        process = node.process
         introduce()
         mesh.own(.state, self)
         for method in [MeshMethod.join, .leave] {
@@ -74,7 +78,6 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
                 serve(request) { reply(.success($0.encoded)) }
             }
         }
-        mesh.start()
         if !self.disk.joining.isEmpty { goOnJoining(after: 0) }
     }
 
@@ -84,7 +87,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
     /// Whether its log goes on: with it a vote, if it has one.
     var takesPart: Bool { role == .core && disk.cluster == log.state.clusterID && disk.exclusion == nil }
     private var isLeader: Bool { takesPart && log.leader == disk.id }
-    private var now: Int64 { Int64(network.now) }
+    private var now: Int64 { hosts.now }
 
     private var leader: String? {
         guard takesPart, let id = log.leader else { return nil }
@@ -95,12 +98,12 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
 
     private func after(_ milliseconds: Int, _ body: @escaping () -> Void) {
         let call = Callback { [self] in if isRunning { body() } }
-        network.schedule(afterMilliseconds: milliseconds) { call.body() }
+        hosts.schedule(afterMilliseconds: milliseconds) { call.body() }
     }
 
     func crash() -> Disk {
         isRunning = false
-        network.crash(name)
+        process.powerOff()
         log.ended(disk.id)
         return disk
     }
@@ -249,7 +252,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
         case .reply(let reply): end(reply)
         case .wait(let milliseconds): after(milliseconds) { self.go(on: errand, end) }
         case .propose(let command):
-            propose(command, until: network.now + 5000) { [self] failure in
+            propose(command, until: Int(hosts.now) + 5000) { [self] failure in
                 if let failure { end(.failed(failure)) } else { go(on: errand, end) }
             }
         case .change(let change):
@@ -278,7 +281,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
         log.propose(.command(command), by: id) { [self] result in
             guard isRunning else { return }
             if case .success(let answer) = result { return after(0) { end(MetaFailure.of(answer)) } }
-            guard network.now < deadline else { return end(.outcomeUnknown(reason: "no leader", next: "")) }
+            guard Int(hosts.now) < deadline else { return end(.outcomeUnknown(reason: "no leader", next: "")) }
             after(40) { self.propose(command, until: deadline, end) }
         }
     }
@@ -415,7 +418,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
 
     private func enter(_ end: @escaping (MetaFailure?) -> Void) {
         let attempt = JoinAttempt(name: name, cores: disk.joining.count)
-        enter(attempt, 0, until: network.now + Self.patience, end)
+        enter(attempt, 0, until: Int(hosts.now) + Self.patience, end)
     }
 
     private func enter(
@@ -424,7 +427,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
         var attempt = attempt
         guard index < disk.joining.count else {
             if let reason = attempt.endRound() { return end(reason) }
-            guard network.now < deadline else { return end(attempt.unknown) }
+            guard Int(hosts.now) < deadline else { return end(attempt.unknown) }
             return after(500) { self.enter(attempt, 0, until: deadline, end) }
         }
         let core = disk.joining[index]
@@ -446,7 +449,7 @@ final class SimulatedMember: MeshLaneOwner, @unchecked Sendable {
             disk.own = nil
             return end(nil)
         }
-        guard network.now < deadline else { return end(.outcomeUnknown(reason: "the state has not come", next: "")) }
+        guard Int(hosts.now) < deadline else { return end(.outcomeUnknown(reason: "the state has not come", next: "")) }
         after(50) { self.awaitState(sequence, until: deadline, end) }
     }
 

@@ -31,23 +31,35 @@ final class SimulatedHosts: Runtime, @unchecked Sendable {
     }
 
     let network: SimulatedTCP
-    private let members: [MeshMember]
+    private let stepMilliseconds: Int64
+    private var members: [MeshMember] = []
     private var generator: SplitMix64
     private var nodes: [Node] = []
+    /// In the order in which they run.
+    private var timers: [(due: Int64, body: () -> Void)] = []
 
-    init(_ names: [String] = ["a", "b"], seed: UInt64 = 1) {
+    init(_ names: [String] = ["a", "b"], seed: UInt64 = 1, stepMilliseconds: Int64 = 1) {
+        self.stepMilliseconds = stepMilliseconds
         generator = SplitMix64(seed: seed)
         network = SimulatedTCP(seed: generator.next())
-        members = names.enumerated().map { index, name in
-            MeshMember(
-                name: NodeName(name), nodeID: UInt64(index + 1),
-                address: MeshAddress(host: name, port: SimulatedSockets.port))
-        }
+        for name in names { enlist(name) }
+    }
+
+    /// - Returns: the member's id.
+    @discardableResult
+    private func enlist(_ name: String) -> UInt64 {
+        if let member = members.first(where: { $0.name.text == name }) { return member.nodeID }
+        let id = UInt64(members.count + 1)
+        members.append(
+            MeshMember(name: NodeName(name), nodeID: id, address: MeshAddress(host: name, port: SimulatedSockets.port)))
+        for node in nodes { node.mesh.setPeers(members) }
+        return id
     }
 
     /// Starts the member's next process.
     func start(_ name: String, _ change: (inout MeshOptions) -> Void = { _ in }) throws -> Node {
-        let id = members.first { $0.name.text == name }?.nodeID ?? 999
+        let id = enlist(name)
+        nodes.removeAll { $0.name == name }
         let process = network.makeProcess(host: name, runtime: self)
         var options = try process.meshOptions(name: name, nodeID: id)
         options.clusterID = 7
@@ -75,6 +87,11 @@ final class SimulatedHosts: Runtime, @unchecked Sendable {
         wait(until: now + milliseconds, every: 1, for: condition)
     }
 
+    func schedule(afterMilliseconds delay: Int, _ body: @escaping () -> Void) {
+        let due = now + Int64(delay)
+        timers.insert((due, body), at: timers.firstIndex { $0.due > due } ?? timers.count)
+    }
+
     // MARK: Runtime
 
     var now: Int64 { network.now }
@@ -82,8 +99,10 @@ final class SimulatedHosts: Runtime, @unchecked Sendable {
     func random() -> UInt64 { .random(in: 1 ... .max, using: &generator) }
 
     func sleep(milliseconds: Int64) {
-        for _ in 0..<milliseconds {
-            network.advance(to: now + 1)
+        let end = now + milliseconds
+        while now < end {
+            network.advance(to: min(end, now + stepMilliseconds))
+            while let timer = timers.first, timer.due <= now { timers.removeFirst().body() }
             for node in nodes where !node.isFrozen { node.process.poll() }
         }
     }
