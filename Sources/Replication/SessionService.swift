@@ -27,7 +27,7 @@ package final class SessionService: @unchecked Sendable {
     let inbox = LoopInbox()
     let rows: SharedRowLog
     let runtime: any Runtime
-    private(set) var cluster: (any SessionCluster)?
+    private(set) var cluster: MeshCluster?
 
     private let runner: LoopRunner
     private let thread = Mutex<NamedThread?>(nil)
@@ -57,7 +57,7 @@ package final class SessionService: @unchecked Sendable {
     }
 
     /// Shares the sessions with that cluster. Before ``start()``.
-    package func join(_ cluster: any SessionCluster) { self.cluster = cluster }
+    package func join(_ cluster: MeshCluster) { self.cluster = cluster }
 
     /// Opens the store, and starts the thread. Blocks.
     package func start() throws(StorageError) {

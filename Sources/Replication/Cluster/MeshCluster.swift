@@ -1,25 +1,12 @@
 package import Buffers
 package import Cluster
-package import Consensus
+import Consensus
 package import Logging
 package import Storage
 import Synchronization
 
-/// A real cluster for the session log: the node's membership, its mesh, and libraft.
-package final class MeshCluster: SessionCluster {
-    private struct Request: StoreRequest {
-        let stream: MeshByteStream
-        let runtime: any Runtime
-
-        func send(_ copy: StoreCopy) -> any StoreTransfer {
-            let transfer = StreamTransfer(runtime: runtime)
-            transfer.send(copy, to: stream)
-            return transfer
-        }
-
-        func refuse() { stream.close() }
-    }
-
+/// What the session log needs of its node's cluster: the membership, the mesh and a Raft member. Thread-safe.
+package final class MeshCluster: Sendable {
     /// The mesh retains its handlers, so they must not retain the member.
     private struct Member {
         weak var raft: RaftNode?
@@ -55,11 +42,14 @@ package final class MeshCluster: SessionCluster {
     /// Steps a Raft member that has no thread.
     package func poll() { member.withLock { $0.raft }?.poll() }
 
-    package var view: ClusterView { node.view }
-    package var links: any MeshLinks { mesh }
-    package func backlog(of slot: Int) -> Int { mesh.replicationBacklog(of: slot) }
+    var view: ClusterView { node.view }
+    var links: any MeshLinks { mesh }
+    /// Bytes on the lane `replication` that the node in that slot has not acknowledged.
+    func backlog(of slot: Int) -> Int { mesh.replicationBacklog(of: slot) }
 
-    package func proposeFounder(
+    /// Changes ``ClusterView/founder`` if it is `expected`.
+    /// - Parameter completion: gets whether the change is committed.
+    func proposeFounder(
         _ founder: UInt64, replacing expected: UInt64, completion: @escaping @Sendable (Bool) -> Void
     ) {
         node.store.propose(.setSessionFounder(founder, expected: expected)) { result in
@@ -67,7 +57,8 @@ package final class MeshCluster: SessionCluster {
         }
     }
 
-    package func startMember(
+    /// Starts this core's member of the session log's Raft group. Blocks on files.
+    func startMember(
         _ configuration: RaftConfiguration, machine: any StateMachine,
         observer: @escaping @Sendable (ConsensusStatus) -> Void
     ) throws(ConsensusStartError) -> any Consensus {
@@ -83,7 +74,9 @@ package final class MeshCluster: SessionCluster {
         return raft
     }
 
-    package func startAlone(_ configuration: RaftConfiguration, machine: any StateMachine)
+    /// Makes the member its group's only voter, and starts it without links. Blocks on files.
+    /// - Returns: nil if its Raft log is empty.
+    func startAlone(_ configuration: RaftConfiguration, machine: any StateMachine)
         throws(ConsensusStartError) -> (any Consensus)?
     {
         let configuration = complete(configuration)
@@ -104,16 +97,19 @@ package final class MeshCluster: SessionCluster {
         return configuration
     }
 
-    package func fetchStore(from name: String, into directory: String) -> any StoreTransfer {
-        let transfer = StreamTransfer(runtime: runtime)
+    /// Copies another core's session store into an empty directory.
+    func fetchStore(from name: String, into directory: String) -> StoreTransfer {
+        let transfer = StoreTransfer(runtime: runtime)
         mesh.openStream(to: NodeName(name), group: .store) { [files] in
             transfer.receive(from: $0, into: directory, files: files)
         }
         return transfer
     }
 
-    package func serveStore(_ handler: @escaping @Sendable (any StoreRequest) -> Void) {
-        mesh.acceptStreams(group: .store) { [runtime] in handler(Request(stream: $0, runtime: runtime)) }
+    /// Accepts the other cores' Raft messages, and their requests for this core's store.
+    /// - Parameter handler: must not block.
+    func serveStore(_ handler: @escaping @Sendable (StoreRequest) -> Void) {
+        mesh.acceptStreams(group: .store) { [runtime] in handler(StoreRequest(stream: $0, runtime: runtime)) }
         mesh.receiveRaftMessages(group: .sessionLog) { [weak self] message, id, name in
             self?.member.withLock { $0.isAlone ? nil : $0.raft }?.receive(message, from: id, name: name)
         }

@@ -34,7 +34,7 @@ final class DataGroup {
 
     /// - Parameter wake: called when the member's role or term has changed.
     init(
-        _ configuration: RaftConfiguration, log: EntryLog, cluster: any SessionCluster, logger: Logger,
+        _ configuration: RaftConfiguration, log: EntryLog, cluster: MeshCluster, logger: Logger,
         wake: @escaping @Sendable () -> Void
     ) throws(ConsensusStartError) {
         memberID = configuration.id

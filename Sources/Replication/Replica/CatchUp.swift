@@ -10,20 +10,20 @@ final class CatchUp {
     private static let recopyInterval: Int64 = 1000
 
     private let folder: SessionFolder
-    private let cluster: any SessionCluster
+    private let cluster: MeshCluster
     private let logger: Logger
-    private var download: (transfer: any StoreTransfer, source: String)?
-    private var uploads: [any StoreTransfer] = []
+    private var download: (transfer: StoreTransfer, source: String)?
+    private var uploads: [StoreTransfer] = []
     private var attempts = 0
     private var nextAttempt: Int64 = 0
 
-    init(_ folder: SessionFolder, cluster: any SessionCluster, logger: Logger) {
+    init(_ folder: SessionFolder, cluster: MeshCluster, logger: Logger) {
         self.folder = folder
         self.cluster = cluster
         self.logger = logger
     }
 
-    func serve(_ request: any StoreRequest, from replica: SessionReplica?) {
+    func serve(_ request: StoreRequest, from replica: SessionReplica?) {
         guard let replica, replica.isCurrent, uploads.count < Self.maxUploads else { return request.refuse() }
         uploads.append(request.send(StoreCopy(of: replica.machine.store)))
     }

@@ -5,7 +5,7 @@ import Storage
 import Synchronization
 
 /// One end of a copy of a store over a stream between two cores, in a background task. Thread-safe.
-final class StreamTransfer: StoreTransfer {
+final class StoreTransfer: Sendable {
     /// Milliseconds without progress after which the transfer fails.
     private static let timeout: Int64 = 15_000
     /// The wait for a full or empty stream doubles from 1 ms up to this.
@@ -83,4 +83,18 @@ final class StreamTransfer: StoreTransfer {
     private static func failure(_ code: Int32) -> StorageError {
         .failed(operation: "copy", path: "the link", errno: code)
     }
+}
+
+/// Another core's request for a copy of the session store. It is answered once.
+struct StoreRequest: Sendable {
+    let stream: MeshByteStream
+    let runtime: any Runtime
+
+    func send(_ copy: StoreCopy) -> StoreTransfer {
+        let transfer = StoreTransfer(runtime: runtime)
+        transfer.send(copy, to: stream)
+        return transfer
+    }
+
+    func refuse() { stream.close() }
 }
