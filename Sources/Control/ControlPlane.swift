@@ -175,7 +175,7 @@ package final class ControlPlane: Sendable {
             let response = Result { () throws(ControlError) in
                 try ControlJSON.decode(Response.self, from: result.get())
             }
-            // A node of an earlier version does not redact.
+            // A node of an earlier version may redact less.
             results[name] = operation.visible(response, to: caller)
         }
         return Gathered(results)

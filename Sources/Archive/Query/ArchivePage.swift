@@ -32,7 +32,7 @@ package struct ArchivePage: Sendable, Codable {
         package var scannedRows = 0
         /// Rows for which the SQL raised an error, such as a path into a payload that is not JSON.
         package var failedRows = 0
-        /// The files in the period, and those that have been searched. Nil from a node of an earlier version.
+        /// The files in the period, and those that have been searched. Nil in a page for which none were listed.
         package var files: Int?
         package var filesDone: Int?
         /// From object storage, without its listings.
@@ -62,9 +62,9 @@ package struct ArchivePage: Sendable, Codable {
     package var damage: [String] = []
     package var warnings: [String] = []
     /// The files that ``damage`` is about.
-    @OrEmpty package var unreadable: [ArchiveFileName] = []
+    package var unreadable: [ArchiveFileName] = []
     /// Files of the search's scope that had been deleted from the node.
-    @OrEmpty package var moved: [ArchiveFileName] = []
+    package var moved: [ArchiveFileName] = []
 
     package init() {}
 

@@ -16,7 +16,7 @@ package enum ArchiveFiles {
         package var earliest: Int64?
         package var latest: Int64
         /// The nodes that have it; of an open file, also a part of it.
-        @OrEmpty package var holders: [String] = []
+        package var holders: [String] = []
         /// Whether a bucket has it.
         package var uploaded: Bool?
         /// The same on all nodes.

@@ -33,8 +33,7 @@ package struct MetricsReport: ControlMessage {
     package var rulesLoadedAt: Int
     package var rules: [RuleRecord]
     package var sinks: [SinkRecord]
-    /// Nil from a node of an earlier version.
-    package var sources: [SourceRecord]?
+    package var sources: [SourceRecord]
     package var connectors: [ConnectorState]
     package var deadLetters: [String: Int]
     package var deciders: MetricOperations.Deciders

@@ -20,8 +20,8 @@ package enum NodeOperations {
         package var version: String
         package var status: String
         package var ready: Bool
-        /// A ``NodeState``; nil from version 0.2.
-        package var state: String?
+        /// A ``NodeState``.
+        package var state: String
         /// Why it is not ready.
         package var problems: [String]
         package var alarms: [String]

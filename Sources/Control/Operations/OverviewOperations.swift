@@ -71,7 +71,7 @@ package enum OverviewOperations {
         var oldestAgeMs: Int?
         var deadLetters: Int
         var alarms: [AlarmRecord]
-        /// See ``SinkBacklog/reporters(_:_:)``. Nil from version 0.2.
+        /// See ``SinkBacklog/reporters(_:_:)``.
         var reporters: [String]?
     }
 

@@ -36,8 +36,8 @@ package struct ObjectRecord: ControlMessage {
     /// `file:line`; nil for an object that the API may change.
     package var origin: String?
     package var definition: JSONValue
-    /// Changes with the definition. Nil from a node of an earlier version.
-    package var revision: String?
+    /// Changes with the definition.
+    package var revision: String
 
     fileprivate init(_ entry: RuleCatalog.Entry) {
         (kind, type, name) = (entry.document.kind, entry.document.type, entry.document.name)

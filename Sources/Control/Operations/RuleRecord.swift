@@ -24,8 +24,8 @@ package struct RuleRecord: ControlMessage {
     @Nullable package var deadLetters: Action?
     /// By option, the per-key state.
     package var remembers: [String: Memory]
-    /// The ids of its actions' sinks. Nil from a node of an earlier version.
-    package var sinks: [String]?
+    /// The ids of its actions' sinks.
+    package var sinks: [String] = []
     /// `window`, `lag`, `silent`, `sustained` or `filter`; nil for a rule without state in the session log.
     package var stateKind: String?
     /// The verdict over all nodes, which the command line adds; nil in a node's own answer.

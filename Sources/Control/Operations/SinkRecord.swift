@@ -27,8 +27,8 @@ package struct SinkRecord: ControlMessage {
     package var rules: [Use]
     /// Nil for a sink that sends no requests.
     package var requests: Requests?
-    /// The rows without an outcome on all nodes. Nil from a node of an earlier version.
-    package var clusterQueued: Int?
+    /// The rows without an outcome on all nodes.
+    package var clusterQueued: Int
     /// The core that sends the replicated rows.
     package var sender: String?
     /// What keeps queued rows from being sent sooner: `order`, `receiver`, `rate_limit`, `breaker` or `pause`.

@@ -21,8 +21,8 @@ package struct SinkSummary: ControlMessage {
     /// The worst of the nodes': `disconnected`, `stopped`, `connected` or `connecting`.
     package var status: String
     @Nullable package var statusReason: String?
-    /// False if it or its rule is disabled. Nil from version 0.2.
-    package var enable: Bool? = nil
+    /// False if it or its rule is disabled.
+    package var enable = true
     /// On any node.
     package var paused: Bool
     package var problems: [String]
@@ -37,8 +37,8 @@ package struct SinkSummary: ControlMessage {
     package var retried: Int
     /// Rows received per second.
     package var rate: Double
-    /// Rows delivered per second. Nil from version 0.2.
-    package var deliveredRate: Double? = nil
+    /// Rows delivered per second.
+    package var deliveredRate = 0.0
     /// Estimated from the histogram of all requests since the sink started, like the next.
     @Nullable package var p50Ms: Double? = nil
     @Nullable package var p99Ms: Double? = nil
@@ -149,7 +149,7 @@ extension SinkSummary {
             sum.p50Ms = DeliveryStatistics.milliseconds(atQuantile: 0.5, of: buckets)
             sum.p99Ms = DeliveryStatistics.milliseconds(atQuantile: 0.99, of: buckets)
             sum.rate = (sum.rate * 100).rounded() / 100
-            sum.deliveredRate = (parts.compactMap(\.summary.deliveredRate).reduce(0, +) * 100).rounded() / 100
+            sum.deliveredRate = (parts.map(\.summary.deliveredRate).reduce(0, +) * 100).rounded() / 100
             return (key: sum.name.lowercased(), sum: sum)
         }.sorted { ($0.key, $0.sum.id) < ($1.key, $1.sum.id) }.map(\.sum)
     }
@@ -158,7 +158,6 @@ extension SinkSummary {
         if Self.statusOrder.firstIndex(of: other.status) ?? 0 > Self.statusOrder.firstIndex(of: status) ?? 0 {
             (status, statusReason) = (other.status, other.statusReason)
         }
-        enable = enable ?? other.enable
         paused = paused || other.paused
         problems += other.problems.filter { !problems.contains($0) }
         oldestAgeMs = [oldestAgeMs, other.oldestAgeMs].compactMap { $0 }.max()

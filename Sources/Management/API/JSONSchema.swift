@@ -61,12 +61,6 @@ extension Array: SchemaContainer where Element: Decodable {
     }
 }
 
-extension OrEmpty: SchemaContainer {
-    fileprivate static func describe() throws -> (value: Any, schema: JSONValue) {
-        (Self(wrappedValue: []), try [Element].describe().schema)
-    }
-}
-
 extension Dictionary: SchemaContainer where Value: Decodable {
     fileprivate static func describe() throws -> (value: Any, schema: JSONValue) {
         (Self(), ["type": "object", "additionalProperties": try JSONSchema.describe(Value.self).schema])

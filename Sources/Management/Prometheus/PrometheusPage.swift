@@ -187,7 +187,7 @@ private struct MetricWriter {
                 bounds: requests.bounds,
                 counts: requests.buckets, sum: requests.totalSeconds)
         }
-        for source in report.sources ?? [] {
+        for source in report.sources {
             add("source.status", source.status == "connected", [("id", source.id)])
             add("source.received", .counter, source.received, [("id", source.id)])
         }

@@ -137,7 +137,7 @@ enum ObjectRoutes {
                 JSONValue.string)
             let sinkID = object.kind == .webhook ? "http:\(object.id)~1" : object.id
             result["health"] = try health.map { try JSONValue(record: $0(sinkID)) }
-            if object.kind == .webhook { result["revision"] = object.revision.map(JSONValue.string) }
+            if object.kind == .webhook { result["revision"] = .string(object.revision) }
             if object.kind != .webhook { result["type"] = .string(object.type) }
             if object.kind == .connector {
                 result["actions"] = .array(users.map { .string($0.name) })

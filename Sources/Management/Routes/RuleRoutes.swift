@@ -126,7 +126,7 @@ enum RuleRoutes {
         let (state, health) = (try request.healthFilter(), try request.health(of: .rule))
         let all = try request.run(RuleOperations.list, Empty()).rules
         let rules = all.filter { state == nil || health($0.id).state == state }.filter { rule in
-            (isEnabled ?? rule.enable) == rule.enable && actions?.contains(where: (rule.sinks ?? []).contains) != false
+            (isEnabled ?? rule.enable) == rule.enable && actions?.contains(where: rule.sinks.contains) != false
                 && sources?.contains(where: rule.from.contains) != false
                 && conditions.allSatisfy { name, holds in request.string(name).map { holds(rule, $0) } ?? true }
         }
@@ -184,7 +184,7 @@ enum RuleRoutes {
             "id": .string(rule.id), "enable": .boolean(rule.enable), "from": .array(rule.from.map(JSONValue.string)),
             "origin": .string(rule.origin), "problems": .array(rule.problems.map(JSONValue.string)),
             "kind": .string((object?.kind ?? .rule).rawValue), "object_name": .string(object?.name ?? rule.id),
-            "sinks": .array((rule.sinks ?? []).map(JSONValue.string)), "revision": .string(object?.revision ?? ""),
+            "sinks": .array(rule.sinks.map(JSONValue.string)), "revision": .string(object?.revision ?? ""),
         ])
         info["state_kind"] = rule.stateKind.map(JSONValue.string)
         for name in ["created_at", "last_modified_at"] {
@@ -199,7 +199,7 @@ extension RuleRecord {
     /// Whether the text is a part of what a list shows of the rule, in any case, or a topic that its FROM takes.
     fileprivate func matches(search text: String) -> Bool {
         let part = Array(text.lowercased().utf8)
-        let texts = [id, description] + from + actions.map(\.name) + (sinks ?? [])
+        let texts = [id, description] + from + actions.map(\.name) + sinks
         return part.isEmpty || texts.contains { $0.lowercased().utf8.firstRange(of: part) != nil }
             || from.contains { $0.matches(topic: text) }
     }

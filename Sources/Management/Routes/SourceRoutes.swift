@@ -16,7 +16,7 @@ enum SourceRoutes {
         ]
     }
 
-    /// Of all nodes. Those of an earlier version are asked only if there are sources, which they cannot run.
+    /// Of all nodes. The others are asked only if this one has sources.
     static func records(_ request: APIRequest) throws -> [SourceRecord] {
         try request.run(SourceOperations.list, Empty()).isEmpty
             ? [] : request.gather(SourceOperations.list, Empty()).flatMap(\.value)

@@ -127,7 +127,7 @@ extension SinkRecord {
     fileprivate func line(as id: String) -> String {
         let words = [status] + (paused ? ["paused"] : []) + (draining ? ["draining"] : []) + flags
         let counters =
-            ["queuing=\(clusterQueued.map { $0 - (metrics["inflight"] ?? 0) } ?? metrics["queuing"] ?? 0)"]
+            ["queuing=\(clusterQueued - (metrics["inflight"] ?? 0))"]
             + ["success", "failed", "dropped"].map { "\($0)=\(metrics[$0] ?? 0)" }
             + (sender.map { ["sender=\($0)"] } ?? [])
         return

@@ -141,7 +141,7 @@ package struct ArchiveResult: ControlMessage {
     package var warnings: [String]
     /// The nodes whose rows are or may be missing.
     package var missingNodes: [String]
-    @OrEmpty package var gaps: [ArchiveGap]
+    package var gaps: [ArchiveGap]
     /// The period that is searched, in milliseconds since 1970.
     package var since: Int64?
     package var until: Int64?

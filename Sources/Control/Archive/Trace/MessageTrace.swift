@@ -34,7 +34,7 @@ package struct MessageTrace: ControlMessage {
     /// What was not recorded, and how to record it.
     package var notes: [String] = []
     package var missingNodes: [String] = []
-    @OrEmpty package var gaps: [ArchiveGap] = []
+    package var gaps: [ArchiveGap] = []
     /// Whether the rules' results are from the archive. Otherwise the active rules were evaluated again.
     package var recorded: Bool?
     /// The rules that could not be evaluated for the message; nil if its rules are unknown.
