@@ -250,17 +250,18 @@ simulate: ## run the cluster simulation (SEEDS=7 TRACE=1 replays one history; SE
 	$(SIMULATION) $(SEEDS) $(if $(TRACE),--trace)
 
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
-PREVIOUS_COMMIT := 66e9985
-PREVIOUS_BIN ?= .build-previous/.build/release/sluice
+PREVIOUS_COMMIT := 51125ed
+PREVIOUS_TREE := .build-$(PREVIOUS_COMMIT)
+PREVIOUS_BIN ?= $(PREVIOUS_TREE)/.build/release/sluice
 
-.build-previous/.build/release/sluice:
+$(PREVIOUS_TREE)/.build/release/sluice:
 	@scripts/setup.sh build
-	mkdir -p .build-previous
-	git archive $(PREVIOUS_COMMIT) | tar -x -C .build-previous
-	$(MAKE) -C .build-previous build
+	mkdir -p $(PREVIOUS_TREE)
+	git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_TREE)
+	$(MAKE) -C $(PREVIOUS_TREE) build
 
 .PHONY: test-upgrade
-test-upgrade: build $(VENV)/ready $(PREVIOUS_BIN) ## upgrade a cluster of release 0.2.0 node by node under load
+test-upgrade: build $(VENV)/ready $(PREVIOUS_BIN) ## upgrade a cluster of release 0.3.0 node by node under load
 	PREVIOUS_BIN="$(abspath $(PREVIOUS_BIN))" timeout 1200 $(PYTEST) Tests/Integration/cluster/test_rolling_upgrade.py $(PYTEST_ARGS)
 
 # Rounds of each kind of fault that `make chaos` goes through.

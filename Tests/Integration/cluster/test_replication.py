@@ -14,17 +14,28 @@ from support.access import suback
 from support.broker import merge
 from support.cluster import cores, join, member, name, rule_ids, wait_for_nodes
 from support.faults import TAKEN_OVER, heal, separate
-from support.mqtt import CONNACK, PUBACK, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text, unique
+from support.mqtt import CONNACK, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text, unique
 from support.namespaces import namespaces
 from support.nginx import PROGRAM, STREAM
-from support.replication import PERSISTENT, UNLIMITED, Load, Site, destroy, log_leader, wait_for_equal_stores
+from support.replication import (
+    PERSISTENT,
+    SHORT_LOG,
+    UNLIMITED,
+    Load,
+    Site,
+    destroy,
+    leave_session,
+    log_leader,
+    publish,
+    resume,
+    wait_for_equal_stores,
+)
 from support.rule_texts import republish_rule
 from support.sizes import size
 from support.waiting import holds_for, wait_for
 
 ROUNDS = size(1, 20, "CHAOS_ROUNDS")
 SERVER_UNAVAILABLE, QUOTA_EXCEEDED = 0x88, 0x97
-SHORT_LOG = {"cluster": {"snapshot_after": "4KB"}}
 
 
 @pytest.fixture
@@ -63,36 +74,6 @@ def site(start_site):
 
 def numbered(first, end):
     return [b"%d" % number for number in range(first, end)]
-
-
-def leave_session(node, topic):
-    """Returns the client identifier of a new session whose client has gone."""
-    with Client(node.port, unique("away"), **PERSISTENT) as client:
-        client.subscribe(topic, qos=2)
-        client.disconnect()
-    return client.client_id
-
-
-def publish(node, topic, payloads, retain=False):
-    """With QoS 1. Each must be accepted."""
-    with Client(node.port, unique("pub"), version=5) as client:
-        for start in range(0, len(payloads), 50):
-            identifiers = []
-            for payload in payloads[start : start + 50]:
-                identifiers.append(client.identifier())
-                target = f"{topic}/{payload.decode()}" if retain else topic
-                client.send(client.publish_packet(target, payload, 1, retain, identifiers[-1]))
-            codes = {client.reply(PUBACK, identifier)[:1] for identifier in identifiers}
-            assert all(code < b"\x80" for code in codes), f"{codes}\n{node.output}"
-
-
-def resume(node, client_id, count):
-    """Returns the payloads of the session's first `count` messages, which must be all that it has."""
-    with Client(node.port, client_id, **PERSISTENT) as client:
-        assert client.session_present
-        payloads = [message.payload for message in client.receive(count)]
-        client.nothing_came(unique("none"))
-    return payloads
 
 
 def retained(node, topic):

@@ -3,13 +3,14 @@
 import contextlib
 import os
 import threading
+from collections.abc import Iterator
 
 import pytest
 
-from support.broker import binary
-from support.cluster import status
+from support.broker import Sluice, binary, merge
+from support.cluster import leader, status
 from support.mqtt import Client, Closed, unique
-from support.replication import PERSISTENT, UNLIMITED, Load, Site
+from support.replication import PERSISTENT, SHORT_LOG, UNLIMITED, Load, Site, leave_session, log_leader, publish, resume
 from support.rule_texts import webhook_rule
 from support.waiting import wait_for
 
@@ -18,18 +19,38 @@ PREVIOUS_BIN = os.environ.get("PREVIOUS_BIN")
 pytestmark = [pytest.mark.soak, pytest.mark.skipif(not PREVIOUS_BIN, reason="PREVIOUS_BIN names no binary")]
 
 
-def start_previous(cluster, name, role):
-    node = cluster(name, role=role, config=UNLIMITED, run=False)
+def use_previous(node: Sluice) -> Sluice:
     node.program = PREVIOUS_BIN
     node.environment.pop("SLUICE_ASSERTIONS", None)
-    return node.start()
+    return node
 
 
-def upgrade(node):
+def is_upgraded(node: Sluice) -> bool:
+    return node.program != PREVIOUS_BIN
+
+
+def upgrade(node: Sluice) -> None:
     node.terminate()
     node.program = binary()
     node.environment["SLUICE_ASSERTIONS"] = "1"
     node.start(60)
+
+
+@pytest.fixture
+def site(cluster) -> Iterator[Site]:
+    """Three cores and a replicant of the previous release, with short Raft logs."""
+
+    def start(name: str, role: str) -> Sluice:
+        return use_previous(cluster(name, role=role, config=merge(UNLIMITED, SHORT_LOG), run=False)).start()
+
+    started = Site([start(name, "core") for name in ("n1", "n2", "n3")], start("r4", "replicant"))
+    yield started
+    started.proxy.close()
+
+
+def wait_until_ready(site: Site) -> None:
+    site.wait_until_whole()
+    wait_for(lambda: all(node.ask("status")["ready"] for node in site.nodes), 30, site.logs)
 
 
 @contextlib.contextmanager
@@ -78,26 +99,104 @@ def received_rows(receiver):
     return {(request.json["topic"], int(request.json["payload"][:12])) for request in list(receiver.accepted)}
 
 
+@contextlib.contextmanager
+def under_load(site: Site, victim: Sluice, receiver) -> Iterator[Load]:
+    """At its end, the subscribers and the webhook must have every acknowledged message."""
+    url = f"http://127.0.0.1:{receiver.port}"
+    site.cores[0].write_rules("all.yaml", webhook_rule("all", "+/+/1", url, select="topic, payload"))
+    wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what="the rule")
+    with Load(site, victim) as load, changing_retained(site.port):
+        yield load
+        load.finish()
+    sent = {(item.topic, number) for item in load.senders if item.qos == 1 for number in range(item.next)}
+    wait_for(lambda: sent <= received_rows(receiver), 60, "all webhook rows")
+
+
+class Backlog:
+    """Writes to both Raft logs: queued messages of an offline session, and bans."""
+
+    def __init__(self, node: Sluice):
+        self.topic = unique("backlog")
+        self.client_id = leave_session(node, self.topic)
+        self.payloads: list[bytes] = []
+        self.bans = 0
+
+    def grow(self, node: Sluice) -> None:
+        """By more than `SHORT_LOG` retains, and more than a session store leaves unsynced."""
+        payloads = [b"%5d" % number * 2000 for number in range(len(self.payloads), len(self.payloads) + 500)]
+        publish(node, self.topic, payloads)
+        self.payloads += payloads
+        for _ in range(150):
+            self.bans += 1
+            node.ask("banned add", "clientid", "banned", "3600s", self.reason)
+
+    @property
+    def reason(self) -> str:
+        return f"{self.bans:0200}"
+
+    def check(self, nodes: list[Sluice]) -> None:
+        for node in nodes:
+            assert [ban["reason"] for ban in node.ask("banned list")] == [self.reason]
+        assert resume(nodes[0], self.client_id, len(self.payloads)) == self.payloads
+
+
+def send_snapshots(site: Site, sender: Sluice, receiver: Sluice, backlog: Backlog) -> None:
+    """Makes `sender` the leader of both Raft logs, which brings `receiver` up to date with snapshots.
+
+    The third core is down when `receiver` returns, and `receiver` is too far behind to be elected.
+    """
+    [third] = [core for core in site.cores if core not in (sender, receiver)]
+
+    def has_copied_store() -> bool:
+        receiver.terminate()
+        leader([sender, third])
+        log_leader([sender, third])
+        backlog.grow(sender)
+        third.terminate()
+        receiver.start(60)
+        assert leader([sender, receiver]) is sender and log_leader([sender, receiver]) is sender, site.logs()
+        wait_for(lambda: status(receiver)["snapshots"]["installed"], 30, site.logs)
+        third.start(60)
+        wait_until_ready(site)
+        return "Copying the session store" in receiver.output
+
+    # A snapshot of the session log has the entries that the leader's store has not synced, which may be enough.
+    assert any(has_copied_store() for _ in range(5)), site.logs()
+
+
 @pytest.mark.parametrize("first", ["leader", "follower", "replicant"])
-def test_a_rolling_upgrade_loses_no_acknowledged_message(cluster, faulty_receiver, first):
-    cores = [start_previous(cluster, name, "core") for name in ("n1", "n2", "n3")]
-    site, receiver = Site(cores, start_previous(cluster, "r4", "replicant")), faulty_receiver()
-    try:
-        url = f"http://127.0.0.1:{receiver.port}"
-        cores[0].write_rules("all.yaml", webhook_rule("all", "+/+/1", url, select="topic, payload"))
-        wait_for(lambda: all(node.ask("rules list") for node in site.nodes), what="the rule")
-        victim = site.pick(first)
-        with Load(site, victim) as load, changing_retained(site.port):
-            for stage, node in enumerate([victim, *site.without(victim)], 1):
-                upgrade(node)
-                site.wait_until_whole()
-                wait_for(lambda node=node: node.ask("status")["ready"], what=site.logs)
+def test_a_rolling_upgrade_loses_no_acknowledged_message(site, faulty_receiver, first):
+    victim = site.pick(first)
+    with under_load(site, victim, faulty_receiver()) as load:
+        for stage, node in enumerate([victim, *site.without(victim)], 1):
+            upgrade(node)
+            wait_until_ready(site)
+            load.wait_for_progress()
+            check_between_nodes(site, stage)
+    wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
+    assert len({status(node)["feature_level"] for node in site.nodes}) == 1
+
+
+def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiver):
+    backlog = Backlog(site.replicant)
+    with under_load(site, site.cores[0], faulty_receiver()) as load:
+        for stage, node in enumerate([*site.cores, site.replicant]):
+            upgrade(node)
+            wait_until_ready(site)
+            old = next((core for core in site.cores if not is_upgraded(core)), None)
+            for sender, receiver in [(old, node), (node, old)] if old else []:
+                send_snapshots(site, sender, receiver, backlog)
                 load.wait_for_progress()
-                check_between_nodes(site, stage)
-            load.finish()
-        wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
-        sent = {(item.topic, number) for item in load.senders if item.qos == 1 for number in range(item.next)}
-        wait_for(lambda: sent <= received_rows(receiver), 60, "all webhook rows")
-        assert len({status(node)["feature_level"] for node in site.nodes}) == 1
-    finally:
-        site.proxy.close()
+                check_between_nodes(site, f"{stage}-{sender.port}")
+    backlog.check(site.nodes)
+
+
+def test_a_wiped_core_returns_to_the_previous_release(site, faulty_receiver):
+    with under_load(site, site.cores[1], faulty_receiver()) as load:
+        for node in site.nodes:
+            upgrade(node)
+            wait_until_ready(site)
+        with site.wiped(site.cores[0]):
+            use_previous(site.cores[0])
+        wait_until_ready(site)
+        load.wait_for_progress()

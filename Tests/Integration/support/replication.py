@@ -11,11 +11,12 @@ from .cluster import name, session_log, wait_for_nodes, wait_for_session_log
 from .disk import fill
 from .faults import heal, separate
 from .killing import Persistent, Publisher, Subscriber
-from .mqtt import PINGREQ, Client, Closed, packet, unique
+from .mqtt import PINGREQ, PUBACK, Client, Closed, packet, unique
 from .nginx import Nginx
 from .waiting import wait_for
 
 UNLIMITED = {"mqtt": {"max_mqueue_len": "infinity", "max_mqueue_bytes": "1GB"}}
+SHORT_LOG = {"cluster": {"snapshot_after": "4KB"}}
 PERSISTENT = {"version": 5, "clean": False, "properties": {0x11: 3600}}
 
 
@@ -42,6 +43,36 @@ def wait_for_equal_stores(cores: list[Sluice], deadline: float = 30) -> None:
 
 def logs(nodes: list[Sluice]) -> str:
     return "\n".join(f"--- {name(node)}\n{node.output[-2500:]}" for node in nodes)
+
+
+def leave_session(node: Sluice, topic: str) -> str:
+    """Returns the client identifier of a new session whose client has gone."""
+    with Client(node.port, unique("away"), **PERSISTENT) as client:
+        client.subscribe(topic, qos=2)
+        client.disconnect()
+    return client.client_id
+
+
+def publish(node: Sluice, topic: str, payloads: list[bytes], retain: bool = False) -> None:
+    """With QoS 1. Each must be accepted."""
+    with Client(node.port, unique("pub"), version=5) as client:
+        for start in range(0, len(payloads), 50):
+            identifiers = []
+            for payload in payloads[start : start + 50]:
+                identifiers.append(client.identifier())
+                target = f"{topic}/{payload.decode()}" if retain else topic
+                client.send(client.publish_packet(target, payload, 1, retain, identifiers[-1]))
+            codes = {client.reply(PUBACK, identifier)[:1] for identifier in identifiers}
+            assert all(code < b"\x80" for code in codes), f"{codes}\n{node.output}"
+
+
+def resume(node: Sluice, client_id: str, count: int) -> list[bytes]:
+    """Returns the payloads of the session's first `count` messages, which must be all that it has."""
+    with Client(node.port, client_id, **PERSISTENT) as client:
+        assert client.session_present
+        payloads = [message.payload for message in client.receive(count)]
+        client.nothing_came(unique("none"))
+    return payloads
 
 
 def destroy(node: Sluice) -> None:
