@@ -47,6 +47,8 @@ package final class BrokerNode: @unchecked Sendable {
         _ options: NodeOptions, access: AccessControl? = nil, runtime: any Runtime = SystemRuntime(),
         hasThreads: Bool = true, logger: Logger
     ) {
+        var options = options
+        if !hasThreads { options.storage?.hasThreads = false }
         name = options.name
         version = options.version
         self.runtime = runtime
