@@ -420,7 +420,7 @@ def test_retained_messages_and_shared_subscriptions_span_nodes(cluster):
 
 
 def test_a_node_that_was_killed_while_it_founded_its_cluster_founds_it(cluster):
-    """At its first start, or as it left another one. Its log has a term then, and no member."""
+    """At its first start, or as it left another one. Its log, in the format of 0.3, has a term and no member."""
     node = cluster("n1", rules={"own.yaml": rule("own")}, run=False)
     log = node.data / "cluster/meta/log"
     log.mkdir(parents=True)

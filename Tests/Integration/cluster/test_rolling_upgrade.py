@@ -25,23 +25,28 @@ def use_previous(node: Sluice) -> Sluice:
     return node
 
 
+def use_current(node: Sluice) -> Sluice:
+    node.program = binary()
+    node.environment["SLUICE_ASSERTIONS"] = "1"
+    return node
+
+
 def is_upgraded(node: Sluice) -> bool:
     return node.program != PREVIOUS_BIN
 
 
 def upgrade(node: Sluice) -> None:
     node.terminate()
-    node.program = binary()
-    node.environment["SLUICE_ASSERTIONS"] = "1"
-    node.start(60)
+    use_current(node).start(60)
 
 
 @pytest.fixture
-def site(cluster) -> Iterator[Site]:
+def site(cluster, request) -> Iterator[Site]:
     """Three cores and a replicant of the previous release, with short Raft logs."""
+    config = merge(merge(UNLIMITED, SHORT_LOG), getattr(request, "param", {}))
 
     def start(name: str, role: str) -> Sluice:
-        return use_previous(cluster(name, role=role, config=merge(UNLIMITED, SHORT_LOG), run=False)).start()
+        return use_previous(cluster(name, role=role, config=config, run=False)).start()
 
     started = Site([start(name, "core") for name in ("n1", "n2", "n3")], start("r4", "replicant"))
     yield started
@@ -191,12 +196,34 @@ def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiv
     backlog.check(site.nodes)
 
 
-def test_a_wiped_core_returns_to_the_previous_release(site, faulty_receiver):
+@pytest.mark.parametrize("site", [{"cluster": {"feature_level": 6}}], indirect=True, ids=["level 6"])
+def test_a_cluster_at_the_level_of_0_2_keeps_its_backlog_and_its_pause(site, faulty_receiver):
+    receiver = faulty_receiver()
+    with under_load(site, site.cores[0], receiver) as load:
+        [sink] = [sink["name"] for sink in site.cores[0].ctl_json("sinks", "list")]
+        site.cores[0].ctl("sinks", "pause", sink)
+        for node in site.nodes:
+            upgrade(node)
+            wait_until_ready(site)
+            load.wait_for_progress()
+        wait_for(lambda: all(status(node)["feature_level"] == 7 for node in site.nodes), 20, site.logs)
+        assert all(node.ask("sinks show", sink)["paused"] for node in site.nodes)
+        site.cores[0].ctl("sinks", "resume", sink)
+
+
+def test_a_core_returns_to_the_previous_release_only_when_it_is_wiped(site, faulty_receiver):
+    core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:
         for node in site.nodes:
             upgrade(node)
             wait_until_ready(site)
-        with site.wiped(site.cores[0]):
-            use_previous(site.cores[0])
+        core.terminate()
+        use_previous(core).launch()
+        assert core.exit_code() == 1 and "Raft log is missing" in core.output, core.output
+        # The attempt has done no harm.
+        use_current(core).start(60)
+        wait_until_ready(site)
+        with site.wiped(core):
+            use_previous(core)
         wait_until_ready(site)
         load.wait_for_progress()
