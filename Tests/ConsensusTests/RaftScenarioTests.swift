@@ -1,4 +1,5 @@
 import Consensus
+import Glibc
 import Testing
 
 /// Histories that are played step by step. Most of them need a guard of `RaftCore`.
@@ -122,6 +123,59 @@ import Testing
         #expect(group[2].members == group[3].members)
         try group.change(.transfer(to: 2), on: 3)
         try group.change(.remove(id: 6), on: 2)
+    }
+
+    @Test func `A refused pre-vote tells a member the term that it is behind`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        group.connect([])
+        group.propose(1, on: 1)
+        // 2 goes through several terms. It gets pre-votes, but no votes.
+        group.passes = { $0.from != 1 && $0.to != 1 && ($0.bytes[0] != 4 || $0.bytes[32] == 1) }
+        try group.run { group[2].term > group[1].term + 2 }
+        group.connect([1, 2])
+        try group.run { group.numbers(2) == [1] }
+    }
+
+    @Test func `A candidate wins though a voter reports a full disk`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        group.clocks = []
+        try group.run(until: group.propose(1, on: 1))
+        #expect(group[2].lastIndex > group[2].commitIndex)
+        group.clocks = nil
+        group.passes = { message in
+            guard message.from != 1, message.to != 1 else { return false }
+            guard message.bytes[0] == 4 else { return true }
+            var vote = message.bytes
+            vote.replaceSubrange(36..<38, with: [0, 0])
+            group.members[message.to]?.node.receive(vote, from: message.from, name: "node\(message.from)")
+            return false
+        }
+        defer { group.connect([]) }
+        try group.run { group.numbers(2) == [1] && group.numbers(3) == [1] }
+    }
+
+    @Test func `A damaged snapshot is replaced when a member needs it`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        group.connect([1, 2])
+        for number in 0..<45 as Range<UInt64> { try group.run(until: group.propose(number, on: 1)) }
+        #expect(truncate(group.directory(1) + "/meta/raft/snapshot", 100) == 0)
+        group.connect([1, 2, 3])
+        try group.run { group.numbers(3).count == 45 }
+        #expect(group.members[1]?.node.snapshots.refused == 1)
+    }
+
+    @Test func `A last write whose later sectors are zeros is dropped`() throws {
+        let group = try ScriptedGroup(voters: 3)
+        group.clocks = []
+        let index = group[1].lastIndex
+        group.connect([])
+        group.members[1]?.node.propose([UInt8](repeating: 1, count: 10_000)) { _ in }
+        group.run(milliseconds: 50)
+        let segment = group.directory(1) + "/meta/raft/0000000001.log"
+        var status = stat()
+        #expect(stat(segment, &status) == 0 && truncate(segment, 4096) == 0 && truncate(segment, status.st_size) == 0)
+        try group.crashAndRestart(1)
+        #expect(group[1].lastIndex == index)
     }
 
     @Test func `A slow follower gets each entry once`() throws {

@@ -90,6 +90,8 @@ final class ScriptedGroup {
 
     subscript(id: UInt64) -> ConsensusStatus { members[id]?.node.status ?? ConsensusStatus() }
 
+    func directory(_ id: UInt64) -> String { folders.directory(id) }
+
     func numbers(_ id: UInt64) -> Set<UInt64> { members[id]?.machine.state.numbers ?? [] }
 
     func start(_ id: UInt64, bootstraps: Bool = false) throws {

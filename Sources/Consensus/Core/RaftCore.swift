@@ -137,6 +137,11 @@ final class RaftCore {
         case .vote: return try answerVote(envelope)
         // Guard: a late answer to a pre-vote would raise the term of a member that is no longer a candidate.
         case .voteResult where state != .candidate: return Update()
+        case .voteResult:
+            // Guard: the winner's step would fail halfway if a voter reported a full disk, which refuses its barrier.
+            raft_set_capacity_threshold(core, 0)
+            defer { raft_set_capacity_threshold(core, 1) }
+            return try deliver(message, from: envelope, entries: [])
         default: return try deliver(message, from: envelope, entries: [])
         }
     }
@@ -155,7 +160,13 @@ final class RaftCore {
         let own = servers.firstIndex { $0.id == core.pointee.id }.map { (index: $0, role: servers[$0].role) }
         if let own { servers[own.index].role = Int32(RAFT_VOTER) }
         defer { if let own { servers[own.index].role = own.role } }
-        return try deliver(envelope.message, from: envelope, entries: [])
+        var update = try deliver(envelope.message, from: envelope, entries: [])
+        // Guard: the refusal of a pre-vote repeats the request's term. A member that is terms behind would never learn
+        // that, though its longer log may be the only one that can win.
+        for index in update.messages.indices where envelope.message.term < ballot.term {
+            update.messages[index].envelope.message.term = ballot.term
+        }
+        return update
     }
 
     private func deliver(_ message: RaftMessage, from sender: Envelope, entries: [RaftEntry]) throws(Failure) -> Update

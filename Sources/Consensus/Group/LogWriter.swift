@@ -13,8 +13,10 @@ struct LogWriter {
 
         func perform() -> StorageError? {
             do {
-                try wal.write(records)
+                let written = Result { () throws(StorageError) in try wal.write(records) }
+                // Also after a write that lacked room.
                 try wal.deleteSegments(before: firstNeededIndex)
+                try written.get()
                 if let (path, files) = mark {
                     try files.replaceFile(path, with: Array("This member has taken part in the group.\n".utf8))
                 }
@@ -143,6 +145,7 @@ extension StorageError {
     var isTemporary: Bool {
         guard case .failed(let operation, _, let code) = self else { return self == .diskFull }
         // After a failed sync the kernel may have dropped the data.
-        return operation != "fdatasync" && [ENOSPC, EDQUOT, EMFILE, ENFILE, ENOMEM].contains(code)
+        if code == ENOSPC || code == EDQUOT { return operation != "fdatasync" && operation != "fsync" }
+        return [EMFILE, ENFILE, ENOMEM].contains(code)
     }
 }

@@ -108,10 +108,6 @@ struct MembershipChanges {
         // Guard: the core lets a leader change the members before it has committed an entry of its own term. Two changes
         // of different terms can then form disjoint majorities. [Ongaro, "bug in single-server membership changes"]
         guard member.log.term(at: member.commitIndex) == member.term else {
-            if member.log.lastTerm != member.term, case .failure(let error) = member.submit(.barrier(term: member.term))
-            {
-                return .failure(error)
-            }
             return retry(request, member, "the leader has not committed an entry yet")
         }
         guard case .assign(let id, .voter) = request.change, let match = member.core.matchIndex(of: id),
@@ -142,6 +138,10 @@ struct MembershipChanges {
     private mutating func submit(_ request: Request, _ member: RaftMember) -> Outcome? {
         let submitted = Self.members(after: request.change, member.log.membership.members)
             .flatMap { member.submit(RaftEntry(term: member.term, members: $0)) }
+        if submitted == .failure(RaftMember.disksAreFull), member.core.now < request.deadline {
+            stage = .waiting
+            return nil
+        }
         guard case .success(let index) = submitted else { return submitted.map { _ in } }
         stage = .committing(index: index, term: member.term)
         return nil

@@ -9,10 +9,14 @@ struct Proposals {
         var proposals: [Proposal]
     }
 
+    /// Proposals wait this long for full disks, which a deleted segment or another process may clear.
+    private static let fullDiskMilliseconds: Int64 = 3000
+
     private let configuration: RaftConfiguration
     private let inbox: Inbox
     private var waiting: Deque<Proposal> = []
     private var submitted: Deque<Submitted> = []
+    private var fullSince: Int64?
     private var answers: [(Proposal, Result<[UInt8], ProposalError>)] = []
 
     init(_ configuration: RaftConfiguration, inbox: Inbox) {
@@ -26,30 +30,34 @@ struct Proposals {
         // A later leader may still commit them.
         if let first = submitted.first, !member.isLeader || first.term != member.term { abandonSubmitted() }
         while !waiting.isEmpty, submitted.count < configuration.entriesInFlight {
-            let batch = takeBatch()
-            guard !member.writer.isFarBehind || !member.isLeader else {
-                fail(batch, .refused("the leader's disk cannot keep up"))
-                continue
-            }
-            let data = EntryBatch.encode(batch.lazy.map(\.command))
-            switch member.submit(RaftEntry(term: member.term, kind: .commands, data: data[...])) {
+            let count = nextBatchCount
+            let outcome = Self.submit(waiting.prefix(count).map(\.command), to: member)
+            fullSince = outcome == .failure(RaftMember.disksAreFull) ? fullSince ?? member.core.now : nil
+            if let fullSince, member.core.now - fullSince < Self.fullDiskMilliseconds { return }
+            let batch = Array(waiting.prefix(count))
+            waiting.removeFirst(count)
+            inbox.release(proposals: count, bytes: batch.reduce(0) { $0 + $1.command.count })
+            switch outcome {
             case .success(let index): submitted.append(Submitted(index: index, term: member.term, proposals: batch))
             case .failure(let error): fail(batch, error)
             }
         }
     }
 
+    private static func submit(_ commands: [[UInt8]], to member: RaftMember) -> Result<UInt64, ProposalError> {
+        guard member.isLeader else { return .failure(member.notLeader) }
+        guard !member.writer.isFarBehind else { return .failure(.refused("the leader's disk cannot keep up")) }
+        return member.submit(RaftEntry(term: member.term, kind: .commands, data: EntryBatch.encode(commands)[...]))
+    }
+
     /// The first that waits, and those after it that fit into the entry.
-    private mutating func takeBatch() -> [Proposal] {
-        var batch: [Proposal] = []
+    private var nextBatchCount: Int {
         var size = EntryBatch.header
-        while let next = waiting.first {
-            size += EntryBatch.size(ofCommand: next.command.count)
-            guard batch.isEmpty || size <= configuration.entryBytes else { break }
-            batch.append(waiting.removeFirst())
+        let end = waiting.firstIndex { proposal in
+            size += EntryBatch.size(ofCommand: proposal.command.count)
+            return size > configuration.entryBytes
         }
-        inbox.release(proposals: batch.count, bytes: batch.reduce(0) { $0 + $1.command.count })
-        return batch
+        return max(1, end ?? waiting.count)
     }
 
     /// Answers the proposals in an applied entry, if they are this node's.

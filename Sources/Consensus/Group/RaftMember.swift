@@ -58,11 +58,13 @@ final class RaftMember {
         } catch { return .failure(refusal(error)) }
     }
 
+    static let disksAreFull = ProposalError.refused("the disks of a majority of cores are full")
+
     var notLeader: ProposalError { .notLeader(core.leader?.name) }
 
     func refusal(_ failure: RaftCore.Failure) -> ProposalError {
         if failure.isNotLeader { return notLeader }
-        return .refused(failure.isDiskFull ? "the disks of a majority of cores are full" : failure.description)
+        return failure.isDiskFull ? Self.disksAreFull : .refused(failure.description)
     }
 
     /// The core has accepted a leader's snapshot, which is not stored yet.

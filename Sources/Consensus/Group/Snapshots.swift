@@ -23,6 +23,10 @@ struct Snapshots {
     private var pending: Pending?
     private var bytesSinceLast = 0
     private var notBefore: Int64 = 0
+    /// The file could not be read, so the next snapshot is due at once.
+    private var isFileDamaged = false
+    /// The core asks again whenever a member rejects a heartbeat, which it does until the snapshot has arrived.
+    private var nextSendAt: [UInt64: Int64] = [:]
     /// The requests that the running read answers, with the snapshot that was the newest at the time.
     private var reading: (requests: [Envelope], index: UInt64)?
     private var writeTask: (any BackgroundTask)?
@@ -58,17 +62,19 @@ struct Snapshots {
     // MARK: Taking and installing
 
     private func isDue(_ applier: Applier, _ member: RaftMember) -> Bool {
+        guard applier.machineIndex <= applier.index, member.core.now >= notBefore else { return false }
         let lastBytes = configuration.snapshotBytes == 0 ? 0 : Int(counters.newest?.bytes ?? 0)
-        return applier.index >= member.log.snapshot.index + UInt64(configuration.snapshotEntries)
-            && bytesSinceLast >= max(configuration.snapshotBytes, lastBytes) && applier.machineIndex <= applier.index
-            && member.core.now >= notBefore
+        return isFileDamaged
+            || applier.index >= member.log.snapshot.index + UInt64(configuration.snapshotEntries)
+                && bytesSinceLast >= max(configuration.snapshotBytes, lastBytes)
     }
 
     private mutating func take(_ applier: Applier, _ member: RaftMember) {
         let index = applier.index
+        guard let term = member.log.term(at: index) else { preconditionFailure("An applied entry is in the log.") }
         let position = SnapshotPosition(
-            index: index, term: member.log[index].term, membership: member.log.membership(asOf: index))
-        let state = Chunks(index: index, term: position.term, applier.machine.encodeSnapshot())
+            index: index, term: term, membership: member.log.membership(asOf: index))
+        let state = Chunks(index: index, term: term, applier.machine.encodeSnapshot())
         pending = Pending(
             snapshot: RaftSnapshot(position: position, time: configuration.secondsSince1970, state: state),
             isFromLeader: false)
@@ -113,9 +119,11 @@ struct Snapshots {
             return nil
         }
         notBefore = 0
+        isFileDamaged = false
         counters.newest = snapshot.summary
         guard finished.isFromLeader else {
             counters.taken += 1
+            guard snapshot.position.index > member.log.snapshot.index else { return nil }
             try member.compact(to: snapshot.position, trailing: trailingCount(before: snapshot.position, member))
             return nil
         }
@@ -140,7 +148,13 @@ struct Snapshots {
     // MARK: Sending
 
     private mutating func startReading(_ member: RaftMember) {
-        let requests = exchange(&member.snapshotRequests, with: []).filter { member.outbox.isIdle(to: $0.id) }
+        let now = member.core.now
+        nextSendAt = nextSendAt.filter { $0.value > now }
+        let requests = exchange(&member.snapshotRequests, with: []).filter { request in
+            member.outbox.isIdle(to: request.id)
+                && nextSendAt.updateValue(nextSendAt[request.id] ?? now + Self.retryMilliseconds, forKey: request.id)
+                    == nil
+        }
         guard !requests.isEmpty else { return }
         if let running = reading?.requests {
             reading?.requests = running.filter { old in !requests.contains { $0.id == old.id } } + requests
@@ -163,8 +177,7 @@ struct Snapshots {
             var reason = "the file is missing"
             if case .failure(let error) = result { reason = error.description }
             logger.error("Cannot read the Raft snapshot that a member needs.", metadata: ["reason": "\(reason)"])
-            // The next snapshot replaces the file.
-            bytesSinceLast += max(configuration.snapshotBytes, Int(counters.newest?.bytes ?? 0))
+            isFileDamaged = true
             return
         }
         if snapshot.position.index != index { counters.relabelled += 1 }

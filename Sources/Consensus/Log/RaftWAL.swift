@@ -1,4 +1,5 @@
 import Buffers
+import Glibc
 import Storage
 
 /// A member's ballot and entries on disk, as records of a ``SegmentLog``. It only grows: an entry replaces the earlier
@@ -21,6 +22,8 @@ final class RaftWAL: @unchecked Sendable {
     private var segments: [(segment: Segment, lastIndex: UInt64)]
     /// The last one that was appended.
     private(set) var ballot = Ballot()
+    /// The segments of the last ballot record, and of the last one that is synced.
+    private var ballotSegment: (appended: UInt32, synced: UInt32) = (0, 0)
 
     /// Reads the entries into `entries`.
     init(folder: String, _ configuration: RaftConfiguration, into entries: inout RaftLog) throws(StorageError) {
@@ -33,24 +36,47 @@ final class RaftWAL: @unchecked Sendable {
         var ballot = Ballot()
         var lastIndexes: [UInt32: UInt64] = [:]
         var invalid: LogLocation?
-        let opened = try SegmentLog.open(options: options, files: configuration.files) { record in
+        var ballotSegment: UInt32 = 0
+        let opened = try Self.open(options, files: configuration.files) { record in
             switch Self.decode(record) {
-            case .ballot(let read): ballot = read
+            case .ballot(let read):
+                ballot = read
+                ballotSegment = record.location.segment
             case .entry(let entry, let index):
                 entries.put(entry, at: index)
                 lastIndexes[record.location.segment] = max(index, lastIndexes[record.location.segment] ?? 0)
-            case .restart(let index):
-                entries.restart(at: index)
-                lastIndexes = [:]
+            case .restart(let index): entries.restart(at: index)
             case nil: invalid = invalid ?? record.location
             }
         }
         log = opened.log
         segments = opened.segments.map { ($0, lastIndexes[$0.number] ?? 0) }
         self.ballot = ballot
+        self.ballotSegment.appended = ballotSegment
         if let invalid {
             log.close()
             throw .damaged(Finding(.damaged, file: "segment \(invalid.segment) of \(folder)", offset: invalid.offset))
+        }
+    }
+
+    /// Also cuts off a last record that has a sector of zeros. Some file systems leave that after a loss of power, and such
+    /// a record was never acknowledged. `visit` then gets the earlier records twice, which has the same result.
+    private static func open(_ options: LogOptions, files: any FileOperations, visit: (LogRecord) -> Void)
+        throws(StorageError) -> SegmentLog.Opened
+    {
+        do { return try SegmentLog.open(options: options, files: files, visit: visit) } catch {
+            let last = files.list(options.directory)?.filter { $0.hasSuffix(".log") }.max()
+            guard case .damaged(let finding) = error, finding.kind == .damaged, finding.offset > 0,
+                finding.file == last.map({ "\(options.directory)/\($0)" }),
+                let bytes = try files.readFile(finding.file), finding.offset + finding.length == bytes.count,
+                stride(from: (finding.offset + 511) & ~511, to: bytes.count, by: 512)
+                    .contains(where: { bytes.count - $0 > 8 && bytes[$0...].prefix(512).allSatisfy { $0 == 0 } })
+            else { throw error }
+            let descriptor = files.open(finding.file, flags: O_RDWR)
+            try files.check(Int(descriptor), "open", finding.file)
+            defer { files.close(descriptor) }
+            try files.check(files.truncate(descriptor, to: finding.offset), "ftruncate", finding.file)
+            return try SegmentLog.open(options: options, files: files, visit: visit)
         }
     }
 
@@ -73,6 +99,7 @@ final class RaftWAL: @unchecked Sendable {
         for record in records { try append(record) }
         // After the first failure the reserve has been released.
         do { try log.sync(through: log.committed) } catch .diskFull { try log.sync(through: log.committed) }
+        ballotSegment.synced = ballotSegment.appended
     }
 
     private func append(_ record: Record) throws(StorageError) {
@@ -94,21 +121,26 @@ final class RaftWAL: @unchecked Sendable {
         case .restart(let next):
             batch.begin(RecordType.restart.rawValue)
             buffer.append(littleEndian: next)
-            for position in segments.indices { segments[position].lastIndex = 0 }
         }
         batch.end()
         let segment = try log.append(batch).segment
-        if segments.last?.segment !== segment { segments.append((segment, 0)) }
+        let isNewSegment = segments.last?.segment !== segment
+        if isNewSegment { segments.append((segment, 0)) }
         segments[segments.count - 1].lastIndex = max(index, segments[segments.count - 1].lastIndex)
+        if case .ballot = record {
+            ballotSegment.appended = segment.number
+        } else if isNewSegment {
+            // So that the earlier segments can be deleted without a write, also on a full disk.
+            try append(.ballot(ballot))
+        }
     }
 
     /// Deletes the oldest segments, as far as they have no entry from `index` on.
     func deleteSegments(before index: UInt64) throws(StorageError) {
-        let count = segments.dropLast().prefix { $0.lastIndex < index }.count
-        guard count > 0 else { return }
-        // They may hold the only record of the ballot.
-        try write([.ballot(ballot)])
-        for _ in 0..<count { try log.delete(segments.removeFirst().segment) }
+        while let (segment, lastIndex) = segments.first, lastIndex < index, segment.number < ballotSegment.synced {
+            try log.delete(segment)
+            segments.removeFirst()
+        }
     }
 
     func close() { log.close() }

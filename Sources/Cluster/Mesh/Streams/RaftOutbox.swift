@@ -13,11 +13,13 @@ final class RaftOutbox: Sendable {
     private let state = Mutex(State())
     /// Changed only with `state` locked.
     private let bytes = Atomic(0)
+    /// Bytes of the last write, while the connection is still sending it. It may be a whole snapshot.
+    let unflushed = Atomic(0)
 
     /// - Parameter limit: bytes above which further messages are dropped.
     init(limit: Int) { self.limit = limit }
 
-    var backlog: Int { bytes.load(ordering: .relaxed) }
+    var backlog: Int { bytes.load(ordering: .relaxed) + unflushed.load(ordering: .relaxed) }
     var count: Int { state.withLock { $0.messages.count } }
 
     /// - Returns: whether the caller must wake the writer.

@@ -65,8 +65,10 @@ final class RaftStreamWriter: ConnectionUser, @unchecked Sendable {
             let bytes = scratch
             if scratch.capacity > 2 * Self.writeSize { scratch = ByteBuffer() }
             core.counters.streamBytes += bytes.readableBytes
+            outbox.unflushed.store(bytes.readableBytes, ordering: .relaxed)
             if bytes.readableBytes > 0 { connection.write(bytes) }
         }
+        if connection.isWritable { outbox.unflushed.store(0, ordering: .relaxed) }
     }
 
     // MARK: Dialing
@@ -106,6 +108,7 @@ final class RaftStreamWriter: ConnectionUser, @unchecked Sendable {
     func writabilityChanged() { pump() }
 
     func closed(_ reason: String) {
+        outbox.unflushed.store(0, ordering: .relaxed)
         if case .connected = state { dialIfNeeded() }
     }
 }
