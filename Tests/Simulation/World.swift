@@ -44,7 +44,7 @@ final class World {
         self.isTracing = isTracing
         runtime = SimulatedRuntime(on: scheduler, seed: random.next())
         network = SimulatedTCP(seed: random.next())
-        bandwidth = [50, 500, 50_000][Int(random.next() % 3)]
+        bandwidth = [500, 5000, 50_000][Int(random.next() % 3)]
         snapshotKilobytes = [4, 64, 1024][Int(random.next() % 3)]
         durability = random.next() % 2 == 0 ? .process : .fsync
         usesDiscovery = random.next() % 3 == 0

@@ -84,7 +84,8 @@ extension ClusterSummary {
         guard let log = entry.sessionLog, log.leader != nil else { return "\(node.name) has no session log leader" }
         guard node.role == .core else { return nil }
         guard entry.part != "standby" else { return nil }
-        guard entry.part == "voter" else { return "\(node.name) is \(entry.part) in the Raft log" }
+        // A replicant does not know which cores vote.
+        guard ["voter", "core"].contains(entry.part) else { return "\(node.name) is \(entry.part) in the Raft log" }
         let votes = log.part == "lone" ? voters == 1 : log.part != "copying" && log.voters.contains(node.name)
         return votes ? nil : "\(node.name) does not vote in the session log, where it is \(log.part)"
     }

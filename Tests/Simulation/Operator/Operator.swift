@@ -36,7 +36,7 @@ final class Operator {
     func begin(_ action: Action) {
         if action == .join { return world.pick(free.filter { !$0.isMember }).map(add) ?? () }
         guard let node = world.pick(free.filter(\.isMember)) else { return }
-        world.trace("operator", "\(action) \(node.name)")
+        world.trace("operator", "\(action)")
         switch action {
         case .join: break
         case .restart: start(on: [node]) { [self] () throws(Violation) in try restart(node) }
@@ -50,11 +50,11 @@ final class Operator {
     }
 
     func add(_ node: SimulatedNode) {
-        world.trace("operator", "join \(node.name)")
         start(on: [node]) { [self] () throws(Violation) in try membership.add(node) }
     }
 
     private func start(on nodes: [SimulatedNode], _ body: @escaping () throws(Violation) -> Void) {
+        world.trace("operator", "works on \(nodes.map(\.name))")
         claimed.formUnion(nodes.map(\.name))
         runningActions += 1
         let endDisturbance = world.disturb()
