@@ -25,13 +25,13 @@ final class History {
 
     func run() throws(Violation) {
         try Membership(world: world).found(on: world.nodes[0])
-        world.every(1000, admin.monitor)
+        for node in world.nodes { world.every(5000) { [admin] in admin.monitor(node) } }
         try world.wait(for: "the first rules") { world.deployer.isIdle }
         try workload.start()
         if world.chance(oneIn: 2) { world.rows.isUnavailable = true }
         try grow()
         for _ in 0..<Self.episodes { try runEpisode() }
-        try review.awaitSettled()
+        try settle()
         world.rows.isUnavailable = false
         editor.enableAll()
         try world.wait(for: "the last rules") { world.deployer.isIdle }
@@ -50,13 +50,13 @@ final class History {
     private func runEpisode() throws(Violation) {
         switch world.draw(1...20) {
         case 1, 2:
-            try review.awaitSettled()
+            try settle()
             return try workload.runSlowEpisode()
         case 3:
-            try review.awaitSettled()
+            try settle()
             admin.takeDayOff()
         case 4:
-            try review.awaitSettled()
+            try settle()
             admin.recover()
         default:
             for _ in 0..<world.draw(0...3) {
@@ -87,6 +87,14 @@ final class History {
             body()
             scheduled -= 1
         }
+    }
+
+    /// The monitoring may begin to replace a node meanwhile.
+    private func settle() throws(Violation) {
+        repeat {
+            try awaitActions()
+            try review.awaitSettled()
+        } while !admin.isIdle
     }
 
     /// Each action has a deadline of its own.

@@ -17,10 +17,6 @@ struct ClusterReview {
     private func review(_ node: SimulatedNode) throws(ControlError) {
         func failure(_ problem: String) -> ControlError { ControlError(.unavailable, "on \(node.name): \(problem)") }
         guard let status = console.status(on: node) else { throw failure(node.startFailure ?? "no answer") }
-        if status.entry(of: node)?.state == "failed" {
-            world.trace("operator", "restarts \(node.name), which has failed")
-            node.kill(for: 1000)
-        }
         guard status.quorum == true else { throw failure("no quorum: \(status.advice ?? "")") }
         if let problem = members.lazy.compactMap(status.problem).first { throw failure(problem) }
         for former in world.nodes where !former.isMember && status.entry(of: former) != nil {
@@ -37,6 +33,8 @@ struct ClusterReview {
         }
         try console.retry("the alarms end", else: .alarmStays) { () throws(ControlError) in
             for node in members {
+                // It stays until the operator has acknowledged it.
+                if node.disk.hasDamage { _ = try? node.run(AlarmOperations.deactivate, Target(id: "storage_damaged")) }
                 guard let alarm = try node.run(AlarmOperations.list, .init(activated: true)).first else { continue }
                 throw ControlError(.failed, "\(node.name) has \(alarm.name): \(alarm.message)")
             }

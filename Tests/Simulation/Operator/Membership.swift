@@ -64,7 +64,7 @@ struct Membership {
                     node, keepsRows: notes.contains { $0.contains("rows are queued") || $0.contains("dead letters") })
             } catch {
                 // The command may have been interrupted after the removal.
-                if let status = console.clusterStatus(), status.entry(of: node) == nil, node.role == .core {
+                if let status = console.clusterStatus(), status.entry(of: node) == nil {
                     return left(node, keepsRows: true)
                 }
                 refusals += 1

@@ -16,6 +16,8 @@ final class Operator {
     private unowned let world: World
     /// The nodes that an action works on.
     private var claimed: Set<String> = []
+    /// The nodes with a damaged disk that have had their restart.
+    private var restarted: Set<String> = []
     private var runningActions = 0
     private var removingCores = 0
     /// The manual says to replace a core before another is touched.
@@ -158,15 +160,22 @@ final class Operator {
 
     // MARK: Monitoring
 
-    /// Does what the alarms and the errors of a start ask for, once the disk is repaired.
-    func monitor() {
-        for node in world.nodes where node.isSupervised && node.disk.isHealthy {
-            if node.process?.readiness?.needsRestart == true {
-                world.trace("operator", "restarts \(node.name), whose storage has failed")
-                node.kill(for: 1000)
-            } else if node.startFailure != nil, node.disk.hasDamage, !claimed.contains(node.name) {
-                start(on: [node]) { [self] () throws(Violation) in try replaceLost(node) }
-            }
+    /// Restarts a node that has failed, once its disk is repaired. If that does not help and the disk is damaged, the node
+    /// is replaced. Blocks.
+    func monitor(_ node: SimulatedNode) {
+        guard node.isSupervised, node.disk.isHealthy, hasFailed(node), node.isSupervised else { return }
+        if node.disk.hasDamage, !restarted.insert(node.name).inserted {
+            guard !claimed.contains(node.name) else { return }
+            restarted.remove(node.name)
+            start(on: [node]) { [self] () throws(Violation) in try replaceLost(node) }
+        } else {
+            world.trace("operator", "restarts \(node.name), which has failed")
+            node.kill(for: 500)
         }
+    }
+
+    private func hasFailed(_ node: SimulatedNode) -> Bool {
+        node.startFailure != nil || node.process?.readiness?.needsRestart == true
+            || console.status(on: node)?.entry(of: node)?.state == "failed"
     }
 }
