@@ -38,9 +38,11 @@ final class MemoryFile {
         guard Bool.random(using: &random) else { return bytes = synced }
         let size = bytes.count
         var end = Int.random(in: start...size, using: &random)
-        if end < synced.count { end = max(start, end - end % Self.sectorBytes) }
+        // A file may end anywhere, but the disk writes whole sectors.
+        let keepsSize = Bool.random(using: &random)
+        if keepsSize || end < synced.count { end = max(start, end - end % Self.sectorBytes) }
         bytes.replaceSubrange(end..., with: synced.prefix(size).dropFirst(end))
-        if Bool.random(using: &random) { bytes += repeatElement(0, count: size - bytes.count) }
+        if keepsSize { bytes += repeatElement(0, count: size - bytes.count) }
     }
 
     func flipByte(at offset: Int) {
