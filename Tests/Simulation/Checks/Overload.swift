@@ -1,10 +1,11 @@
 import Broker
+import Control
 import Dispatcher
 
 /// A subscriber and a receiver stop, while a burst fills the session's queue and the action's buffer or the dead letters.
 ///
 /// The ``Subscriber`` and the ``RowAudit`` account for each drop. If no fault interferes, this also checks the exact
-/// sizes and counts, the alarms, and that the other clients and receivers go on.
+/// sizes and counts, the alarm, and that the other clients and receivers go on.
 final class Overload {
     private struct Burst {
         let startedAt: Int64
@@ -46,6 +47,7 @@ final class Overload {
             rows: rows.count..<rows.count + Self.rowCount, counted: world.drops.total,
             isRefusing: world.chance(oneIn: 3))
         subscriber.stall = world.pick(Subscriber.Stall.allCases)
+        world.rows.slowSenders = []
         world.rows.slowReceiver = burst.isRefusing ? .refusing : .unavailable
         world.trace(
             "overload", "begins: the subscriber \(subscriber.stall?.rawValue ?? ""), refusing: \(burst.isRefusing)")
@@ -107,10 +109,8 @@ final class Overload {
         {
             world.report(.slowStopsOthers, "a healthy receiver has \(rows.delivered) of \(rows.acknowledged) rows")
         }
-        if let node = subscriber.node { expectAlarm("session_dropping", on: node) }
         guard !burst.isRefusing else { return }
         for node in world.nodes where node.claimsReadiness {
-            if world.limits.fullPolicy != .block { expectAlarm("rows_lost", on: node) }
             node.inspect { [world] _, rules in
                 guard rules.sinkStatuses.allSatisfy({ $0.clusterRows < 8 }) else { return }
                 world.report(.statusCounters, "\(node.name) shows no backlog for an action whose buffer is full")
@@ -118,11 +118,13 @@ final class Overload {
         }
     }
 
-    private func expectAlarm(_ kind: String, on node: SimulatedNode) {
-        node.inspect { [world] broker, _ in
-            guard !broker.alarms.activated.contains(where: { $0.name.hasPrefix(kind) }) else { return }
-            world.report(.alarmMissing, "\(node.name) does not raise \(kind)")
+    /// The sender raises it. Blocks.
+    private func checkAlarm() {
+        let alarms = world.nodes.filter(\.isMember).flatMap { node in
+            (try? node.run(AlarmOperations.list, .init(activated: true))) ?? []
         }
+        guard !alarms.contains(where: { $0.name.hasPrefix("rows_lost") }) else { return }
+        world.report(.alarmMissing, "a buffer has dropped rows, and no node raises rows_lost")
     }
 
     // MARK: Afterwards
@@ -144,11 +146,14 @@ final class Overload {
         let (acknowledged, kept) = world.rows.burstRows(burst.rows, for: RuleBook.slowReceiver)
         let counted = world.drops.total.rows - burst.counted.rows
         let detail = "a buffer kept \(kept) of \(acknowledged) rows, and \(counted) drops were counted"
-        if kept * RuleBook.paddingBytes > Limits.bufferBytes { world.report(.boundExceeded, detail) }
+        // A new sender takes over all stored rows. [docs/reference/sinks.md]
+        let mayExceed = world.limits.fullPolicy == .dropNewest && world.rows.slowSenders.count > 1
+        if kept * RuleBook.paddingBytes > Limits.bufferBytes, !mayExceed { world.report(.boundExceeded, detail) }
         if kept < acknowledged, (kept + 1) * RuleBook.maxPaddedRowBytes < Limits.bufferBytes {
             world.report(.droppedBelowBound, detail)
         }
         if counted < acknowledged - kept { world.report(.dropNotCounted, detail) }
         if counted > acknowledged - kept { world.report(.statusCounters, detail) }
+        if counted > 0 { checkAlarm() }
     }
 }

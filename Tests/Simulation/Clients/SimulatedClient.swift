@@ -76,7 +76,9 @@ class SimulatedClient {
     private(set) var connectionCount = 0
     /// Whether it takes bytes from its socket once it is connected.
     var isReading = true {
-        didSet { if isReading, !oldValue { unblock() } }
+        didSet {
+            if isReading { unblock() } else if isConnected { link?.transport.isBlocked = true }
+        }
     }
     /// Seconds; 0 for a clean session.
     private let expiry: UInt32

@@ -11,6 +11,8 @@ final class RowAudit {
     var outage: Outage?
     var isUnavailable = false
     var slowReceiver: Outage?
+    /// The nodes that have sent requests to that receiver.
+    var slowSenders: Set<String> = []
     let streams = [Stream("rows/1", qos: .atLeastOnce), Stream("rows/2", qos: .exactlyOnce)]
     let burst = Stream(RuleBook.burstTopic, qos: .atLeastOnce)
     let deadLetters: DeadLetterAudit
@@ -71,6 +73,7 @@ final class RowAudit {
 
     func receive(_ frames: [RowFrame], at receiver: Int, version: Int, from node: SimulatedNode) -> Verdict {
         lastRequests[receiver] = world.now
+        if receiver == RuleBook.slowReceiver { slowSenders.insert(node.name) }
         waitingSince[receiver] = nil
         let rows = frames.compactMap { frame -> (row: Row, frame: RowFrame)? in
             guard let (rendered, row) = Row.parse(frame), row.receiver == receiver, rendered == version else {
