@@ -50,9 +50,21 @@ final class Overload {
         world.rows.slowSenders = []
         world.rows.slowReceiver = burst.isRefusing ? .refusing : .unavailable
         world.trace(
-            "overload", "begins: the subscriber \(subscriber.stall?.rawValue ?? ""), refusing: \(burst.isRefusing)")
+            "overload",
+            "begins: the subscriber \(subscriber.stall?.rawValue ?? ""), refusing: \(burst.isRefusing), \(world.limits.fullPolicy.rawValue)"
+        )
+        // The action may have no sender until it has a row.
+        publishers[1].backlog += 2
+        when { [self] in
+            !world.rows.slowSenders.isEmpty
+        } then: { [self] in
+            fill(burst)
+        }
+    }
+
+    private func fill(_ burst: Burst) {
         publishers[0].backlog += burst.messages.count
-        publishers[1].backlog += burst.rows.count
+        publishers[1].backlog += burst.rows.count - 2
         let mayBlock = world.limits.fullPolicy == .block && !burst.isRefusing
         when { [self] in
             publishers[0].isIdle && (publishers[1].isIdle || mayBlock)
