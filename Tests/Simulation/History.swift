@@ -55,7 +55,7 @@ final class History {
         case 3:
             try settle()
             admin.takeDayOff()
-        case 4:
+        case 4, 5:
             try settle()
             admin.recover()
         default:

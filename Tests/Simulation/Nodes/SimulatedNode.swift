@@ -15,6 +15,8 @@ final class SimulatedNode {
     private(set) var process: NodeProcess?
     /// What the last start has printed, if it failed.
     private(set) var startFailure: String?
+    /// The last start has failed on damaged files, so the node must be replaced.
+    private(set) var isBroken = false
 
     // What the operator sets.
     /// Whether the supervisor starts the process when it has ended.
@@ -118,6 +120,7 @@ final class SimulatedNode {
 
     func started(failure: String?) {
         startFailure = failure
+        isBroken = failure != nil && disk.hasDamage && disk.isHealthy
         guard let failure else { return }
         world.trace(name, "does not start: \(failure)")
         kill(for: 1000)
@@ -126,7 +129,7 @@ final class SimulatedNode {
     func wipe() {
         precondition(process == nil, "Only a stopped node is wiped.")
         disk = MemoryDisk()
-        startFailure = nil
+        (startFailure, isBroken) = (nil, false)
     }
 
     // MARK: Commands

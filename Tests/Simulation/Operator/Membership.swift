@@ -67,6 +67,7 @@ struct Membership {
                 if let status = console.clusterStatus(), status.entry(of: node) == nil {
                     return left(node, keepsRows: true)
                 }
+                guard !node.isBroken else { return }
                 refusals += 1
                 guard refusals >= 3, isInCluster(node) else { throw error }
                 try console.run(EvacuationOperations.undrain, Empty(), on: node)

@@ -78,7 +78,7 @@ final class Operator {
         _ = try? console.run(EvacuationOperations.drain, .init(), on: node)
         try world.run(for: world.draw(500...4000))
         try console.retry("\(node.name) is undrained", else: .noProgress) { () throws(ControlError) in
-            try console.run(EvacuationOperations.undrain, Empty(), on: node)
+            if !node.isBroken { try console.run(EvacuationOperations.undrain, Empty(), on: node) }
         }
     }
 
@@ -102,6 +102,7 @@ final class Operator {
     }
 
     private func leave(_ nodes: [SimulatedNode]) {
+        guard !nodes.isEmpty else { return }
         let cores = nodes.count { $0.role == .core }
         removingCores += cores
         for node in nodes { node.isBalanced = false }
@@ -164,7 +165,7 @@ final class Operator {
     /// is replaced. Blocks.
     func monitor(_ node: SimulatedNode) {
         guard node.isSupervised, node.disk.isHealthy, hasFailed(node), node.isSupervised else { return }
-        if node.disk.hasDamage, !restarted.insert(node.name).inserted {
+        if node.isBroken || node.disk.hasDamage && !restarted.insert(node.name).inserted {
             guard !claimed.contains(node.name) else { return }
             restarted.remove(node.name)
             start(on: [node]) { [self] () throws(Violation) in try replaceLost(node) }

@@ -19,7 +19,7 @@ struct Recovery {
         let others = members.filter { kept != nil && $0 !== kept }
         let membership = Membership(world: world)
         // The other machines are either replaced, or come back as they were.
-        let lost = others.filter { _ in world.chance(oneIn: 2) }
+        let lost = world.chance(oneIn: 2) ? [] : others.filter { _ in !world.chance(oneIn: 3) }
         for node in lost { membership.destroy(node) }
         for node in members where node.isMember { node.isSupervised = true }
         guard kept != nil else { return }
