@@ -18,6 +18,9 @@ final class Overload {
     /// Half of them go to the slow receiver, and need about twice its buffer.
     private static let rowCount = 4 * Limits.bufferBytes / RuleBook.paddingBytes
 
+    /// Rows in flight. A buffer drops those that are committed together as a whole.
+    private static let rowWindow = 8
+
     let subscriber: Subscriber
     let publishers: [Publisher]
     private(set) var isActive = false
@@ -30,7 +33,9 @@ final class Overload {
         self.world = world
         self.bystander = bystander
         subscriber = Subscriber("slow", filter: messages.topic, accounts: [Account(messages)], in: world)
-        publishers = [messages, world.rows.burst].map { Publisher(bursting: $0, in: world) }
+        publishers = [(messages, 20), (world.rows.burst, Self.rowWindow)].map {
+            Publisher([$0], every: 250, window: $1, in: world)
+        }
     }
 
     func begin() {
@@ -53,7 +58,7 @@ final class Overload {
             "overload",
             "begins: the subscriber \(subscriber.stall?.rawValue ?? ""), refusing: \(burst.isRefusing), \(world.limits.fullPolicy.rawValue)"
         )
-        // The action may have no sender until it has a row.
+        // Only a sender that has started applies the bound.
         publishers[1].backlog += 2
         when { [self] in
             !world.rows.slowSenders.isEmpty
@@ -161,7 +166,7 @@ final class Overload {
         // A new sender takes over all stored rows. [docs/reference/sinks.md]
         let mayExceed = world.limits.fullPolicy == .dropNewest && world.rows.slowSenders.count > 1
         if kept * RuleBook.paddingBytes > Limits.bufferBytes, !mayExceed { world.report(.boundExceeded, detail) }
-        if kept < acknowledged, (kept + 1) * RuleBook.maxPaddedRowBytes < Limits.bufferBytes {
+        if kept < acknowledged, (kept + Self.rowWindow) * RuleBook.maxPaddedRowBytes < Limits.bufferBytes {
             world.report(.droppedBelowBound, detail)
         }
         if counted < acknowledged - kept { world.report(.dropNotCounted, detail) }

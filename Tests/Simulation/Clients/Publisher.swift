@@ -29,10 +29,6 @@ final class Publisher: SimulatedClient {
         super.init("publisher-\(streams[0].topic)", expiry: .max, in: world)
     }
 
-    convenience init(bursting stream: Stream, in world: World) {
-        self.init([stream], every: 250, window: 20, in: world)
-    }
-
     var isIdle: Bool { flows.isEmpty && backlog == 0 }
 
     override func connected(isPresent: Bool) { for flow in flows { transmit(flow, isDuplicate: true) } }
