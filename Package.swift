@@ -277,7 +277,7 @@ let package = Package(
             dependencies: [
                 "Control", "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Access", "Storage",
                 "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", log,
-            ], path: "Tests/Simulation", swiftSettings: unoptimised),
+            ], path: "Tests/Simulation", swiftSettings: settings),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
