@@ -123,9 +123,9 @@ else
 	$(DEBUG_UNIT_TESTS) --filter "$${FILTER:-}"
 endif
 
-.PHONY: test test-unit test-integration test-conformance test-simulation
+.PHONY: test test-unit test-integration test-conformance test-simulation test-scenarios
 test: test-build $(VENV)/ready ## run the unit, MQTT conformance, simulation and integration tests against the optimised build
-	@$(MAKE) --jobs 2 --output-sync test-unit test-conformance test-simulation
+	@$(MAKE) --jobs 2 --output-sync test-unit test-conformance test-simulation test-scenarios
 	@$(MAKE) test-integration
 
 test-unit:
@@ -135,6 +135,9 @@ test-simulation:
 	timeout 900 $(SIMULATION) 1 2 --twice
 	timeout 900 $(SIMULATION) 3 $(LAST_TEST_SEED)
 	timeout 900 $(SIMULATION) $(EDIT_ON_ONE_CORE_SEED)
+
+test-scenarios:
+	printf '%s\n' Tests/Cases/Cluster/nodes/*.case | timeout 900 xargs -n 1 $(SIMULATION) --scenario
 
 test-integration:
 	timeout 2400 $(PYTEST) Tests/Integration -n $(PYTEST_WORKERS) --dist worksteal -m 'not soak' --junitxml=$(LOGS)/integration.xml $(PYTEST_ARGS)

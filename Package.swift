@@ -276,7 +276,8 @@ let package = Package(
             name: "Simulation",
             dependencies: [
                 "Control", "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Access", "Storage",
-                "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", log,
+                "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", "JSONTree",
+                log,
             ], path: "Tests/Simulation", swiftSettings: settings),
         .testTarget(
             name: "ClusterTests",

@@ -59,7 +59,7 @@ def marks(folder: str) -> dict[tuple[str, str, int], list[tuple[str, int]]]:
     """Version, section, number → the places that bear it, in the order of files and lines."""
     places: dict[tuple[str, str, int], list[tuple[str, int]]] = {}
     for path in sorted((ROOT / folder).rglob("*")):
-        if path.suffix not in (".swift", ".py") or path.is_relative_to(ROOT / "Tests/Conformance"):
+        if path.suffix not in (".swift", ".py", ".case") or path.is_relative_to(ROOT / "Tests/Conformance"):
             continue
         name = path.relative_to(ROOT).as_posix()
         for line, text in enumerate(path.read_text().splitlines(), 1):

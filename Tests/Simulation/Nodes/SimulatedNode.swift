@@ -8,7 +8,8 @@ final class SimulatedNode {
     static let shards = 2
 
     let name: String
-    let host: String
+    /// Its address, which is at first the one in its name.
+    var host: String
     let role: NodeRole
     unowned let world: World
     private(set) var disk = MemoryDisk()
@@ -48,8 +49,12 @@ final class SimulatedNode {
     /// Read at each start.
     var configuration: String {
         let seeds = world.nodes.filter { $0.role == .core }.map(\.name).joined(separator: ", ")
+        let defaults = [
+            "name: simulated", "close_listeners: true", "snapshot_after: \(world.snapshotKilobytes)KB",
+            "advertise: '\(host):\(SimulatedSockets.port)'",
+        ]
         let cluster =
-            ["name: simulated", "close_listeners: true", "snapshot_after: \(world.snapshotKilobytes)KB"]
+            defaults.filter { key in !clusterKeys.contains { $0.hasPrefix(key.prefix { $0 != " " }) } }
             + (expectedCores.map {
                 ["discovery_strategy: static", "static: {seeds: [\(seeds)]}", "expected_cores: \($0)"]
             } ?? [])

@@ -52,7 +52,7 @@ struct Recovery {
         (one.term, one.index) >= (other.term, other.index) && (one.sessionLog ?? (0, 0)) >= (other.sessionLog ?? (0, 0))
     }
 
-    private func command(on node: SimulatedNode) -> ClusterRecovery {
+    func command(on node: SimulatedNode) -> ClusterRecovery {
         let runtime = world.makeRuntime()
         runtime.clockOffset = node.clockOffset
         return ClusterRecovery(

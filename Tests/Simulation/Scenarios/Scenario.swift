@@ -1,121 +1,82 @@
-import Cluster
-import Control
+import JSONTree
 
-/// A script for the simulation's nodes: one step a line, `#` begins a comment, times are milliseconds.
+/// A script for the simulation's nodes: one step a line. A line with `#` first is a comment, and times are milliseconds.
 ///
-///     cores a b c | replicants r      starts them, each as a cluster of its own
-///     configure autoclean: 1m         adds a key to the `cluster` section, for the next starts
-///     join b a | leave b              begins the command on b; the script goes on meanwhile
-///     remove c by a                   the same for `force-leave`
-///     crash a | wipe a | start a      `wipe` also empties the disk
-///     cut a b | heal | wait 5000
-///     settle                          heals and starts everything, joins all nodes, and waits until they agree
-///     members a b | voters a b | votes 7      what the largest cluster with a quorum must show
-///     said b done|refused             how the node's last command must have ended
+/// ``MachineSteps``, ``CommandSteps``, ``ClusterSteps`` and ``ClientSteps`` list the steps. These forms combine them:
+///
+///     STEP => CONDITION ; CONDITION   each is an ``Expectation``. A result with `error` fails unless one is about that member.
+///     within 20000 STEP               repeats the step until it passes
+///     during 3000 STEP                repeats the step, which must pass each time
+///     each a,b,c STEP                 runs the step with each of the words in place of `$each`; `0...9` stands for ten
+///     wait 5000
 final class Scenario {
     private let steps: [(line: Int, words: [String])]
     private let world: World
-    /// By host.
-    private var answers: [String: String] = [:]
+    private let commands: CommandSteps
+    private let cluster: ClusterSteps
+    private let clients: ClientSteps
 
     init(_ text: String, seed: UInt64, isTracing: Bool) {
         steps = text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-            .map { ($0 + 1, $1.prefix { $0 != "#" }.split(separator: " ").map(String.init)) }.filter { !$0.1.isEmpty }
-        let machines = steps.map(\.words).flatMap { words -> [(String, NodeRole)] in
-            let role: NodeRole? = ["cores": .core, "replicants": .replicant][words[0]]
-            return role.map { role in words.dropFirst().map { ($0, role) } } ?? []
-        }
+            .map { ($0 + 1, $1.split(separator: " ").map(String.init)) }.filter { $0.1.first?.hasPrefix("#") == false }
+        let machines = steps.map(\.words).flatMap(MachineSteps.machines)
         world = World(seed: seed, machines: machines, isTracing: isTracing)
+        commands = CommandSteps(in: world)
+        cluster = ClusterSteps(in: world)
+        clients = ClientSteps(in: world)
     }
 
     /// - Returns: the first violation, with its line.
     func run() -> String? {
         for (line, words) in steps {
+            let words = cluster.variables.reduce(words) { Self.replacing($1.key, with: $1.value, in: $0) }
             world.trace("scenario", words.joined(separator: " "))
-            do { try run(words[0], Array(words.dropFirst())) } catch { return "line \(line): \(error)" }
+            do { try run(words) } catch { return "line \(line): \(error)" }
             if let violation = world.violations.first { return "line \(line): \(violation)" }
         }
         return nil
     }
 
-    private func run(_ verb: String, _ words: [String]) throws(Violation) {
-        switch (verb, words.count) {
-        case ("cores", _), ("replicants", _), ("start", _): try start(words.map(node))
-        case ("configure", _): for node in world.nodes { node.clusterKeys.append(words.joined(separator: " ")) }
-        case ("join", 2): try begin(ClusterOperations.join, .init(node: node(words[1]).name), on: node(words[0]))
-        case ("leave", 1): try begin(ClusterOperations.leave, .init(), on: node(words[0]))
-        case ("remove", 3):
-            try begin(ClusterOperations.forceLeave, .init(node: node(words[0]).name), on: node(words[2]))
-        case ("crash", 1), ("wipe", 1):
-            let node = try node(words[0])
-            node.isSupervised = false
-            node.kill(for: 0)
-            if verb == "wipe" { node.wipe() }
-        case ("cut", 2): try world.network.cut(node(words[0]).host, node(words[1]).host)
-        case ("heal", 0): world.network.healAll()
-        case ("wait", 1) where Int64(words[0]) != nil: try world.run(for: Int64(words[0]) ?? 0)
-        case ("settle", 0): try settle()
-        case ("members", _): try expect(hosts { _ in true }, words)
-        case ("voters", _): try expect(hosts { $0.part == "voter" }, words)
-        case ("votes", 1): try expect(["\(hosts { $0.part == "voter" }.count)"], words)
-        case ("said", 2): try expect([answers[words[0]] ?? "nothing"], [words[1]])
-        default: throw failure(.setup, "there is no such step")
+    private static func replacing(_ variable: String, with value: String, in words: [String]) -> [String] {
+        words.map { $0.replacing(variable, with: value) }
+    }
+
+    private func run(_ words: [String]) throws(Violation) {
+        let step = Array(words.dropFirst(2))
+        switch (words[0], words.count) {
+        case ("wait", 2): try world.run(for: Int64(world.number(words[1])))
+        case ("within", 3...):
+            try world.repeatUntilMet(within: Int64(world.number(words[1]))) { () throws(Violation) in try run(step) }
+        case ("during", 3...):
+            let end = try world.now + Int64(world.number(words[1]))
+            repeat {
+                try run(step)
+                try world.run(for: 100)
+            } while world.now < end
+        case ("each", 3...):
+            for word in words[1].split(separator: ",").flatMap({ Expectation.expanded(String($0)) }) {
+                try run(Self.replacing("$each", with: word, in: step))
+            }
+        default:
+            let result = try perform(words[0], Array(words.dropFirst().prefix { $0 != "=>" }))
+            try check(result, against: words.drop { $0 != "=>" }.dropFirst().split(separator: ";").map(Array.init))
         }
     }
 
-    private func node(_ host: String) throws(Violation) -> SimulatedNode {
-        guard let node = world.nodes.first(where: { $0.host == host }) else { throw failure(.setup, "no node \(host)") }
-        return node
+    private func perform(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue {
+        if let result = try MachineSteps(world: world).run(verb, words) { return result }
+        if let result = try commands.run(verb, words) { return result }
+        if let result = try cluster.run(verb, words) { return result }
+        if let result = try clients.run(verb, words) { return result }
+        throw world.scriptError("there is no such step")
     }
 
-    private func failure(_ check: Check, _ detail: String) -> Violation {
-        Violation(check: check, time: world.now, detail: detail)
-    }
-
-    private func expect(_ found: [String], _ expected: [String]) throws(Violation) {
-        guard found.sorted() != expected.sorted() else { return }
-        throw failure(.scenario, "expected \(expected), found \(found.sorted())")
-    }
-
-    /// Returns when they take commands.
-    private func start(_ nodes: [SimulatedNode]) throws(Violation) {
-        for node in nodes { node.isSupervised = true }
-        try world.wait(for: "the nodes start") { nodes.allSatisfy { $0.process?.acceptsCommands == true } }
-    }
-
-    private func begin<Request, Response>(
-        _ operation: ControlOperation<Request, Response>, _ request: Request, on node: SimulatedNode
-    ) {
-        answers[node.host] = nil
-        (node.isMember, node.isBalanced) = (false, false)
-        world.spawn { [self] in
-            answers[node.host] = (try? world.console.run(operation, request, on: node)) == nil ? "refused" : "done"
+    private func check(_ result: JSONValue, against conditions: [[String]]) throws(Violation) {
+        let expectations = conditions.compactMap(Expectation.init)
+        guard expectations.count == conditions.count else { throw world.scriptError("a condition is malformed") }
+        if result["error"] != nil, !expectations.contains(where: { $0.path == "error" }) {
+            throw world.unmet("the step has failed: \(result.text)")
         }
-    }
-
-    private var largestCluster: ClusterSummary? {
-        world.nodes.compactMap(world.console.status).filter { $0.quorum == true }
-            .max { $0.nodes?.count ?? 0 < $1.nodes?.count ?? 0 }
-    }
-
-    private func hosts(where isIncluded: (ClusterSummary.Node) -> Bool) -> [String] {
-        (largestCluster?.nodes ?? []).filter(isIncluded).compactMap { world.node(named: $0.node)?.host }
-    }
-
-    private func settle() throws(Violation) {
-        world.network.healAll()
-        try start(world.nodes)
-        var leader: SimulatedNode?
-        try world.wait(for: "a cluster has a leader", every: 500) {
-            guard let status = largestCluster, status.nodes?.count ?? 0 > 1 else { return false }
-            leader = status.leader.flatMap(world.node(named:))
-            return leader != nil
-        }
-        leader?.isMember = true
-        leader?.isBalanced = true
-        for node in world.nodes where node !== leader { try Membership(world: world).join(node, byCommand: true) }
-        let review = ClusterReview(world: world)
-        try review.awaitSettled()
-        try review.check()
+        if let problem = expectations.lazy.compactMap({ $0.problem(with: result) }).first { throw world.unmet(problem) }
     }
 }

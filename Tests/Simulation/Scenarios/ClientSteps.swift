@@ -1,0 +1,75 @@
+import JSONTree
+import MQTTCodec
+
+/// A scenario's steps for MQTT 5 clients, with QoS 1. The result is ``ScriptedClient/record(since:)``, with `error` if refused.
+///
+///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain]
+///                                     a session with an expiry is resumed; the will's payload is the id
+///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
+///     disconnect ID | drop ID         with and without DISCONNECT
+///     client ID                       only has the result
+///     mark                            `times` counts from here
+final class ClientSteps {
+    private let world: World
+    /// The last connection of each.
+    private var clients: [String: ScriptedClient] = [:]
+    private var markedAt: Int64 = 0
+
+    init(in world: World) { self.world = world }
+
+    /// - Returns: nil if it is no such step.
+    func run(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue? {
+        var error: String?
+        switch (verb, words.count) {
+        case ("mark", 0):
+            markedAt = world.now
+            return .null
+        case ("connect", 2...):
+            let client = try connect(words[0], to: world.node(labelled: words[1]), options: words.dropFirst(2))
+            if !client.isConnected { error = "refused" }
+        case ("subscribe", 2):
+            try client(words[0]).subscribe(to: words[1])
+            error = try client(words[0]).refusal
+        case ("publish", 3), ("retain", 3):
+            try client(words[0]).publish(words[2], to: words[1], isRetained: verb == "retain")
+            error = try client(words[0]).refusal
+        case ("disconnect", 1):
+            let client = try client(words[0])
+            client.send(.disconnect(DisconnectPacket()))
+            try world.wait(for: "\(client.id) is disconnected", every: 5) { !client.isConnected }
+        case ("drop", 1): try client(words[0]).disconnect(for: 0)
+        case ("client", 1): break
+        default: return nil
+        }
+        var record = try client(words[0]).record(since: markedAt)
+        record["error"] = error.map(JSONValue.string)
+        return .object(record)
+    }
+
+    private func client(_ id: String) throws(Violation) -> ScriptedClient {
+        guard let client = clients[id] else { throw world.scriptError("no client \(id)") }
+        return client
+    }
+
+    private func connect(_ id: String, to node: SimulatedNode, options: ArraySlice<String>) throws(Violation)
+        -> ScriptedClient
+    {
+        var (expiry, will) = (UInt32(0), WillMessage?.none)
+        for option in options {
+            let parts = option.split(separator: "=").map(String.init)
+            switch (parts.first, parts.last.flatMap { UInt32($0) }) {
+            case ("expiry", let seconds?): expiry = seconds
+            case ("retain", nil) where will != nil: will?.retain = true
+            case ("will", nil) where parts.count == 2:
+                will = WillMessage(topic: parts[1], payload: Array(id.utf8), qos: .atLeastOnce)
+            case ("delay", let seconds?) where will != nil: will?.properties.willDelayInterval = seconds
+            default: throw world.scriptError("there is no option \(option)")
+            }
+        }
+        node.isBalanced = true
+        let client = ScriptedClient(id, expiry: expiry, will: will, on: node)
+        clients[id] = client
+        try client.awaitConnack()
+        return client
+    }
+}

@@ -1,0 +1,69 @@
+import Control
+import JSONTree
+
+/// A scenario's steps for the operator's commands. A failed command has the result `error` and `code`.
+///
+///     on a OPERATION [JSON]           runs a ``ControlOperation`` by its name, and waits for the answer
+///     apply a RULE [BYTES]            `rules apply` of a file with one rule that does nothing, and a comment of that size
+///     join b a | leave b              begins the command on b; the script goes on meanwhile
+///     remove c by a                   the same for `force-leave`
+///     said b done|refused             how the last command that was begun on the node must have ended
+final class CommandSteps {
+    private let world: World
+    /// By node name.
+    private var outcomes: [String: String] = [:]
+
+    init(in world: World) { self.world = world }
+
+    /// - Returns: nil if it is no such step.
+    func run(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue? {
+        func node(_ index: Int) throws(Violation) -> SimulatedNode { try world.node(labelled: words[index]) }
+        switch (verb, words.count) {
+        case ("on", 2): return try run(words[1], "{}", on: node(0))
+        case ("on", 3...): return try run(words[1], words.dropFirst(2).joined(separator: " "), on: node(0))
+        case ("apply", 2): return try apply(words[1], padding: 0, on: node(0))
+        case ("apply", 3): return try apply(words[1], padding: world.number(words[2]), on: node(0))
+        case ("join", 2): try begin(ClusterOperations.join, .init(node: node(1).name), on: node(0))
+        case ("leave", 1): try begin(ClusterOperations.leave, .init(), on: node(0))
+        case ("remove", 3): try begin(ClusterOperations.forceLeave, .init(node: node(0).name), on: node(2))
+        case ("said", 2): try world.expect([outcomes[node(0).name] ?? "nothing"], [words[1]])
+        default: return nil
+        }
+        return .null
+    }
+
+    private func apply(_ rule: String, padding: Int, on node: SimulatedNode) throws(Violation) -> JSONValue {
+        let text = """
+            version: 1
+            rules: {\(rule): {sql: 'SELECT payload.a AS a FROM "none"', actions: []}}
+            # \(world.now) \(String(repeating: "x", count: padding))
+            """
+        let request: JSONValue = ["files": [["path": .string("\(rule).yaml"), "text": .string(text)]]]
+        return try run(RuleOperations.apply.name, request.text, on: node)
+    }
+
+    private func run(_ name: String, _ request: String, on node: SimulatedNode) throws(Violation) -> JSONValue {
+        guard let operation = ControlOperations.all.first(where: { $0.name == name }) else {
+            throw world.scriptError("no operation \(name)")
+        }
+        let result = node.perform { plane in
+            Result { () throws(ControlError) in
+                try operation.run(json: Array(request.utf8), on: plane, node: nil, as: .local("operator"))
+            }
+        }
+        switch result ?? .failure(ControlError(.unreachable, "\(node.name) does not answer")) {
+        case .success(let bytes): return JSONValue(bytes) ?? ["error": "the answer is not JSON"]
+        case .failure(let error): return ["error": .string(error.message), "code": .string(error.kind.rawValue)]
+        }
+    }
+
+    private func begin<Request, Response>(
+        _ operation: ControlOperation<Request, Response>, _ request: Request, on node: SimulatedNode
+    ) {
+        outcomes[node.name] = nil
+        (node.isMember, node.isBalanced) = (false, false)
+        world.spawn { [self] in
+            outcomes[node.name] = (try? world.console.run(operation, request, on: node)) == nil ? "refused" : "done"
+        }
+    }
+}

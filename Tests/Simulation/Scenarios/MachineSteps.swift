@@ -1,0 +1,85 @@
+import Cluster
+import Control
+import JSONTree
+
+/// A scenario's steps for processes, disks and the network.
+///
+///     cores a b c | replicants r      declares and starts them, each as a cluster of its own
+///     spare-cores d | spare-replicants s      only declares them
+///     configure autoclean: 1m         sets a key of the `cluster` section on all nodes, for their next starts
+///     start a b                       returns when their starts have ended, with the time as `took`
+///     listeners a                     has the result `open` or `closed`
+///     stop a b | crash a b | wipe a b         SIGTERM, SIGKILL, and SIGKILL with the loss of the disk
+///     delete a PATH                   a file or a directory in the data directory
+///     move a HOST                     gives a stopped node another address
+///     recover a [live]                `cluster recover --keep`
+///     cut a b | heal                  drops all packets between two nodes; ends all cuts
+struct MachineSteps {
+    let world: World
+
+    static func machines(declaredBy words: [String]) -> [(host: String, role: NodeRole)] {
+        let roles: [String: NodeRole] = [
+            "cores": .core, "spare-cores": .core, "replicants": .replicant, "spare-replicants": .replicant,
+        ]
+        return roles[words[0]].map { role in words.dropFirst().map { ($0, role) } } ?? []
+    }
+
+    /// - Returns: nil if it is no such step.
+    func run(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue? {
+        switch (verb, words.count) {
+        case ("spare-cores", _), ("spare-replicants", _): break
+        case ("cores", _), ("replicants", _), ("start", _):
+            let nodes = try words.map(world.node(labelled:))
+            let startedAt = world.now
+            try launch(nodes)
+            try world.wait(for: "the starts end") { nodes.allSatisfy { $0.process?.readiness != nil } }
+            return ["took": .integer(Int(world.now - startedAt))]
+        case ("listeners", 1):
+            return try world.node(labelled: words[0]).process?.isListening == true ? "open" : "closed"
+        case ("configure", 2...): for node in world.nodes { node.clusterKeys.append(words.joined(separator: " ")) }
+        case ("stop", _), ("crash", _), ("wipe", _):
+            for node in try words.map(world.node(labelled:)) {
+                node.isSupervised = false
+                if verb == "stop" { try node.stop(for: 0) } else { node.kill(for: 0) }
+                if verb == "wipe" { node.wipe() }
+            }
+        case ("delete", 2): try delete(words[1], from: world.node(labelled: words[0]).disk)
+        case ("move", 2): try world.node(labelled: words[0]).host = words[1]
+        case ("recover", 1): return try recover(world.node(labelled: words[0]), mayBeAlive: false)
+        case ("recover", 2) where words[1] == "live":
+            return try recover(world.node(labelled: words[0]), mayBeAlive: true)
+        case ("cut", 2): try world.network.cut(world.node(labelled: words[0]).host, world.node(labelled: words[1]).host)
+        case ("heal", 0): world.network.healAll()
+        default: return nil
+        }
+        return .null
+    }
+
+    func launch(_ nodes: [SimulatedNode]) throws(Violation) {
+        for node in nodes { node.isSupervised = true }
+        try world.wait(for: "the nodes start: \(nodes.compactMap(\.startFailure))") {
+            nodes.allSatisfy { $0.process?.acceptsCommands == true }
+        }
+    }
+
+    private func delete(_ name: String, from disk: MemoryDisk) throws(Violation) {
+        let path = NodeProcess.dataDirectory + "/" + name
+        func isKept(_ other: String) -> Bool { other != path && !other.hasPrefix(path + "/") }
+        guard !disk.names.files.keys.allSatisfy(isKept) else { throw world.scriptError("no file in \(path)") }
+        disk.changeNames {
+            $0.files = $0.files.filter { isKept($0.key) }
+            $0.directories = $0.directories.filter(isKept)
+        }
+        disk.syncNames()
+    }
+
+    private func recover(_ node: SimulatedNode, mayBeAlive: Bool) -> JSONValue {
+        func answers(_ address: ClusterAddress) -> Bool {
+            world.nodes.contains { $0.host == address.host && $0.process != nil }
+        }
+        do {
+            let epoch = try Recovery(world: world).command(on: node).keep(answers: mayBeAlive ? nil : answers)
+            return ["epoch": .integer(Int(epoch))]
+        } catch { return ["error": .string("\(error)")] }
+    }
+}
