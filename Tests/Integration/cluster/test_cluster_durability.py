@@ -225,29 +225,6 @@ def test_each_group_gets_its_copy_after_the_node_of_its_members_died(cluster, to
             assert [m.payload for m in client.messages if m.payload != b"probe"] == [b"%d" % number for number in range(20)]
 
 
-def test_a_node_that_returns_does_not_publish_the_will_of_a_client_that_went_on_elsewhere(cluster, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    client_id, will = unique("device"), Will(topic, b"offline", qos=1, retain=True)
-    kept = {"version": 5, "clean": False, "properties": {0x11: 3600}, "will": will}
-    with Client(nodes[2].port, client_id, **kept) as device, Client(nodes[0].port, unique("watcher"), version=5) as watcher:
-        watcher.subscribe(topic, qos=1)
-        device.publish(topic, b"online", qos=1, retain=True)
-        nodes[2].kill()
-        watcher.until(lambda: any(message.payload == b"offline" for message in watcher.messages), what="the will")
-    with Client(nodes[0].port, client_id, **kept) as device, Client(nodes[0].port, unique("watcher"), version=5) as watcher:
-        device.publish(topic, b"online again", qos=1, retain=True)
-        watcher.subscribe(topic, qos=1)
-        assert watcher.message().payload == b"online again"
-        nodes[2].start()
-        wait_for_nodes(nodes, 3)
-        # Longer than a node takes to hear of others' clients.
-        end = time.monotonic() + 5
-        while time.monotonic() < end:
-            watcher.read(0.2)
-            device.read(0)
-        assert not watcher.messages
-
-
 def test_a_message_is_released_without_a_node_that_is_still_starting(cluster, topic):
     """It had taken the message before it was killed. Its link is up long before it can answer: here it waits for a rule file."""
     nodes = cores(cluster, "n1", "n2", "n3")

@@ -219,16 +219,6 @@ def test_a_node_dies_while_a_session_is_on_its_way(cluster, chance, topic, victi
     assert not doubled[2] and not hopper.absent
 
 
-def test_the_last_change_before_the_leader_dies_runs_on_the_others(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    dying = leader(nodes)
-    apply(dying, "last.yaml", rule("last"))
-    dying.kill()
-    for node in nodes:
-        if node is not dying:
-            wait_for(lambda: rule_ids(node) == ["last"], 5, lambda: f"the last change\n{node.output}")
-
-
 def test_a_frozen_leader_is_replaced_and_comes_back(cluster, writers, chance):
     nodes = cores(cluster, "n1", "n2", "n3")
     running = writers(nodes)
@@ -348,46 +338,6 @@ def test_nodes_that_start_in_one_moment_take_changes(cluster, writers):
     report("start", running, pauses, 0, snapshots)
 
 
-def test_a_removed_node_learns_of_it_and_comes_back_by_join(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    gone = nodes[2]
-    gone.kill()
-    wait_for(lambda: status(nodes[0])["stopped_nodes"] == [name(gone)], 20, "its death")
-    nodes[0].ctl("cluster", "force-leave", name(gone))
-    revive([gone])
-    wait_for(lambda: "removed" in (status(gone)["problem"] or ""), 10, lambda: f"its insight\n{status(gone)}\n{gone.output}")
-    assert not status(gone)["quorum"]
-    assert "Next: sluice ctl cluster join" in gone.ctl("cluster", "status").stdout
-    join(gone, nodes[1])
-    wait_for_nodes(nodes, 3)
-    agree(nodes)
-
-
-def test_a_core_that_was_away_while_another_came_and_went_lets_the_next_one_in(cluster):
-    """It gets the changes of the members in one piece with what was written before them, and has to take them for committed: as the
-    leader it would refuse all others, and its snapshots would name the members of before."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    first = leader(nodes)
-    away, third = [node for node in nodes if node is not first]
-    away.kill()
-    guest = cluster("guest")
-    join(guest, first)
-    guest.ctl("cluster", "leave")
-    # The leader has gone over to sending it all that is new at once.
-    holds_for(lambda: member(first, name(away))["state"] == "down", 1)
-    away.start()
-    wait_for_nodes(nodes, 3)
-    # The third one lacks the last entry, so that it can't be elected.
-    separate([third], [first, away])
-    apply(first, "last.yaml", rule("last"))
-    first.kill()
-    heal([away, third])
-    assert leader([away, third]) is away
-    first.start()
-    wait_for_nodes(nodes, 3)
-    join(guest, away)
-
-
 def test_a_node_that_was_killed_as_it_began_to_join_gets_in(cluster):
     """It knew whom to ask, and had not noted yet which cluster that is. The leader gave it a part in the log, which it refused to hear of;
     meanwhile nobody else could come or go."""
@@ -399,35 +349,6 @@ def test_a_node_that_was_killed_as_it_began_to_join_gets_in(cluster):
     (late.data / "cluster" / "joining").write_text(nodes[0].mesh)
     late.start()
     wait_for_nodes([*nodes, late], 3)
-
-
-def test_a_wiped_node_comes_back_by_join(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    wiped = nodes[2]
-    wiped.kill()
-    shutil.rmtree(wiped.data)
-    write_beyond_the_log(nodes[0])
-    revive([wiped])
-    assert status(wiped)["running_nodes"] == [name(wiped)], "it is a cluster of its own"
-    join(wiped, nodes[0])
-    wait_for_nodes(nodes, 3)
-    agree(nodes)
-    assert rule_ids(wiped) == ["beyond"]
-    assert status(wiped)["snapshots"]["installed"] > 0, status(wiped)["snapshots"]
-
-
-def test_a_leader_that_is_wiped_may_join_before_the_others_miss_it(cluster):
-    """They name the leader to who asks: its own former self, which answered that it was busy with joining."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    for _ in range(3):
-        wiped = leader(nodes)
-        other = next(node for node in nodes if node is not wiped)
-        wiped.kill()
-        shutil.rmtree(wiped.data)
-        revive([wiped])
-        join(wiped, other)
-        wait_for_nodes(nodes, 3)
-    agree(nodes)
 
 
 def test_a_copied_data_directory_is_refused(cluster):

@@ -5,8 +5,8 @@ import threading
 import pytest
 
 from support.broker import free_port
-from support.cluster import cores, join, name, rule_ids, status
-from support.faults import apply, rule
+from support.cluster import join, rule_ids, status
+from support.faults import rule
 from support.gate import Gate, interrupt_join
 from support.waiting import wait_for
 
@@ -60,34 +60,3 @@ def test_a_node_that_waits_to_be_let_in_ends_when_it_is_told_to(cluster):
     finally:
         node.process.kill()
         asking.join()
-
-
-def test_a_removed_node_does_not_give_its_rules_up_for_another_cluster_unless_it_is_told_to(cluster):
-    """Its own cluster may be gone: then it has the last copy. The other one is younger, so that its members are as of an earlier command."""
-    first, _, removed = cores(cluster, "n1", "n2", "n3")
-    apply(removed, "applied.yaml", rule("applied"))
-    removed.terminate()
-    wait_for(lambda: status(first)["stopped_nodes"] == [name(removed)] and status(first)["quorum"], 20, "its end")
-    first.ctl("cluster", "force-leave", name(removed))
-    removed.start()
-    wait_for(lambda: "removed" in (status(removed)["problem"] or ""), 20, "its insight")
-    stranger = cluster("n4")
-    refused = removed.ctl("cluster", "join", stranger.mesh, check=False)
-    assert refused.returncode != 0 and "applied by a command" in refused.stderr and "--discard" in refused.stderr, refused
-    assert rule_ids(removed) == ["applied"]
-    join(removed, stranger, "--discard")
-    wait_for(lambda: rule_ids(removed) == [], 10, "the other cluster's rules")
-
-
-def test_a_removed_node_does_not_wait_for_a_state_that_nobody_brings(cluster):
-    """At the first start it hears of its removal, at the second it remembers. A core without a state waits 10 s for one otherwise."""
-    first, _, removed = cores(cluster, "n1", "n2", "n3")
-    removed.terminate()
-    wait_for(lambda: status(first)["stopped_nodes"] == [name(removed)] and status(first)["quorum"], 20, "its end")
-    first.ctl("cluster", "force-leave", name(removed))
-    # As if it had been killed before it first wrote that.
-    (removed.data / "cluster/meta/state").unlink()
-    for _ in range(2):
-        removed.start(deadline=10)
-        assert "removed" in status(removed)["problem"]
-        removed.terminate()

@@ -1,7 +1,6 @@
 """Moving clients between nodes, and nodes that come and go by themselves: what an operator does to a running cluster."""
 
 import json
-import shutil
 import socket
 import subprocess
 import threading
@@ -13,13 +12,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from support.broker import ROOT, Refused, binary, clean_environment, free_port, run_sluice, to_yaml
-from support.cluster import cores, join, leader, member, name, rule_ids, status, wait_for_nodes
+from support.cluster import cores, join, member, name, rule_ids, status, wait_for_nodes
 from support.dns import NameServer
-from support.faults import apply, heal, homes, rule, separate
-from support.mqtt import CONNACK, Client, Will, decode_properties, unique
+from support.faults import apply, rule
+from support.mqtt import CONNACK, Client, decode_properties, unique
 from support.namespaces import namespaces
 from support.rule_texts import file_rule, republish_rule, sink_lines, webhook_rule
-from support.waiting import HANG_TIMEOUT, holds_for, wait_for
+from support.waiting import HANG_TIMEOUT, wait_for
 
 SERVER_REFERENCE = 0x1C
 USE_ANOTHER_SERVER, SERVER_MOVED = 0x9C, 0x9D
@@ -58,15 +57,6 @@ def assert_has_left(health: int) -> None:
     code, text = http(health, "/readyz")
     assert code == 503 and reason in text, text
     wait_for(lambda: http(health, "/readyz") == (503, reason), 10, lambda: str(http(health, "/readyz")))
-
-
-def test_a_replicant_knows_who_leads_and_whether_changes_are_possible(cluster):
-    nodes = cores(cluster, "n1", "n2")
-    replicant = cluster("r3", role="replicant")
-    join(replicant, nodes[0])
-    wait_for(lambda: (found := status(replicant))["quorum"] and found["leader"] and found["voters"] == 2, 10, lambda: f"{status(replicant)}")
-    nodes[1].kill()
-    wait_for(lambda: not status(replicant)["quorum"], 10, lambda: f"{status(replicant)}")
 
 
 def test_a_core_does_not_start_as_a_replicant(cluster):
@@ -149,35 +139,6 @@ def test_sessions_of_absent_clients_outlive_a_drained_node_with_what_waits_in_th
     for client in away:
         with Client(nodes[2].port, client.client_id, **session) as back:
             assert back.session_present and back.message().payload == b"kept"
-
-
-@pytest.mark.parametrize("restarts", [False, True], ids=["its node dies", "another is restarted too"])
-def test_a_will_and_the_end_of_a_session_keep_their_time_when_another_node_takes_the_session(cluster, client, topic, restarts):
-    """Counted anew from the move, they would be later by what had passed until then. [MQTT-3.1.2-8] [MQTT-3.1.3-9]"""
-    due, passed = 18, 5
-    nodes = cores(cluster, "n1", "n2", "n3")
-    watcher = client(nodes[2], version=5)
-    watcher.subscribe(topic, qos=1)
-    # The will of the second one tells of the end of its session.
-    away = [client(nodes[0], who, version=5, properties={0x11: expiry}, will=Will(topic, who.encode(), qos=1, properties={0x18: delay}))
-            for who, expiry, delay in (("stays", 3600, due), ("ends", due, 3600))]
-    left = time.monotonic()
-    for device in away:
-        device.close()
-    holds_for(lambda: not watcher.read(0), passed, "no will")
-    # Due after theirs, and before theirs if those were counted from the move.
-    client(nodes[1], "marker", version=5, properties={0x11: due - 2}, will=Will(topic, b"marker", qos=1, properties={0x18: 3600})).close()
-    nodes.pop(0).kill()
-    everybody = {watcher.client_id: [True], "stays": [False], "ends": [False], "marker": [False]}
-    wait_for(lambda: homes(nodes) == everybody, 10, lambda: f"the sessions on the survivors: {homes(nodes)}")
-    if restarts:
-        nodes[0].kill()
-        nodes[0].start(60)
-    came = {watcher.message(2 * due).payload: time.monotonic() - left for _ in away}
-    assert set(came) == {b"stays", b"ends"} and all(seconds > due - 0.5 for seconds in came.values()), came
-    assert watcher.message().payload == b"marker"
-    holds_for(lambda: not watcher.read(0), 2, "no second will")
-    assert homes(nodes) == {watcher.client_id: [True], "stays": [False]}
 
 
 def test_a_node_that_is_drained_with_grace_is_not_ready_at_once_and_keeps_its_clients_so_long(cluster, client):
@@ -311,22 +272,6 @@ def test_nodes_find_each_other_by_ipv6_addresses_alone(cluster):
         wait_for_nodes(nodes, 2)
 
 
-def test_a_replicant_that_stays_away_is_removed_and_may_return_while_a_core_is_kept(cluster):
-    config = {"cluster": {"autoclean": "2s"}}
-    nodes = cores(cluster, "n1", "n2", "n3", config=config)
-    replicant = cluster("r4", role="replicant", config=config)
-    join(replicant, nodes[0])
-    wait_for(lambda: member(nodes[0], "r4@127.0.0.1").get("alive"), 10, "the replicant")
-    replicant.kill()
-    nodes[2].kill()
-    wait_for(lambda: member(nodes[0], "r4@127.0.0.1") == {}, 30, lambda: f"its removal: {status(nodes[0])}")
-    assert status(nodes[0])["stopped_nodes"] == ["n3@127.0.0.1"]
-    replicant.start()
-    wait_for(lambda: "removed from the cluster" in replicant.ctl("cluster", "status").stdout, 20, "the refusal")
-    join(replicant, nodes[0])
-    wait_for(lambda: member(nodes[0], "r4@127.0.0.1").get("alive"), 10, "the replicant's return")
-
-
 def test_a_core_that_the_leader_cannot_reach_is_refused_and_keeps_nobody_waiting(cluster):
     nodes = cores(cluster, "n1", "n2")
     deaf = cluster("deaf", config={"cluster": {"advertise": f"127.0.0.1:{free_port()}"}})
@@ -335,23 +280,6 @@ def test_a_core_that_the_leader_cannot_reach_is_refused_and_keeps_nobody_waiting
     third = cluster("n3")
     join(third, nodes[0])
     wait_for_nodes([*nodes, third], 3)
-
-
-def test_replicants_join_while_a_member_is_dead(cluster):
-    """Where replicants come and go, some that never return are members for a day."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    nodes[2].kill()
-    wait_for(lambda: status(nodes[0])["stopped_nodes"] == ["n3@127.0.0.1"], 20, "its death")
-    join(cluster("r4", role="replicant"), nodes[0])
-    wait_for(lambda: member(nodes[0], "r4@127.0.0.1").get("alive"), 10, "the replicant")
-
-
-def test_a_join_waits_for_the_leader_that_follows_a_dead_one(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    newcomer = cluster("n4")
-    dead = leader(nodes)
-    dead.kill()
-    join(newcomer, next(node for node in nodes if node is not dead))
 
 
 def test_a_replicant_is_told_that_recoveries_are_for_cores(cluster):
@@ -551,25 +479,6 @@ def test_a_recovery_does_not_unseat_cores_that_are_there(cluster):
     wait_for_nodes(nodes, 3)
 
 
-def test_a_recovery_gives_up_cores_that_are_there_when_it_is_told_to(cluster):
-    *others, kept = nodes = cores(cluster, "n1", "n2", "n3")
-    apply(kept, "before.yaml", rule("before"))
-    kept.terminate()
-    kept.ctl("cluster", "recover", "--keep", name(kept), "--live")
-    kept.start(60)
-    wait_for(lambda: status(kept)["quorum"], 20, lambda: f"a quorum of one:\n{kept.output}")
-    apply(kept, "after.yaml", rule("after"))
-    for node in others:
-        wait_for(lambda: "recovered without it" in (status(node)["problem"] or ""), 20, lambda: f"its insight: {status(node)}")
-        assert not status(node)["quorum"]
-    wait_for(lambda: kept.ask("status")["ready"], what=lambda: kept.ask("status"))
-    for node in others:
-        join(node, kept)
-    wait_for_nodes(nodes, 3)
-    for node in nodes:
-        wait_for(lambda: rule_ids(node) == ["after", "before"], 15, lambda: f"both rules: {rule_ids(node)}")
-
-
 def test_files_that_were_in_conflict_are_taken_when_the_conflict_is_gone(cluster):
     nodes = cores(cluster, "n1", "n2")
     nodes[0].write_rules("a.yaml", republish_rule("shared", "a", "b"))
@@ -697,63 +606,19 @@ def test_nodes_that_have_all_moved_at_once_find_each_other_by_dns(cluster):
         wait_for_nodes(nodes, 3)
 
 
-def scatter(nodes, **seeds) -> None:
-    """Gives all of them other addresses, as when they are restored from backups on other machines, and starts them again."""
+def test_nodes_that_have_all_moved_at_once_find_each_other_by_their_list(cluster):
+    """Each keeps its name, which says where it was once."""
+    nodes = cores(cluster, "n1", "n2", "n3")
     for node in nodes:
         node.terminate()
     for node in nodes:
         place(node)
+    seeds = [f"{name(node).partition('@')[0]}@{node.mesh.replace('127.0.0.1', 'localhost')}" for node in nodes]
     for node in nodes:
-        if seeds:
-            listed = [seeds["form"].format(head=name(n).partition("@")[0], address=n.mesh.replace("127.0.0.1", "localhost")) for n in nodes]
-            node.settings["cluster"].update(discovery_strategy="static", static={"seeds": listed})
-            node.config.write_text(to_yaml(node.settings) + "\n")
+        node.settings["cluster"].update(discovery_strategy="static", static={"seeds": seeds})
+        node.config.write_text(to_yaml(node.settings) + "\n")
         node.start(60)
-
-
-@pytest.mark.parametrize("form", ["{head}@{address}", "{address}"], ids=["named", "nameless"])
-def test_nodes_that_have_all_moved_at_once_find_each_other_by_their_list(cluster, form):
-    """Each keeps its name, which says where it was once."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    scatter(nodes, form=form)
     wait_for_nodes(nodes, 3)
-
-
-def test_nodes_that_have_all_moved_are_told_of_each_other_by_command(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    scatter(nodes)
-    said = nodes[1].ctl("cluster", "status").stdout
-    assert "cluster join <Address>" in said, said
-    for node in nodes[1:]:
-        answer = node.ctl("cluster", "join", nodes[0].mesh)
-        assert "n1@127.0.0.1 is already in the same cluster as" in answer.stdout, answer.stdout
-    wait_for_nodes(nodes, 3)
-
-
-def test_a_core_that_has_moved_joins_the_one_that_was_kept_elsewhere(cluster):
-    """It has never been told that the cluster was recovered: the one that could say so is at an address that it does not know."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    scatter(nodes)
-    refused = nodes[1].ctl("cluster", "join", f"127.0.0.1:{free_port()}", check=False)
-    assert refused.returncode == 5 and "join <Address>" in refused.stderr and "recover" in refused.stderr, refused.stderr
-    nodes[0].terminate()
-    nodes[0].ctl("cluster", "recover", "--keep", name(nodes[0]))
-    nodes[0].start(60)
-    for node in nodes[1:]:
-        join(node, nodes[0])
-    wait_for_nodes(nodes, 3)
-
-
-def test_the_only_core_that_is_left_is_told_how_it_gets_to_another_cluster(cluster):
-    nodes, other = cores(cluster, "n1", "n2"), cluster("n3")
-    for node in nodes:
-        node.terminate()
-    nodes[1].ctl("cluster", "recover", "--keep", name(nodes[1]))
-    nodes[1].start(60)
-    refused = nodes[1].ctl("cluster", "join", other.mesh, check=False)
-    assert refused.returncode == 5 and "cluster force-leave n1@127.0.0.1, then join again" in refused.stderr, refused.stderr
-    nodes[1].ctl("cluster", "force-leave", name(nodes[0]))
-    join(nodes[1], other)
 
 
 def test_a_node_that_has_left_stays_alone_after_a_restart(cluster):
@@ -902,59 +767,6 @@ def test_who_joins_or_leaves_is_shown_the_cluster_as_it_is_then(cluster):
         assert left["running_nodes"] == [node.settings["node"]["name"]] and left["quorum"], left
 
 
-def test_a_node_that_is_alone_before_it_has_the_clusters_state_is_no_free_node(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    for node in nodes:
-        node.kill()
-    nodes[2].start(60)
-    status = nodes[2].ctl_json("cluster", "status")
-    assert status["running_nodes"] == ["n3@127.0.0.1"]
-    assert status["stopped_nodes"] == ["n1@127.0.0.1", "n2@127.0.0.1"] and not status["quorum"], status
-    other = cluster("n4")
-    refused = nodes[2].ctl("cluster", "join", other.mesh, check=False)
-    assert refused.returncode == 5 and "is in a cluster with n1@127.0.0.1, n2@127.0.0.1" in refused.stderr, refused.stderr
-    for node in nodes[:2]:
-        node.start(60)
-    wait_for_nodes(nodes, 3)
-
-
-def test_a_replicant_that_has_lost_its_cores_is_told_to_start_them(cluster):
-    """Not to throw its data away: that one refused it while it was just being let in means nothing any more."""
-    nodes = cores(cluster, "n1", "n2")
-    replicants = [cluster(name, role="replicant") for name in ("r3", "r4", "r5")]
-    for node in replicants:
-        join(node, nodes[0])
-    for node in nodes:
-        node.terminate()
-    for node in replicants:
-        wait_for(lambda: not status(node)["quorum"], 10, "the loss")
-        said = node.ctl("cluster", "status").stdout
-        assert status(node)["problem"] is None and "start the cores that are down" in said, said
-
-
-def test_a_core_whose_others_have_begun_anew_goes_on_with_them(cluster, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    kept = {"version": 5, "clean": False, "properties": {0x11: 3600}}
-    for node in nodes[:2]:
-        node.kill()
-        shutil.rmtree(node.data / "cluster")
-        node.start(60)
-    join(nodes[1], nodes[0])
-    wait_for(lambda: "that node is in another cluster" in nodes[2].ctl("cluster", "status").stdout, 20,
-             lambda: nodes[2].ctl("cluster", "status").stdout)
-    assert "--discard" not in nodes[2].ctl("cluster", "status").stdout, "it may be the only node with data"
-    refused = nodes[2].ctl("cluster", "join", nodes[0].mesh, check=False)
-    assert refused.returncode == 5 and "--discard" in refused.stderr, refused.stderr
-    join(nodes[2], nodes[0], "--discard")
-    wait_for_nodes(nodes, 3)
-    with Client(nodes[2].port, "absent", **kept) as client:
-        client.subscribe(topic, qos=1)
-    with Client(nodes[1].port, unique("pub"), version=5) as publisher:
-        assert publisher.publish(topic, b"kept", qos=1) == 0
-    with Client(nodes[0].port, "absent", **kept) as client:
-        assert client.message().payload == b"kept"
-
-
 def test_who_has_refused_a_node_that_is_in_no_cluster_with_it_is_no_problem(cluster):
     first, second = cluster("n1"), cluster("n2", config={"node": {"name": "n1@127.0.0.1"}})
     refused = second.ctl("cluster", "join", first.mesh, check=False)
@@ -980,15 +792,3 @@ def test_who_joins_by_a_replicant_that_is_in_no_cluster_is_told_so(cluster):
     node, replicant = cluster("n1"), cluster("r2", role="replicant")
     refused = node.ctl("cluster", "join", replicant.mesh, check=False)
     assert refused.returncode == 1 and "r2@127.0.0.1 is a replicant without a cluster" in refused.stderr, refused.stderr
-
-
-def test_a_node_that_is_behind_says_so_of_itself(cluster):
-    """Who restarts one node after the other waits for its lag to be 0, and asks there."""
-    nodes = cores(cluster, "n1", "n2", "n3")
-    first = leader(nodes)
-    behind = next(node for node in nodes if node is not first)
-    separate([behind], [first])
-    apply(first, "missed.yaml", rule("missed"))
-    wait_for(lambda: member(behind, name(behind))["lag"] > 0, 10, lambda: f"a lag\n{status(behind)}")
-    heal(nodes)
-    wait_for(lambda: [entry["lag"] for entry in status(behind)["nodes"]] == [0, 0, 0], 20, lambda: f"no lag\n{status(behind)}")

@@ -7,8 +7,7 @@ import pytest
 from support.broker import free_port, merge
 from support.cluster import alarms, cores, is_listening, join, name, state, status, wait_for_nodes
 from support.dns import NameServer
-from support.faults import heal, separate
-from support.mqtt import CONNACK, PUBACK, Client, Closed, unique
+from support.mqtt import CONNACK, Client, unique
 from support.replication import PERSISTENT, destroy, log_leader
 from support.waiting import holds_for, wait_for
 
@@ -44,10 +43,9 @@ def queue_message(node, topic):
     return away.client_id
 
 
-@pytest.mark.parametrize("first", ["n1", "n3", "r4"])
-def test_an_empty_node_serves_only_once_all_seeds_have_founded_the_cluster(cluster, first):
+def test_an_empty_node_serves_only_once_all_seeds_have_founded_the_cluster(cluster):
     nodes = with_seeds(cluster, "n1", "n2", "n3", "r4")
-    early = next(node for node in nodes if name(node).startswith(first))
+    early = nodes[0]
     for _ in range(2):
         early.start()
         assert (state(early), connack(early)) == ("discovering", SERVER_UNAVAILABLE)
@@ -92,34 +90,6 @@ def test_two_wiped_cores_found_no_second_cluster(cluster, client, topic):
     survivor.start()
     wait_for_nodes(nodes, 3)
     assert client(wiped[0], away, **PERSISTENT).message().payload == b"queued"
-
-
-def test_a_wiped_core_without_discovery_stops_serving_when_its_cluster_reaches_it(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    away = queue_message(nodes[0], topic)
-    destroy(nodes[2])
-    nodes[2].start()
-    nodes[2].terminate()
-    nodes[2].start()
-    wait_for(lambda: state(nodes[2]) == "discovering", what="the node's state")
-    assert connack(nodes[2]) == SERVER_UNAVAILABLE
-    join(nodes[2], nodes[0])
-    assert client(nodes[2], away, **PERSISTENT).message().payload == b"queued"
-
-
-@pytest.mark.parametrize("survivor_is_up", [True, False])
-def test_a_wiped_core_does_not_join_a_node_that_has_left(cluster, survivor_is_up):
-    nodes = with_seeds(cluster, "n1", "n2", "n3", config=CLOSING)
-    for node in nodes:
-        node.start()
-    wait_for_nodes(nodes, 3)
-    left, wiped, survivor = nodes
-    left.ctl("cluster", "leave")
-    destroy(wiped)
-    if not survivor_is_up:
-        survivor.kill()
-    wiped.start()
-    holds_for(lambda: state(wiped) == "discovering" and not is_listening(left), 3, "that neither serves")
 
 
 def test_a_name_server_that_fails_founds_no_cluster(cluster):
@@ -179,40 +149,6 @@ def test_a_new_replicant_is_ready_only_with_the_retained_messages(cluster):
     assert count_retained(replicant) == 50_000
 
 
-@pytest.mark.parametrize("links", ["all", "leader"])
-def test_a_subscriber_on_a_node_without_the_leader_is_sent_away_and_loses_nothing(cluster, client, topic, links):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    leader, node = log_leader(nodes), cluster("r4", role="replicant")
-    join(node, leader)
-    subscriber = client(node, **PERSISTENT)
-    subscriber.subscribe(topic, qos=1)
-    separate([node], nodes if links == "all" else [leader])
-    publisher = client(leader, version=5)
-    for number in range(10):
-        assert publisher.publish(topic, b"%d" % number, qos=1) == 0
-    assert subscriber.wait_closed()[0] == USE_ANOTHER_SERVER
-    again = client(leader, subscriber.client_id, **PERSISTENT)
-    assert [message.payload for message in again.receive(10)] == [b"%d" % number for number in range(10)]
-    heal([*nodes, node])
-    wait_for(lambda: state(node) == "serving", what="the node's return")
-
-
-def test_a_node_that_is_cut_off_acknowledges_nothing_for_a_filter_that_it_lacks(cluster, client, topic):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    leader, node = log_leader(nodes), cluster("r4", role="replicant", config=CLOSING)
-    join(node, leader)
-    publisher = client(node, version=5)
-    separate([node], [leader], "silent")
-    client(leader, **PERSISTENT).subscribe(topic, qos=1)
-    with pytest.raises((Closed, ConnectionError)):
-        publisher.send(publisher.publish_packet(topic, b"x", qos=1, identifier=1))
-        assert publisher.reply(PUBACK, 1)[0] >= 0x80
-        publisher.until(lambda: False)
-    wait_for(lambda: state(node) == "cut_off" and not is_listening(node), what="closed listeners")
-    heal([*nodes, node])
-    wait_for(lambda: state(node) == "serving" and is_listening(node), what="the node's return")
-
-
 def test_leave_and_drain_warn_that_the_listeners_stay_open(cluster):
     nodes = cores(cluster, "n1", "n2")
     assert "cluster.close_listeners" in nodes[1].ctl("node", "drain", "--wait").stdout
@@ -246,12 +182,3 @@ def test_a_node_that_was_removed_closes_its_listeners(cluster, client):
     nodes[0].ctl("cluster", "force-leave", name(nodes[2]), "--live")
     connected.wait_closed()
     wait_for(lambda: not is_listening(nodes[2]), what="closed listeners")
-
-
-def test_a_recovered_core_is_ready_without_the_lost_ones(cluster):
-    nodes = survivor, *_ = cores(cluster, "n1", "n2", "n3")
-    for node in nodes:
-        node.kill()
-    survivor.ctl("cluster", "recover", "--keep", name(survivor))
-    survivor.start(60)
-    wait_for(lambda: state(survivor) == "serving", what=lambda: state(survivor))

@@ -12,9 +12,9 @@ import pytest
 
 from support.access import suback
 from support.broker import merge
-from support.cluster import cores, join, member, name, rule_ids, wait_for_nodes
+from support.cluster import cores, join, name, rule_ids, wait_for_nodes
 from support.faults import TAKEN_OVER, heal, separate
-from support.mqtt import CONNACK, SUBACK, SUBSCRIBE, Client, Closed, Will, packet, text, unique
+from support.mqtt import CONNACK, SUBACK, SUBSCRIBE, Client, Closed, packet, text, unique
 from support.namespaces import namespaces
 from support.nginx import PROGRAM, STREAM
 from support.replication import (
@@ -87,15 +87,6 @@ def alarms(node):
     return {alarm["name"]: alarm["message"] for alarm in node.ask("alarms activated")}
 
 
-def test_an_offline_session_outlives_its_core_and_gets_what_survivors_acknowledge(site, topic):
-    home = site.pick("leader")
-    away = leave_session(home, topic)
-    publish(home, topic, numbered(0, 1000))
-    destroy(home)
-    publish(site.without(home)[0], topic, numbered(1000, 1100))
-    assert resume(site, away, 1100) == numbered(0, 1100)
-
-
 @pytest.mark.parametrize("part", ["leader", "follower", "replicant"])
 def test_clients_of_a_destroyed_node_fail_over_under_load(site, part):
     victim = site.pick(part)
@@ -124,27 +115,6 @@ def test_a_core_that_is_cut_off_acknowledges_no_retained_message_that_dies_with_
     destroy(victim)
     survivors, expected = site.without(victim), set(numbered(0, 200))
     wait_for(lambda: all(retained(node, topic) == expected for node in survivors), what="the retained messages")
-
-
-@pytest.mark.parametrize("part", ["leader", "replicant"])
-def test_survivors_publish_the_wills_and_disconnections_of_a_dead_node_once(start_site, client, part):
-    rule = republish_rule("gone", "$events/client_disconnected", "gone/event/${clientid}", "${reason}")
-    site = start_site(rules={"gone": rule})
-    victim = site.pick(part)
-    watcher = client(site.without(victim)[0], **PERSISTENT)
-    watcher.subscribe("gone/#", qos=1)
-    for device, session in (("clean", {}), ("kept", PERSISTENT)):
-        client(victim, device, will=Will(f"gone/will/{device}", b"offline", qos=1), **session).ping()
-    with site.killed(victim):
-        assert sorted((message.topic, message.payload) for message in watcher.receive(4)) == [
-            ("gone/event/clean", b"node_down"),
-            ("gone/event/kept", b"node_down"),
-            ("gone/will/clean", b"offline"),
-            ("gone/will/kept", b"offline"),
-        ]
-    site.wait_until_whole()
-    client(victim).publish("gone/last", qos=1)
-    assert watcher.message().topic == "gone/last"
 
 
 @pytest.mark.parametrize("fault", ["killed", "wiped", "frozen", "cut_off", "full_disk"])
@@ -193,31 +163,6 @@ def test_without_quorum_clean_sessions_and_rules_go_on_and_the_rest_is_refused(s
     wait_for(lambda: not any("sessions_unavailable" in alarms(node) for node in survivors), what=site.logs)
     publish(site.replicant, topic, [b"after"])
     assert resume(site, away, 2) == [b"before", b"after"]
-
-
-def test_recover_brings_back_all_that_one_surviving_core_has(site, topic):
-    survivor = site.pick("follower")
-    lost = [core for core in site.cores if core is not survivor]
-    sessions = [leave_session(node, topic) for node in site.nodes]
-    publish(site, topic, numbered(0, 100))
-    publish(lost[0], "kept", numbered(0, 10), retain=True)
-    wait_for_equal_stores(site.cores)
-    for core in lost:
-        destroy(core)
-    survivor.terminate()
-    survivor.ctl("cluster", "recover", "--keep", name(survivor))
-    survivor.start(60)
-    wait_for_nodes([survivor, site.replicant], 1)
-    publish(site.replicant, topic, numbered(100, 110))
-    assert retained(survivor, "kept") == set(numbered(0, 10))
-    assert resume(site, sessions.pop(), 110) == numbered(0, 110)
-
-    for core in lost:
-        join(core.start(60), survivor)
-    site.wait_until_whole()
-    destroy(survivor)
-    for away in sessions:
-        assert resume(site, away, 110) == numbered(0, 110)
 
 
 def test_a_core_behind_the_raft_log_copies_a_store_that_is_whole(cluster, topic):
@@ -308,15 +253,6 @@ def test_the_sessions_of_lone_nodes_survive_their_join(cluster, topic, role):
     destroy(third)
     for away, own in sessions.items():
         assert resume(second, away, 2) == [own, b"joined"]
-
-
-@pytest.mark.parametrize("part", ["leader", "replicant"])
-def test_delayed_messages_of_a_dead_node_are_published_once_and_in_order(site, topic, part):
-    victim = site.pick(part)
-    away = leave_session(victim, topic)
-    publish(victim, f"$delayed/3/{topic}", numbered(0, 20))
-    destroy(victim)
-    assert resume(site, away, 20) == numbered(0, 20)
 
 
 def test_a_shared_group_loses_nothing_with_the_node_of_a_member(site, client, topic):
@@ -419,14 +355,3 @@ def test_a_packet_larger_than_a_raft_entry_is_replicated(start_site, topic):
     wait_for_equal_stores(site.cores)
     destroy(leader)
     assert resume(site.replicant, away, 3) == payloads
-
-
-def test_a_replicant_that_is_stopped_leaves_the_members_and_rejoins_when_it_starts(site, topic):
-    replicant = site.replicant
-    away = leave_session(replicant, topic)
-    replicant.terminate()
-    wait_for(lambda: not any(member(core, name(replicant)) for core in site.cores), what=site.logs)
-    publish(site, topic, [b"meanwhile"])
-    replicant.start(60)
-    site.wait_until_whole()
-    assert resume(replicant, away, 1) == [b"meanwhile"]

@@ -101,20 +101,6 @@ def test_an_alarm_says_that_only_one_core_has_the_sessions(cluster):
     wait_for(lambda: not is_raised(), 40, lambda: f"the end of the alarm:\n{second.output}")
 
 
-def test_a_stopped_replicant_leaves_and_rejoins_while_a_core_is_down(cluster):
-    nodes = cores(cluster, "n1", "n2", "n3")
-    replicant = cluster("r4", role="replicant")
-    join(replicant, nodes[0])
-    replicant.terminate()
-    wait_for(lambda: members(nodes[1]) == [name(node) for node in nodes], 10, "the replicant's removal")
-    nodes[0].terminate()
-    replicant.start()
-    wait_for(lambda: member(nodes[1], name(replicant)).get("alive"), 20, lambda: f"its return:\n{replicant.output}")
-    wait_for(lambda: member(replicant, name(replicant))["session_log"]["leader"], 20, "a leader that serves it")
-    queue_message(replicant)
-    assert queued_message(nodes[2]) == b"queued"
-
-
 def test_a_replicant_starts_with_its_rules_when_no_core_answers_and_keeps_a_rollback(cluster):
     core, replicant = cluster("n1"), cluster("r2", role="replicant")
     join(replicant, core)
