@@ -27,6 +27,8 @@ final class RowAudit {
     /// Lost with a disk, as docs/guide/durability.md says.
     private var abandoned: Set<Row> = []
     private var bursts: [(numbers: Range<Int>, period: ClosedRange<Int64>)] = []
+    /// The pairs of a node and a receiver whose last answer was a refusal.
+    private var refusals: Set<String> = []
     /// By receiver.
     private var lastRequests: [Int: Int64] = [:]
     /// By receiver, when the first row since its last request was acknowledged.
@@ -87,6 +89,7 @@ final class RowAudit {
         switch outage(of: receiver) {
         case .refusing:
             for (row, frame) in rows { deadLetters.noteRefusal(of: row, bytes: frame.length) }
+            refusals.insert("\(node.name) \(receiver)")
             return .permanent(reason: "refused")
         case .unavailable: return .retryable(reason: "unavailable")
         case .unreachable(let cutOff) where cutOff === node: return .retryable(reason: "no route", fault: .noConnection)
@@ -96,6 +99,7 @@ final class RowAudit {
             world.note(UInt64(row.number))
             order.noteArrival(of: row, in: frame, from: node, stream: stream(of: row))
         }
+        if !refusals.isEmpty { refusals.remove("\(node.name) \(receiver)") }
         return .delivered
     }
 
@@ -158,7 +162,19 @@ final class RowAudit {
         account(for: missing)
         qos0.finish()
         checkOrder()
-        for node in world.nodes where node.isMember { deadLetters.purge(on: node) }
+        for node in world.nodes where node.isMember {
+            deadLetters.purge(on: node)
+            if !refusals.isEmpty { deactivateRefusalAlarms(on: node) }
+        }
+    }
+
+    /// Only a delivery ends them, and no further row comes.
+    private func deactivateRefusalAlarms(on node: SimulatedNode) {
+        guard let alarms = node.broker?.alarms else { return }
+        for alarm in alarms.activated
+        where alarm.name.hasPrefix("rows_refused:") || alarm.message.hasPrefix("resource down: refused") {
+            _ = alarms.deactivate(alarm.name)
+        }
     }
 
     private var hasQueuedRows: Bool {
