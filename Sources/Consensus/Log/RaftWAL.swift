@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 import Storage
 
 /// A member's ballot and entries on disk, as records of a ``SegmentLog``. It only grows: an entry replaces the earlier
@@ -37,7 +36,7 @@ final class RaftWAL: @unchecked Sendable {
         var lastIndexes: [UInt32: UInt64] = [:]
         var invalid: LogLocation?
         var ballotSegment: UInt32 = 0
-        let opened = try Self.open(options, files: configuration.files) { record in
+        let opened = try SegmentLog.open(options: options, files: configuration.files) { record in
             switch Self.decode(record) {
             case .ballot(let read):
                 ballot = read
@@ -56,27 +55,6 @@ final class RaftWAL: @unchecked Sendable {
         if let invalid {
             log.close()
             throw .damaged(Finding(.damaged, file: "segment \(invalid.segment) of \(folder)", offset: invalid.offset))
-        }
-    }
-
-    /// Also cuts off a last record that has a sector of zeros. Some file systems leave that after a loss of power, and such
-    /// a record was never acknowledged. `visit` then gets the earlier records twice, which has the same result.
-    private static func open(_ options: LogOptions, files: any FileOperations, visit: (LogRecord) -> Void)
-        throws(StorageError) -> SegmentLog.Opened
-    {
-        do { return try SegmentLog.open(options: options, files: files, visit: visit) } catch {
-            let last = files.list(options.directory)?.filter { $0.hasSuffix(".log") }.max()
-            guard case .damaged(let finding) = error, finding.kind == .damaged, finding.offset > 0,
-                finding.file == last.map({ "\(options.directory)/\($0)" }),
-                let bytes = try files.readFile(finding.file), finding.offset + finding.length == bytes.count,
-                stride(from: (finding.offset + 511) & ~511, to: bytes.count, by: 512)
-                    .contains(where: { bytes.count - $0 > 8 && bytes[$0...].prefix(512).allSatisfy { $0 == 0 } })
-            else { throw error }
-            let descriptor = files.open(finding.file, flags: O_RDWR)
-            try files.check(Int(descriptor), "open", finding.file)
-            defer { files.close(descriptor) }
-            try files.check(files.truncate(descriptor, to: finding.offset), "ftruncate", finding.file)
-            return try SegmentLog.open(options: options, files: files, visit: visit)
         }
     }
 

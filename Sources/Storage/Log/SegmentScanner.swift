@@ -12,6 +12,8 @@ package struct LogRecord {
 
 /// Reads a segment's records in order, from the file.
 struct SegmentScanner {
+    private static let sectorBytes = 512
+
     struct Outcome {
         /// Where the last intact record ends.
         var end: Int
@@ -114,22 +116,17 @@ struct SegmentScanner {
         return nil
     }
 
-    /// Whether what lies from `offset` on is the beginning of a record whose rest was never written, or nothing but
-    /// zeros (a file whose length reached the disk before its bytes).
+    /// Whether the bytes from `offset` on are a write that did not finish: the record continues beyond the end of the file,
+    /// or the file's length reached the disk before its last sector did.
     private static func isTorn(at offset: Int, _ window: inout SegmentWindow, end: Int) -> Bool {
         guard let head = window.bytes(at: offset, count: LogFormat.frameBytes) else { return true }
         let length = Int(head.raw(4, as: UInt32.self))
-        if length <= LogFormat.maximumPayload, head.raw(8, as: UInt64.self) >> 56 != 0 {
-            return LogFormat.frameSize(payload: length) > end - offset
+        if length <= LogFormat.maximumPayload, head.raw(8, as: UInt64.self) >> 56 != 0,
+            LogFormat.frameSize(payload: length) > end - offset
+        {
+            return true
         }
-        var at = offset
-        while at < end {
-            let count = min(4096, end - at)
-            guard let bytes = window.bytes(at: at, count: count), !bytes.contains(where: { $0 != 0 }) else {
-                return false
-            }
-            at += count
-        }
-        return true
+        let lastSector = max(offset, (end - 1) / sectorBytes * sectorBytes)
+        return window.bytes(at: lastSector, count: end - lastSector)?.allSatisfy { $0 == 0 } ?? false
     }
 }
