@@ -64,6 +64,11 @@ import Testing
             hasFinished = !files.isDead
             if hasFinished { try outcome.get() }
             node.stop()
+            let folders = try FileManager.default.contentsOfDirectory(atPath: cluster.directory(1) + "/meta")
+            #expect(
+                !folders.contains("log") || !folders.contains("raft"), "0.3 would run on a log that no longer counts")
+            // As 0.3 does when it is started in between.
+            mkdir(cluster.directory(1) + "/meta/log", 0o700)
             try cluster.start(1)
             #expect(cluster[1]?.machine.state.numbers == Set(2...40), "killed after \(steps) steps")
             #expect(cluster[1]?.node.status.term ?? 0 > 2)
@@ -89,6 +94,19 @@ import Testing
         let error = #expect(throws: ConsensusStartError.self) { try cluster.start(1) }
         #expect(error?.kind == .damaged && error?.description.contains(name) == true)
         #expect(try FileManager.default.contentsOfDirectory(atPath: cluster.directory(1) + "/meta") == ["log"])
+    }
+
+    @Test func `An old log beside a converted one refuses the start, and both stay`() throws {
+        let cluster = TestCluster()
+        try released(in: cluster)
+        let log = cluster.directory(1) + "/meta/log"
+        try FileManager.default.copyItem(atPath: log, toPath: cluster.folder + "/backup")
+        try cluster.start(1)
+        cluster.stop(1)
+        try FileManager.default.moveItem(atPath: cluster.folder + "/backup", toPath: log)
+        let error = #expect(throws: ConsensusStartError.self) { try cluster.start(1) }
+        #expect(error?.description.contains("two Raft logs") == true)
+        #expect(access(log + "/open-9", F_OK) == 0)
     }
 
     @Test func `A missing segment refuses the start`() throws {

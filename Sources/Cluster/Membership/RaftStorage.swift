@@ -100,7 +100,8 @@ package final class RaftStorage: ClusterStorage {
             guard error.kind != .unusable else { throw ClusterStorageError(error.description) }
             throw ClusterStorageError(
                 "\(error.description)\nNext: move \(folder) away and restart; the node then starts empty, and can rejoin its cluster "
-                    + "with sluice ctl cluster join")
+                    + "with sluice ctl cluster join. If no other core has the rules and settings, restore a backup instead"
+            )
         }
         opened.withLock { $0.node = node }
         return node

@@ -14,7 +14,9 @@ package enum RaftDirectory {
     /// Leaves the directory of an earlier release as it is.
     package static func inspect(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Inspection {
         var member = StoredMember()
-        if configuration.files.exists(configuration.raftFolder) {
+        let conversion = ReleasedConversion(configuration)
+        if conversion.isCommitted {
+            try conversion.run()
             let wal: RaftWAL
             (member, wal) = try StoredMember.open(configuration)
             wal.close()

@@ -156,10 +156,15 @@ final class SessionLogLoop {
             if wanted != .undecided { service.importLoneStores() }
         } catch {
             leaveRole()
-            if problem?.reason != "\(error)" {
-                logger.error("Cannot open the session log.", metadata: ["error": "\(error)"])
+            var reason = "\(error)"
+            if let error = error as? ConsensusStartError, error.kind != .unusable {
+                reason += ". If the other cores have a quorum, stop this one, move its data directory away, start it "
+                reason += "and join it again; otherwise restore a backup"
             }
-            problem = ("\(error)", now + 1000)
+            if problem?.reason != reason {
+                logger.error("Cannot open the session log.", metadata: ["error": "\(reason)"])
+            }
+            problem = (reason, now + 1000)
         }
     }
 
