@@ -33,6 +33,8 @@ enum Check: String, CaseIterable {
     case retainedMissing = "retained-missing"
     case retainedWrong = "retained-wrong"
     case delayedLost = "delayed-lost"
+    /// A wrong clock gave it a due time beyond the end of the history.
+    case delayedByWrongClock = "delayed-by-wrong-clock"
     case delayedEarly = "delayed-early"
     case delayedDuplicated = "delayed-duplicated"
     case delayedDuplicatedAfterMove = "delayed-duplicated-after-move"
@@ -52,6 +54,7 @@ enum Check: String, CaseIterable {
     case rowTwoIDsAfterMove = "row-two-ids-after-move"
     case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
+    case inputLostAfterWrongClock = "input-lost-after-wrong-clock"
     case inputCountedTwice = "input-counted-twice"
     case inputCountedTwiceAfterMove = "input-counted-twice-after-move"
     case resultTwoIDs = "result-two-ids"

@@ -41,7 +41,7 @@ final class Account {
                 if world.isCalm(since: stream.messages[next.number].sentAt - 2000) { countableDrops += 1 }
             } else {
                 world.report(
-                    lossCheck(for: next),
+                    lossCheck(for: next, in: world),
                     "\(subscriber) lacks message \(next.number) of \(stream.topic), which \(next.node.name) acknowledged at \(next.at) ms"
                 )
             }
@@ -57,11 +57,14 @@ final class Account {
             where: (stream.messages[acknowledgement.number].sentAt...acknowledgement.at + stream.delay).overlaps)
     }
 
-    private func lossCheck(for acknowledgement: Stream.Acknowledgement) -> Check {
+    private func lossCheck(for acknowledgement: Stream.Acknowledgement, in world: World) -> Check {
         switch stream.path {
         case .direct:
             informedNodes?.contains(acknowledgement.node.name) == false ? .messageLostForNewFilter : .messageLost
-        case .delayed: .delayedLost
+        case .delayed:
+            world.faults.wasActive(
+                [.wrongClock], during: stream.messages[acknowledgement.number].sentAt...acknowledgement.at)
+                ? .delayedByWrongClock : .delayedLost
         case .republished: .republishLost
         }
     }

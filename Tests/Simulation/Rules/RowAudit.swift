@@ -1,4 +1,5 @@
 import Broker
+import Cluster
 import Dispatcher
 import RowQueue
 
@@ -67,6 +68,9 @@ final class RowAudit {
         let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)
         waitingSince[receiver] = since
         guard world.now - since > Streaks.tolerance, lastRequest(to: receiver) < since else { return }
+        // Rows that cannot be read stay queued, and have no other copy with one core.
+        let cores = world.nodes.count { $0.isMember && $0.role == .core }
+        guard cores > 1 || !world.faults.wasActive([.readErrors], during: since...world.now) else { return }
         world.report(
             .rowsStalled, "receiver \(receiver) has had no request since \(since) ms, while its rows are acknowledged")
     }
@@ -84,6 +88,7 @@ final class RowAudit {
                     .rowMisdirected, "\(node.name) has sent '\(body)' to version \(version) of receiver \(receiver)")
                 return nil
             }
+            order.noteAttempt(of: row, in: frame, from: node)
             return (row, frame)
         }
         switch outage(of: receiver) {

@@ -18,6 +18,8 @@ final class RowOrder {
     private var arrivals: [Row: Arrival] = [:]
     /// The node whose own buffer may have the row. It had rows there right after the acknowledgement, or did not say.
     private var holders: [Row: SimulatedNode] = [:]
+    /// The node that has made an attempt from its own buffer, where a dead letter stays too.
+    private var senders: [Row: SimulatedNode] = [:]
     /// By their last answer.
     private var nodesWithOwnRows: Set<String> = []
 
@@ -32,13 +34,23 @@ final class RowOrder {
         }
         guard stream.qos == .exactlyOnce, first.id != frame.id.text else { return }
         let message = stream.messages[row.number]
+        // A node's own buffer has forgotten the first row.
+        if message.transmissions > 1, let buffer = first.buffer,
+            world.rows.mayHaveLostData(buffer, since: message.sentAt)
+        {
+            return
+        }
         world.report(
             message.hasMoved ? .rowTwoIDsAfterMove : .rowTwoIDs,
             "\(row), first sent to \(message.firstNode.name) at \(message.sentAt) ms, has arrived with two ids")
     }
 
     /// The node whose own buffer may have the only copy of the row.
-    func holder(of row: Row) -> SimulatedNode? { holders[row] }
+    func holder(of row: Row) -> SimulatedNode? { senders[row] ?? holders[row] }
+
+    func noteAttempt(of row: Row, in frame: RowFrame, from node: SimulatedNode) {
+        senders[row] = frame.place.isShared ? nil : node
+    }
 
     func noteAcknowledgement(of row: Row, by node: SimulatedNode, stream: Stream) {
         let first = stream.messages[row.number].firstNode

@@ -65,12 +65,16 @@ final class StateAudit {
     /// Once the faults have ended.
     func finish() throws(Violation) {
         var missing = streams.flatMap { stream in
-            stream.acknowledgements.map { (topic: stream.topic[...], number: $0.number) }
+            stream.acknowledgements.map { (topic: stream.topic[...], number: $0.number, at: $0.at) }
         }
         try world.run(atMost: Workload.maxDrainTime) {
             missing.removeAll { counts[$0.topic]?[$0.number] ?? 0 > 0 }
             return missing.isEmpty
         }
-        if let first = missing.first { world.report(.inputLost, "\(first.topic) \(first.number) is in no result") }
+        for input in missing {
+            let check: Check =
+                world.faults.wasActive([.wrongClock], during: 0...input.at) ? .inputLostAfterWrongClock : .inputLost
+            world.report(check, "\(input.topic) \(input.number), acknowledged at \(input.at) ms, is in no result")
+        }
     }
 }
