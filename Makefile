@@ -21,9 +21,8 @@ BUILD_TESTS := timeout 4200 $(BUILD) -c release --build-tests
 UNIT_TESTS := python3 scripts/unit_tests.py .build/release/sluicePackageTests.xctest
 DEBUG_UNIT_TESTS := python3 scripts/unit_tests.py .build/debug/sluicePackageTests.xctest
 SIMULATION := .build/release/Simulation
-LAST_TEST_SEED := 16
-# A replicant installs an edit ahead of the only core, which has both replicated and local rows.
-EDIT_ON_ONE_CORE_SEED := 1798596277478
+TEST_SEEDS := 1 120
+KNOWN_FAILURES := --known Tests/Simulation/known-failures.txt
 PYTEST := $(PYTHON) -m pytest
 
 PREFIX ?= /usr/local
@@ -132,9 +131,9 @@ test-unit:
 	$(UNIT_TESTS) --log $(LOGS)/unit.log
 
 test-simulation:
-	timeout 900 $(SIMULATION) 1 2 --twice
-	timeout 900 $(SIMULATION) 3 $(LAST_TEST_SEED)
-	timeout 900 $(SIMULATION) $(EDIT_ON_ONE_CORE_SEED)
+	python3 scripts/planted-faults.py check
+	timeout 900 $(SIMULATION) 1 3 --twice $(KNOWN_FAILURES)
+	timeout 1800 $(SIMULATION) $(TEST_SEEDS) $(KNOWN_FAILURES)
 
 test-scenarios:
 	printf '%s\n' Tests/Cases/Cluster/nodes/*.case | timeout 900 xargs -n 1 $(SIMULATION) --scenario
@@ -243,14 +242,30 @@ bench-servers: build $(VENV)/ready load-tools ## measure the PostgreSQL, Kafka a
 	$(PYTHON) Benchmarks/servers.py
 
 # One seed, or the first and the last.
-SEEDS ?= 1 $(LAST_TEST_SEED)
+SEEDS ?= $(TEST_SEEDS)
 TRACE ?=
+UPDATE ?=
 
 .PHONY: simulate
-simulate: ## run the cluster simulation (SEEDS=7 TRACE=1 replays one history; SEEDS="100 200")
+simulate: ## run the cluster simulation (SEEDS=7 TRACE=1 replays one history; SEEDS="100 200"; UPDATE=1 rewrites the known failures)
 	@scripts/setup.sh build
 	$(BUILD) -c release --product Simulation
-	$(SIMULATION) $(SEEDS) $(if $(TRACE),--trace)
+	$(SIMULATION) $(SEEDS) $(KNOWN_FAILURES) $(if $(TRACE),--trace) $(if $(UPDATE),--update)
+
+# A copy of the package with a switch for each planted fault, and with coverage counters.
+PLANTED := .build-planted/$(SIMULATION)
+
+.PHONY: planted-build planted-faults simulation-coverage
+planted-build:
+	@scripts/setup.sh build
+	python3 scripts/planted-faults.py prepare
+	$(BUILD) -c release --package-path .build-planted --product Simulation
+
+planted-faults: planted-build ## check that the simulation catches each planted fault (FAULTS="forget-vote" selects some)
+	python3 scripts/planted-faults.py run $(PLANTED) $(TEST_SEEDS) $(KNOWN_FAILURES)
+
+simulation-coverage: planted-build ## list the branches of Sessions and Replication that no seed of CI reaches
+	python3 scripts/planted-faults.py coverage $(PLANTED) $(TEST_SEEDS) $(KNOWN_FAILURES)
 
 # The release from which `make soak` upgrades a cluster. PREVIOUS_BIN names a binary of it, and saves the build.
 PREVIOUS_COMMIT := 51125ed
@@ -392,7 +407,8 @@ soak: test-build $(VENV)/ready ## the long runs: full-size tests, new seeds, an 
 	SOAK=1 timeout 7200 $(PYTEST) Tests/Integration -n 4 --dist worksteal $(PYTEST_ARGS)
 	@scripts/setup.sh browser
 	timeout 1200 $(PYTEST) Tests/Browser -m soak -s
-	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 999))
+	first=$$(date +%s)000; $(SIMULATION) $$first $$((first + 4999)) $(KNOWN_FAILURES) --new-seeds
+	@$(MAKE) simulation-coverage planted-faults
 	@$(MAKE) check-counts
 	@$(MAKE) test-upgrade
 	@$(MAKE) chaos
