@@ -157,6 +157,18 @@ import Testing
         }
     }
 
+    @Test func `a last sector of zeros is a torn write`() throws {
+        let directory = try Self.make(clean: false)
+        let name = try #require(directory.logs.last)
+        var bytes = directory.read(name)
+        for index in (bytes.count - 600) / 512 * 512..<bytes.count { bytes[index] = 0 }
+        directory.write(name, bytes)
+        unlink(directory.path + "/snapshot")
+        let (store, report) = try DurableStore.open(options(directory, segmentBytes: 1 << 20))
+        store.close()
+        #expect(report.findings.map { $0.kind } == [.tornTail])
+    }
+
     @Test func `a torn tail is cut, said, and gone at the next start`() throws {
         let directory = try Self.make(clean: false)
         let name = try #require(directory.logs.last)

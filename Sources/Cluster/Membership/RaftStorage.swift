@@ -67,7 +67,9 @@ package final class RaftStorage: ClusterStorage {
     package func identity() throws(ClusterStorageError) -> (identity: ClusterIdentity, isNew: Bool) {
         do throws(ConsensusStartError) {
             let known = try NodeIdentity.read(from: folder, files: files)
-            let identity = try NodeIdentity.readOrMake(in: folder, files: files, runtime: runtime)
+            let identity = try writing.withLock { _ throws(ConsensusStartError) in
+                try NodeIdentity.readOrMake(in: folder, files: files, runtime: runtime)
+            }
             let joining = read(joiningFile).map { String(decoding: $0, as: UTF8.self) } ?? ""
             return (
                 ClusterIdentity(

@@ -92,9 +92,9 @@ package struct ClusterSettings: Sendable {
         featureLevel = keys.declare(
             "feature_level", .int(1...Int(Int32.max)), emqx: .absent,
             doc:
-                "Holds this node, and so the cluster, at an older feature level, to rehearse an upgrade or to postpone its last step. "
+                "Holds this node, and so the cluster, at an older feature level. It has no effect in this version, which has the level of 0.3. "
                 + "The default is this version's level; `sluice ctl cluster status --json` shows the cluster's, which never decreases. "
-                + "A value below 7, the level of version 0.3, counts as 7 and logs a warning."
+                + "A value below 7 counts as 7 and logs a warning."
         )
 
         let list = keys.group("static", doc: "For `discovery_strategy: static`.")

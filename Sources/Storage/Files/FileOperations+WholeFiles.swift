@@ -26,7 +26,9 @@ extension FileOperations {
     /// Replaces the file atomically, and syncs it. Only one thread at a time may replace a path.
     package func replaceFile(_ path: String, with bytes: [UInt8]) throws(StorageError) {
         let temporary = path + ".new"
-        let descriptor = open(temporary, flags: O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW)
+        // An existing file would keep its owner and mode.
+        if exists(temporary) { try check(remove(temporary), "unlink", temporary) }
+        let descriptor = open(temporary, flags: O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW)
         try check(Int(descriptor), "open", temporary)
         defer { close(descriptor) }
         do throws(StorageError) {
@@ -36,7 +38,7 @@ extension FileOperations {
             try check(sync(descriptor), "fdatasync", temporary)
             try check(rename(temporary, to: path), "rename", path)
         } catch {
-            // Frees the space. If that fails too, the next attempt truncates the file.
+            // Frees the space. If that fails too, the next attempt removes the file.
             _ = remove(temporary)
             throw error
         }

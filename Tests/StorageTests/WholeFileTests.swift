@@ -1,0 +1,16 @@
+import Glibc
+import Storage
+import Testing
+
+@Suite struct WholeFileTests {
+    @Test func `a replaced file is private, even if a readable one had its temporary name`() throws {
+        let directory = TemporaryDirectory()
+        let path = directory.path + "/settings"
+        directory.write("settings.new", [1, 2, 3, 4])
+        #expect(chmod(path + ".new", 0o644) == 0)
+        try SystemFiles().replaceFile(path, with: [7])
+        #expect(try SystemFiles().readFile(path) == [7])
+        var status = stat()
+        #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o600)
+    }
+}
