@@ -28,7 +28,7 @@ import Testing
             store = MetaStore(machine: MetaStateMachine(), name: NodeName(name))
             manager = AccessDeployment(
                 node: BrokerNode(options, access: access, logger: logger), access: access, store: store,
-                memberID: { id }, logger: logger)
+                identity: { ClusterIdentity(id: id) }, logger: logger)
             manager.followCluster()
             member = ClusterMember(
                 name: name, id: id, role: .core, address: "", joined: joined, version: "1", featureLevel: 1)

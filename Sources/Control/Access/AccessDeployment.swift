@@ -16,15 +16,20 @@ package final class AccessDeployment: Sendable {
     private let node: BrokerNode
     private let follower: StateFollower
     private let replica: AccessReplica
+    private let identity: @Sendable () -> ClusterIdentity?
 
-    /// - Parameter store: nil for a standalone node.
+    /// - Parameter store: nil for a standalone node, which also has no identity.
     package init(
-        node: BrokerNode, access: AccessControl, store: MetaStore?, memberID: @escaping @Sendable () -> UInt64,
+        node: BrokerNode, access: AccessControl, store: MetaStore?,
+        identity: @escaping @Sendable () -> ClusterIdentity?,
         logger: Logger
     ) {
         self.node = node
         self.access = access
-        follower = StateFollower("access", store: store, nodeName: node.name, runtime: node.runtime, memberID: memberID)
+        self.identity = identity
+        follower = StateFollower("access", store: store, nodeName: node.name, runtime: node.runtime) {
+            identity()?.id ?? 0
+        }
         replica = AccessReplica(node: node, access: access, follower: follower, logger: logger)
     }
 
@@ -87,6 +92,9 @@ package final class AccessDeployment: Sendable {
         try change(access.accounts, .accounts, [account])
     }
 
+    /// The node belongs to a cluster, whose tables will replace its own. After a crash it may lack them until it finds a leader.
+    private var expectsClusterState: Bool { identity().map { $0.clusterID != 0 || !$0.joining.isEmpty } ?? false }
+
     @discardableResult
     private func change<Table: AccessTable>(
         _ table: Table, _ name: MetaTableName, _ changes: [Table.Change]
@@ -94,14 +102,16 @@ package final class AccessDeployment: Sendable {
         let deadline = node.runtime.now + Self.timeout
         repeat {
             let count = try follower.sync { () throws(AccessFailure) -> Int? in
-                guard let store = follower.store, store.state.clusterID != 0 else { return try table.apply(changes) }
+                guard let store = follower.store, store.state.clusterID != 0 else {
+                    return expectsClusterState ? nil : try table.apply(changes)
+                }
                 return try replica.propose(table, name, changes, store)
             }
             if let count { return count }
             node.runtime.sleep(milliseconds: 20)
         } while node.runtime.now < deadline
         throw AccessFailure(
-            "the \(name) are being changed concurrently, or have not been received from the cluster yet\nNext: try again in a moment",
+            "the \(name) are being changed concurrently, or have not been received from the cluster yet\nNext: try again in a moment, or run sluice ctl cluster status",
             .unavailable)
     }
 }

@@ -36,7 +36,7 @@ package struct NodeAssembly: Sendable {
         let rules = try RuleDeployment(
             node: node, options: ruleOptions, environment: environment, store: member?.store, logger: logger)
         let access = AccessDeployment(
-            node: node, access: control, store: member?.store, memberID: { member?.identity.id ?? 0 }, logger: logger)
+            node: node, access: control, store: member?.store, identity: { member?.identity }, logger: logger)
         member?.guardData { access.holdings(joining: $0) }
         let settings = SettingsDeployment(
             configuration, node: node, store: member?.store, memberID: { member?.identity.id ?? 0 },
