@@ -79,6 +79,40 @@ import Testing
         rig.drain()
     }
 
+    /// Confirms a write only in a tick, as a sink that polls its server does.
+    final class PollingSink: Sink {
+        let hasAnswer: @Sendable () -> Bool
+        var open: [WriteCompletion] = []
+        init(hasAnswer: @escaping @Sendable () -> Bool) { self.hasAnswer = hasAnswer }
+
+        func write(_ batch: SinkBatch, completion: WriteCompletion) { open.append(completion) }
+
+        func tick(now: Int64) -> Int64? {
+            while hasAnswer(), let completion = open.popLast() { completion(WriteOutcome(.delivered)) }
+            return now + 2_000_000
+        }
+    }
+
+    @Test func `a sink that polls ends its write during an edit, and the row is not sent again`() async throws {
+        let hasAnswer = Atomic(false)
+        var polling = definition { _, _ in WriteOutcome(.delivered) }
+        polling.makeSink = { _ in PollingSink { hasAnswer.load(ordering: .relaxed) } }
+        let rig = try SinkRig(polling)
+        try send(rig, 0..<1)
+        await eventually(60, "the write") { rig.counters.inflight == 1 }
+        let seen = Mutex<[Int]>([])
+        try rig.edit(
+            to: definition { numbers, _ in
+                seen.withLock { $0 += numbers }
+                return WriteOutcome(.delivered)
+            })
+        hasAnswer.store(true, ordering: .relaxed)
+        try send(rig, 1..<2)
+        await eventually(60, "both rows") { rig.counters.success == 2 }
+        #expect(seen.withLock { $0 } == [1])
+        rig.drain()
+    }
+
     @Test func `a disabled action keeps its rows in memory until it is enabled`() async throws {
         let rig = try rig { _, _ in WriteOutcome(.retryable(reason: "closed")) }
         try send(rig, 0..<50)

@@ -75,7 +75,10 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
                 deadline = next
             }
         }
-        if goal != .leave { deadline = min(deadline, connection.tick(control.runtime.nanoseconds)) }
+        // A sink may need its ticks to end a write.
+        if goal != .leave || run?.runningWrites ?? 0 > 0 {
+            deadline = min(deadline, connection.tick(control.runtime.nanoseconds))
+        }
         deadline = min(deadline, reporter.publish(run, probed: connection.probed, heldSince: round.congestedSince, now))
         return deadline > now && inbox.prepareToSleep(sleep, isReportingDrops: reporter.isReportingLoss)
             ? deadline : now
