@@ -4,6 +4,8 @@ import MQTTCodec
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.
 final class WillPublisher {
+    /// The wills that wait for an authorizer's answer.
+    private(set) var waitingCount = 0
     private let context: ShardContext
     private let access: AccessControl?
     private let topics: SpecialTopics
@@ -101,7 +103,11 @@ final class WillPublisher {
         switch chain.decide(client, request) {
         case .decided(let decision): finish(isAllowed: decision.isAllowed)
         case .asks(let source):
-            let answered = scheduler.callback { (decision: AccessDecision) in finish(isAllowed: decision.isAllowed) }
+            waitingCount += 1
+            let answered = scheduler.callback { [self] (decision: AccessDecision) in
+                waitingCount -= 1
+                finish(isAllowed: decision.isAllowed)
+            }
             chain.ask(source, client, AccessQuestion(request)) { answered($0) }
         }
     }

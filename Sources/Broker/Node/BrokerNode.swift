@@ -202,10 +202,26 @@ package final class BrokerNode: @unchecked Sendable {
                 connection.close(reason: "server_shutdown", code: .serverShuttingDown)
             }
         }
+        awaitWills()
         // What they have sent each other by that.
         forEachShard { $0.rules.handOver() }
         core.queues.handOver(milliseconds: 3000, isFinal: true)
         sessionLog?.handOver()
+    }
+
+    /// Waits for the authorizers' decisions on wills.
+    private func awaitWills() {
+        guard access?.authorizes == true else { return }
+        let waiting = Atomic(0)
+        let isDone = runtime.wait(until: runtime.now + 10_000, every: 10) {
+            waiting.store(0, ordering: .relaxed)
+            forEachShard { waiting.add($0.wills.waitingCount, ordering: .relaxed) }
+            return waiting.load(ordering: .relaxed) == 0
+        }
+        guard !isDone else { return }
+        logger.warning(
+            "An authorizer has not answered in time; the wills of clean sessions that wait for it are not published.",
+            metadata: ["count": "\(waiting.load(ordering: .relaxed))"])
     }
 
     private func forEachShard(_ body: @escaping @Sendable (Shard) -> Void) {
@@ -224,8 +240,8 @@ package final class BrokerNode: @unchecked Sendable {
     /// - Parameter drainSinks: called when no shard hands over any more and the store is still open.
     package func stop(drainSinks: () -> Void = {}) {
         alarms.close()
-        access?.stop()
         closeClients()
+        access?.stop()
         endThreads(drainSinks: drainSinks)
     }
 

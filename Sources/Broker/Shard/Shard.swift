@@ -32,6 +32,7 @@ final class Shard: @unchecked Sendable {
     let admission: PublishAdmission
     let pipeline: PublishPipeline
     let delayed: DelayedPublisher
+    let wills: WillPublisher
     let sessions: SessionTable
     let opener: SessionOpener
     let review: AccessReview
@@ -96,7 +97,7 @@ final class Shard: @unchecked Sendable {
             admission: admission, drops: drops,
             scheduler: scheduler, persistence: persistence, context: context)
 
-        let wills = WillPublisher(
+        wills = WillPublisher(
             access: access, topics: topics, pipeline: pipeline, admission: admission, scheduler: scheduler,
             persistence: persistence, context: context)
         sessions = SessionTable(

@@ -530,6 +530,21 @@ def test_a_will_is_authorised_like_a_publish(sluice, client, topic):
     watcher.nothing_came(topic + "/mark")
 
 
+def test_a_stop_waits_for_the_http_authorizer_of_a_will(sluice, client, service, topic):
+    def answer(request):
+        time.sleep(0.3)  # A slow service.
+        return (200, {"result": "allow"})
+
+    source = {"type": "http", "url": service(answer).url + "/acl", "body": {"topic": "${topic}"}}
+    broker = sluice({"authorization": {"no_match": "deny", "sources": [source]}})
+    client(broker, version=5, will=Will(topic, b"offline", qos=1, retain=True))
+    broker.terminate()
+    broker.start()
+    watcher = client(broker, version=5)
+    watcher.subscribe(topic)
+    assert watcher.message().payload == b"offline"
+
+
 def test_the_will_of_a_refused_client_is_not_published(sluice, client, topic):
     broker = sluice({"authentication": [BUILT_IN]})
     broker.ctl("users", "add", "ann", "pw")
