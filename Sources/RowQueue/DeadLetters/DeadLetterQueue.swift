@@ -212,12 +212,15 @@ package final class DeadLetterQueue: Sendable {
     /// - Returns: milliseconds until it is due again.
     func enforceLimitsIfDue() -> Int64 {
         let now = logs.runtime.now
+        // Other nodes add to the replicated dead letters, and only the leader trims them.
+        let leadsCores = logs.shared.isLeading && logs.shared.conditions.contains(.replicated)
         let (isDue, next) = state.withLock { state in
-            if rules.hasChanges { state.nextCheck = min(state.nextCheck, state.lastCheck + 1000) }
+            if leadsCores || rules.hasChanges { state.nextCheck = min(state.nextCheck, state.lastCheck + 1000) }
             let isDue = now >= state.nextCheck
-            if isDue { state.lastCheck = now }
-            let longest: Int64 = logs.shared.isLeading && logs.shared.conditions.contains(.replicated) ? 1 : 60
-            if isDue { state.nextCheck = now + 1000 * min(longest, max(1, state.limits.maxAge / 2)) }
+            if isDue {
+                state.lastCheck = now
+                state.nextCheck = now + 1000 * min(leadsCores ? 1 : 60, max(1, state.limits.maxAge / 2))
+            }
             return (isDue, state.nextCheck)
         }
         if isDue { enforceLimits() }

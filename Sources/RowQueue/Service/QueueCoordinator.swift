@@ -108,8 +108,10 @@ final class QueueCoordinator {
         if hasUnreplicatedRows(now: now) { summary.alarms.insert(.notReplicated) }
         let canHandOver = reports.contains { $0 != name && $1.isReady && !$1.isDraining }
         summary.hasWorkToHandOver = supervisors.contains { $0.isMoving || canHandOver && $0.sharedKey != nil }
+        // No event tells of the removal of replicated rows, and only a pass counts them.
+        let hasSharedRows = supervisors.contains { $0.queue.view.sharedRows ?? 0 > 0 }
         let isTicking =
-            hasNews || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
+            hasNews || hasSharedRows || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
             || unannouncedSince != nil || supervisors.contains(where: \.isWaiting)
         nextPass = isTicking ? now + Self.tickInterval : nextSweep
         return summary
