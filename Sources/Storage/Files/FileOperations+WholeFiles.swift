@@ -23,7 +23,8 @@ extension FileOperations {
         return bytes
     }
 
-    /// Replaces the file atomically, and syncs it. Only one thread at a time may replace a path.
+    /// Replaces the file atomically, and syncs it. Only one thread at a time may replace a path; `WholeFile` is for files
+    /// that several processes write.
     package func replaceFile(_ path: String, with bytes: [UInt8]) throws(StorageError) {
         let temporary = path + ".new"
         // An existing file would keep its owner and mode.
