@@ -6,6 +6,8 @@ import MQTTCodec
 final class WillPublisher {
     /// The wills that wait for an authorizer's answer.
     private(set) var waitingCount = 0
+    /// The wills on which an authorizer has failed since the stop began.
+    private(set) var undecidedCount = 0
     private let context: ShardContext
     private let access: AccessControl?
     private let topics: SpecialTopics
@@ -106,7 +108,9 @@ final class WillPublisher {
             waitingCount += 1
             let answered = scheduler.callback { [self] (decision: AccessDecision) in
                 waitingCount -= 1
-                finish(isAllowed: decision.isAllowed)
+                guard decision.isFailure, context.isDraining else { return finish(isAllowed: decision.isAllowed) }
+                // A persistent session keeps it, for the next start or another node.
+                undecidedCount += 1
             }
             chain.ask(source, client, AccessQuestion(request)) { answered($0) }
         }

@@ -31,6 +31,7 @@ package final class BrokerNode: @unchecked Sendable {
     var shards: [Shard] { isBuilt.load(ordering: .acquiring) ? builtShards : [] }
     private var builtShards: [Shard] = []
     private let isBuilt = Atomic<Bool>(false)
+    private let hasAwaitedWills = Atomic<Bool>(false)
     private var loops: [ShardLoop] = []
     private(set) var acceptor: Acceptor?
     private var certificates: CertificateWatcher?
@@ -209,19 +210,19 @@ package final class BrokerNode: @unchecked Sendable {
         sessionLog?.handOver()
     }
 
-    /// Waits for the authorizers' decisions on wills.
+    /// Waits for the authorizers' decisions on wills, once.
     private func awaitWills() {
-        guard access?.authorizes == true else { return }
-        let waiting = Atomic(0)
-        let isDone = runtime.wait(until: runtime.now + 10_000, every: 10) {
-            waiting.store(0, ordering: .relaxed)
-            forEachShard { waiting.add($0.wills.waitingCount, ordering: .relaxed) }
-            return waiting.load(ordering: .relaxed) == 0
+        guard access?.authorizes == true, !hasAwaitedWills.exchange(true, ordering: .relaxed) else { return }
+        func total(_ count: @escaping @Sendable (WillPublisher) -> Int) -> Int {
+            let sum = Atomic(0)
+            forEachShard { sum.add(count($0.wills), ordering: .relaxed) }
+            return sum.load(ordering: .relaxed)
         }
-        guard !isDone else { return }
+        _ = runtime.wait(until: runtime.now + 10_000, every: 10) { total { $0.waitingCount } == 0 }
+        guard case let count = total({ $0.waitingCount + $0.undecidedCount }), count > 0 else { return }
         logger.warning(
-            "An authorizer has not answered in time; the wills of clean sessions that wait for it are not published.",
-            metadata: ["count": "\(waiting.load(ordering: .relaxed))"])
+            "Wills were not published, because their authorization failed or timed out. Persistent sessions keep theirs.",
+            metadata: ["count": "\(count)"])
     }
 
     private func forEachShard(_ body: @escaping @Sendable (Shard) -> Void) {

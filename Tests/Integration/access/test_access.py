@@ -545,6 +545,20 @@ def test_a_stop_waits_for_the_http_authorizer_of_a_will(sluice, client, service,
     assert watcher.message().payload == b"offline"
 
 
+def test_a_session_keeps_its_will_if_the_authorizer_fails_at_a_stop(sluice, client, service, topic):
+    answers = [(200, {"result": "allow"}), (500, {})]
+    source = {"type": "http", "url": service(lambda request: answers[-1]).url + "/acl", "body": {"topic": "${topic}"}}
+    broker = sluice({"authorization": {"no_match": "deny", "sources": [source]}})
+    client(broker, "device", clean=False, will=Will(topic, b"offline", qos=1, retain=True))
+    broker.terminate()
+    assert "Wills were not published" in broker.output
+    answers.pop()
+    broker.start()
+    watcher = client(broker, version=5)
+    watcher.subscribe(topic)
+    assert watcher.message().payload == b"offline"
+
+
 def test_the_will_of_a_refused_client_is_not_published(sluice, client, topic):
     broker = sluice({"authentication": [BUILT_IN]})
     broker.ctl("users", "add", "ann", "pw")
