@@ -100,10 +100,11 @@ final class Admission {
     /// [MQTT3-3.1.4-4]
     func enter(_ connection: Connection, _ session: Session, isPresent: Bool) {
         guard connection.state == .awaitingSession, let packet = connection.terms.connect else { return }
-        // Its listener may have begun to require a login while it waited for the session.
-        guard !review.lacksLogin(connection.authorization.client) else {
+        // While it waited for the session, it may have been banned, or its listener may have begun to require a login.
+        let isBanned = review.isBanned(packet, from: connection)
+        guard !isBanned, !review.lacksLogin(connection.authorization.client) else {
             if session.connectedAt == 0 { sessions.terminate(session, reason: .sessionEnded) }
-            return refuseLogin(connection, .noCredentials, packet)
+            return refuseLogin(connection, isBanned ? .banned : .noCredentials, packet)
         }
         connection.attach(session)
         connection.terms.connectedAt = context.wall

@@ -103,9 +103,7 @@ final class Authenticator {
     }
 
     func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
-        access?.bans.isBanned(
-            clientID: packet.clientID, username: packet.username, peerHost: connection.endpoints.peerHost,
-            now: context.wall / 1000) ?? false
+        review.isBanned(packet, from: connection)
     }
 
     /// The client identifier under `use_username_as_clientid`; nil if the client keeps its own. A token in the user name's

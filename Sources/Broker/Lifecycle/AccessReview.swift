@@ -14,6 +14,12 @@ final class AccessReview {
         self.sessions = sessions
     }
 
+    func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
+        access?.bans.isBanned(
+            clientID: packet.clientID, username: packet.username, peerHost: connection.endpoints.peerHost,
+            now: context.wall / 1000) ?? false
+    }
+
     /// Ends the sessions of banned clients, the connections that lack a required login, and the subscriptions that would no
     /// longer be granted.
     func reviewAll() {

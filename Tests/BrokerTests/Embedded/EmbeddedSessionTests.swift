@@ -1,6 +1,9 @@
+import Access
 import Broker
 import Listeners
+import Logging
 import MQTTCodec
+import NodeConfig
 import Testing
 
 @Suite struct EmbeddedSessionTests {
@@ -61,6 +64,25 @@ import Testing
         #expect(messages.map(\.text) == ["in flight", "by the old route", "by the new route"])
         #expect(messages.map(\.isDuplicate) == [true, false, false])
         #expect(second.transport.isReading)
+    }
+
+    @Test func `a client that is banned while it waits for its session is refused`() throws {
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let access = try AccessControl(AccessSettings(), dataDirectory: nil, logger: logger)
+        let options = NodeOptions(version: "test", shards: 2)
+        let node = BrokerNode(
+            options, access: access, runtime: ManualRuntime(seed: 1), hasThreads: false, logger: logger)
+        let broker = try EmbeddedBroker(starting: node, options) { false }
+        try broker.client("c", expiry: 60).drop()
+        broker.suspendedShards = [0]
+        let client = EmbeddedClient(broker, shard: 1)
+        client.sendConnect("c", expiry: 60)
+        #expect(try client.received().isEmpty)
+        try access.bans.apply([.add(Ban(kind: .clientID, who: "c", by: "test", at: 1, until: nil))])
+        broker.suspendedShards = []
+        broker.run()
+        guard case .connack(let connack) = try client.received().first else { throw TestFailure("expected CONNACK") }
+        #expect(connack.reason == .banned)
     }
 
     @Test func `a clean start on another shard discards the session [MQTT-3.1.2-4]`() throws {
