@@ -5,6 +5,9 @@ import Synchronization
 /// Serves requests to join and leave, one at a time. The leader carries them out step by step, and other nodes name the
 /// leader. Thread-safe.
 final class MembershipServer: Sendable {
+    /// Milliseconds. Longer than the silence after which the mesh counts a node as down.
+    private static let predecessorTimeout: Int64 = 4000
+
     private let context: ClusterContext
     private let phase: MembershipPhase
     private let engine: MetaEngine
@@ -64,6 +67,7 @@ final class MembershipServer: Sendable {
         if let join = request.join, !isOwn, consensus.status.state == .leader, let failure = checkReachable(join) {
             return .failed(failure)
         }
+        if let join = request.join { awaitEndOfPredecessor(of: join) }
         var task = MembershipErrand(
             request, now: context.runtime.now, timeoutMilliseconds: context.options.joinTimeoutMilliseconds)
         while true {
@@ -88,6 +92,15 @@ final class MembershipServer: Sendable {
         guard status.state != .leader else { return task.next(view(status), now: now) }
         let isKnown = status.leader.map { $0 != context.name } ?? false
         return task.next(elsewhere: redirect(to: status.leader), isKnown: isKnown, now: now)
+    }
+
+    /// A wiped node can return before the mesh has noticed that the member at its address is gone.
+    private func awaitEndOfPredecessor(of join: MembershipRequest.Join) {
+        guard let member = context.store.state.members[join.name], member.id != join.id, member.address == join.address
+        else { return }
+        _ = context.runtime.wait(until: context.runtime.now + Self.predecessorTimeout, every: 50) {
+            members.alive[join.name] != member.id
+        }
     }
 
     /// The engine would wait for a core that the leader cannot reach, and so would every other request.
