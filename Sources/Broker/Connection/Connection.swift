@@ -65,7 +65,8 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     deinit { authorization.deallocate() }
 
     static func == (a: Connection, b: Connection) -> Bool { a === b }
-    func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+    /// Not by address, so that a simulation visits a set of connections in the same order in each run.
+    func hash(into hasher: inout Hasher) { hasher.combine(endpoints.number) }
 
     @inline(__always)
     var version: ProtocolVersion { writer.version }

@@ -58,8 +58,8 @@ final class SessionTable {
     /// Including those that are leaving.
     var all: [ObjectIdentifier: Session].Values { sessions.values }
 
-    /// The sessions that are not moving to another shard.
-    var settled: [Session] { sessions.values.filter { !moves.isLeaving($0) } }
+    /// The sessions that are not moving to another shard, in an order that does not depend on their addresses.
+    var settled: [Session] { sessions.values.filter { !moves.isLeaving($0) }.sorted { $0.id < $1.id } }
 
     func contains(_ session: Session) -> Bool { sessions[ObjectIdentifier(session)] != nil }
 
@@ -164,7 +164,8 @@ final class SessionTable {
         guard abs(offset - previous) > Self.clockStep else { return }
         // Times from before the machine started may have been right.
         let sinceBoot = previous...max(previous, context.now + previous)
-        for session in sessions.values where session.connection == nil && sinceBoot.contains(session.leftAt) {
+        let affected = sessions.values.filter { $0.connection == nil && sinceBoot.contains($0.leftAt) }
+        for session in affected.sorted(by: { $0.id < $1.id }) {
             session.leftAt += offset - previous
             persistence?.saveRecord(of: session)
         }

@@ -108,7 +108,7 @@ final class SessionHolder {
         guard hasUnregistered, writer.client.state.isSuperset(of: [.served, .hasPeers]) else { return }
         let unregistered = shard.sessions.settled.filter { $0.registration == nil && $0.connection != nil }
         hasUnregistered = !unregistered.isEmpty
-        for session in unregistered.sorted(by: { $0.id < $1.id }) { requests.register(session) }
+        for session in unregistered { requests.register(session) }
     }
 
     // MARK: Grants
