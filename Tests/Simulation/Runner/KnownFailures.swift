@@ -15,23 +15,22 @@ struct KnownFailures {
     private static let unreviewedMark = "UNREVIEWED"
 
     private(set) var entries: [Entry] = []
-    private var comments: [Substring] = []
+    private var comments: [String] = []
 
     init() {}
 
     init(path: String) throws(RunnerError) {
-        guard let file = fopen(path, "r") else { throw RunnerError(failed: "read \(path)") }
-        defer { fclose(file) }
-        for line in String(readingRestOf: file).split(separator: "\n") {
-            guard !line.hasPrefix("#") else {
-                comments.append(line)
-                continue
+        let lines = try TextLine.read(path)
+        comments = lines.filter(\.isComment).map { $0.words.joined(separator: " ") }
+        for line in lines where !line.isComment {
+            let words = line.words
+            guard words.count >= 3, let seed = UInt64(words[0]) else {
+                throw RunnerError("\(path):\(line.number): expected a seed, a check and a description.")
             }
-            let words = line.split(separator: " ", maxSplits: 2).map(String.init)
-            guard words.count == 3, let seed = UInt64(words[0]), let check = Check(rawValue: words[1]) else {
-                throw RunnerError("\(path): expected a seed, a check and a description in: \(line)")
+            guard let check = Check(rawValue: words[1]) else {
+                throw RunnerError("\(path):\(line.number): there is no check \(words[1]).")
             }
-            entries.append(Entry(seed: seed, check: check, description: words[2]))
+            entries.append(Entry(seed: seed, check: check, description: words[2...].joined(separator: " ")))
         }
     }
 
@@ -49,7 +48,7 @@ struct KnownFailures {
     func write(to path: String) throws(RunnerError) {
         let lines = entries.sorted { ($0.seed, $0.check.rawValue) < ($1.seed, $1.check.rawValue) }
             .map { "\($0.seed) \($0.check.rawValue) \($0.description)" }
-        let text = (comments.map(String.init) + lines).map { $0 + "\n" }.joined()
+        let text = (comments + lines).map { $0 + "\n" }.joined()
         guard let file = fopen(path, "w"), fputs(text, file) >= 0, fclose(file) == 0 else {
             throw RunnerError(failed: "write \(path)")
         }

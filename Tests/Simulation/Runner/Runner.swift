@@ -61,7 +61,8 @@ struct Runner {
             if let entry = known.entry(seed: seed, check: failure.check), entry.isReviewed {
                 knownCount += 1
                 print("known: \(name) \(entry.description)")
-            } else if options.areSeedsNew, known.entries.contains(where: { $0.check == failure.check }) {
+            } else if options.areSeedsNew, known.entries.contains(where: { $0.check == failure.check && $0.isReviewed })
+            {
                 knownCount += 1
                 print("known check: \(name) \(failure.detail)")
             } else {

@@ -28,7 +28,7 @@ struct MachineSteps {
     func run(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue? {
         switch (verb, words.count) {
         case ("spare-cores", _), ("spare-replicants", _): break
-        case ("cores", _), ("replicants", _), ("start", _):
+        case ("cores", 1...), ("replicants", 1...), ("start", 1...):
             let nodes = try words.map(world.node(labelled:))
             let startedAt = world.now
             try launch(nodes)
@@ -37,7 +37,7 @@ struct MachineSteps {
         case ("listeners", 1):
             return try world.node(labelled: words[0]).process?.isListening == true ? "open" : "closed"
         case ("configure", 2...): for node in world.nodes { node.clusterKeys.append(words.joined(separator: " ")) }
-        case ("stop", _), ("crash", _), ("wipe", _):
+        case ("stop", 1...), ("crash", 1...), ("wipe", 1...):
             for node in try words.map(world.node(labelled:)) {
                 node.isSupervised = false
                 if verb == "stop" { try node.stop(for: 0) } else { node.kill(for: 0) }

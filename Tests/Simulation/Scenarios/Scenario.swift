@@ -10,15 +10,14 @@ import JSONTree
 ///     each a,b,c STEP                 runs the step with each of the words in place of `$each`; `0...9` stands for ten
 ///     wait 5000
 final class Scenario {
-    private let steps: [(line: Int, words: [String])]
+    private let steps: [TextLine]
     private let world: World
     private let commands: CommandSteps
     private let cluster: ClusterSteps
     private let clients: ClientSteps
 
-    init(_ text: String, seed: UInt64, isTracing: Bool) {
-        steps = text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
-            .map { ($0 + 1, $1.split(separator: " ").map(String.init)) }.filter { $0.1.first?.hasPrefix("#") == false }
+    init(_ steps: [TextLine], seed: UInt64, isTracing: Bool) {
+        self.steps = steps
         let machines = steps.map(\.words).flatMap(MachineSteps.machines)
         world = World(seed: seed, machines: machines, isTracing: isTracing)
         commands = CommandSteps(in: world)
@@ -28,8 +27,9 @@ final class Scenario {
 
     /// - Returns: the first violation, with its line.
     func run() -> String? {
-        for (line, words) in steps {
-            let words = cluster.variables.reduce(words) { Self.replacing($1.key, with: $1.value, in: $0) }
+        for step in steps {
+            let line = step.number
+            let words = cluster.variables.reduce(step.words) { Self.replacing($1.key, with: $1.value, in: $0) }
             world.trace("scenario", words.joined(separator: " "))
             do { try run(words) } catch { return "line \(line): \(error)" }
             if let violation = world.violations.first { return "line \(line): \(violation)" }
@@ -55,12 +55,27 @@ final class Scenario {
             } while world.now < end
         case ("each", 3...):
             for word in words[1].split(separator: ",").flatMap({ Expectation.expanded(String($0)) }) {
+                guard !word.contains("..") else { throw world.scriptError("\(word) is not a range such as 0...9") }
                 try run(Self.replacing("$each", with: word, in: step))
             }
         default:
-            let result = try perform(words[0], Array(words.dropFirst().prefix { $0 != "=>" }))
-            try check(result, against: words.drop { $0 != "=>" }.dropFirst().split(separator: ";").map(Array.init))
+            let expectations = try expectations(in: words.drop { $0 != "=>" })
+            try check(perform(words[0], Array(words.dropFirst().prefix { $0 != "=>" })), against: expectations)
         }
+    }
+
+    /// - Parameter words: from `=>` on; empty for a step without conditions.
+    private func expectations(in words: ArraySlice<String>) throws(Violation) -> [Expectation] {
+        guard !words.isEmpty else { return [] }
+        if let word = words.first(where: { $0 != ";" && $0.contains(";") || $0.contains("$") }) {
+            throw world.scriptError("\(word) has an undefined variable, or lacks a space beside `;`")
+        }
+        let conditions = words.dropFirst().split(separator: ";", omittingEmptySubsequences: false)
+        let expectations = conditions.compactMap { Expectation(Array($0)) }
+        guard expectations.count == conditions.count else {
+            throw world.scriptError("a condition is not PATH OPERATOR TEXT")
+        }
+        return expectations
     }
 
     private func perform(_ verb: String, _ words: [String]) throws(Violation) -> JSONValue {
@@ -68,12 +83,10 @@ final class Scenario {
         if let result = try commands.run(verb, words) { return result }
         if let result = try cluster.run(verb, words) { return result }
         if let result = try clients.run(verb, words) { return result }
-        throw world.scriptError("there is no such step")
+        throw world.scriptError("there is no step `\(verb)` with \(words.count) arguments")
     }
 
-    private func check(_ result: JSONValue, against conditions: [[String]]) throws(Violation) {
-        let expectations = conditions.compactMap(Expectation.init)
-        guard expectations.count == conditions.count else { throw world.scriptError("a condition is malformed") }
+    private func check(_ result: JSONValue, against expectations: [Expectation]) throws(Violation) {
         if result["error"] != nil, !expectations.contains(where: { $0.path == "error" }) {
             throw world.unmet("the step has failed: \(result.text)")
         }

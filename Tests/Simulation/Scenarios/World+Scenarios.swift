@@ -7,8 +7,8 @@ extension World {
     }
 
     func number(_ word: String) throws(Violation) -> Int {
-        guard let number = Int(word), number >= 0 else { throw scriptError("\(word) is not a number") }
-        return number
+        guard let number = UInt32(word) else { throw scriptError("\(word) is not a number from 0 to \(UInt32.max)") }
+        return Int(number)
     }
 
     func scriptError(_ detail: String) -> Violation { Violation(check: .setup, time: now, detail: detail) }
