@@ -54,6 +54,14 @@ def load_faults() -> list[Fault]:
     return [Fault(name, **fields) for name, fields in table.items()]
 
 
+def require_unambiguous_checks(faults: list[Fault]) -> None:
+    """A changed history may run into a known fault of the product, which must not count as a planted one."""
+    known = re.findall(r"^\d+ (\S+)", (ROOT / "Tests/Simulation/known-failures.txt").read_text(), re.MULTILINE)
+    for fault in faults:
+        if shared := sorted(set(fault.checks) & set(known)):
+            sys.exit(f"The planted fault {fault.name} and known-failures.txt both name: {' '.join(shared)}")
+
+
 def patched_files(faults: list[Fault]) -> dict[str, str]:
     """The files that differ in the copy. Their lines keep their numbers, so that coverage refers to the sources."""
     files = {"Package.swift": (ROOT / "Package.swift").read_text() + COVERAGE_SETTINGS}
@@ -89,7 +97,6 @@ def prepare(faults: list[Fault]) -> None:
 
 
 def is_caught(fault: Fault, command: list[str]) -> bool:
-    """Only the fault's own checks count, since a changed history may also run into a fault of the product."""
     environment = {**os.environ, fault.switch: "1", "LLVM_PROFILE_FILE": os.devnull}
     command = [*command, "--until", ",".join(fault.checks)]
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
@@ -101,6 +108,7 @@ def is_caught(fault: Fault, command: list[str]) -> bool:
 
 
 def run(faults: list[Fault], command: list[str]) -> None:
+    require_unambiguous_checks(faults)
     by_name = {fault.name: fault for fault in faults}
     names = os.environ.get("FAULTS", "").split() or list(by_name)
     if unknown := [name for name in names if name not in by_name]:
@@ -113,7 +121,8 @@ def run(faults: list[Fault], command: list[str]) -> None:
 def measure_coverage(command: list[str]) -> dict[str, dict[tuple[int, int, int, int], int]]:
     """By source file and region (first line and column, last line and column), how often the seeds enter it."""
     with tempfile.TemporaryDirectory() as folder:
-        result = subprocess.run(command, env={**os.environ, "LLVM_PROFILE_FILE": f"{folder}/%4m.profraw"}, check=False)
+        # A file for each process. Merging into a shared one doubles the counters of code that other modules inline.
+        result = subprocess.run(command, env={**os.environ, "LLVM_PROFILE_FILE": f"{folder}/%p.profraw"}, check=False)
         if result.returncode != 0:
             sys.exit("Without a planted fault, the seeds must fail only as the list of known failures says.")
         profile = f"{folder}/merged.profdata"
@@ -165,6 +174,7 @@ def main() -> None:
     match sys.argv[1:]:
         case ["check"]:
             patched_files(faults)
+            require_unambiguous_checks(faults)
             print(f"Planted faults: all {len(faults)} apply")
         case ["prepare"]:
             prepare(faults)

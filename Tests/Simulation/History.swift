@@ -64,7 +64,7 @@ final class History {
                 }
             }
         }
-        world.faults.schedule()
+        world.faults.schedule(witnesses: workload.witnesses)
         world.after(world.draw(0...6000), workload.addSubscriber)
         scheduleEdits()
         try awaitActions()

@@ -9,6 +9,8 @@ final class Workload {
     private let publishers: [Publisher]
     private var subscribers: [Subscriber]
     private let workers: [Subscriber]
+    private let storedPublisher: Publisher
+    private let absentSubscriber: Subscriber
     private let cleanSubscriber: CleanSubscriber
     private let statusSubscriber: StatusSubscriber
     private var devices: [Device] = []
@@ -47,18 +49,26 @@ final class Workload {
         }
         subscribers[1].isMobile = true
         workers = (1...2).map { Subscriber("worker-\($0)", filter: "$share/g/jobs", accounts: [jobs], in: world) }
+        let stored = Stream("stored", qos: .atLeastOnce)
+        storedPublisher = Publisher([stored], every: 1000, in: world)
+        absentSubscriber = Subscriber("absent", filter: stored.topic, accounts: [Account(stored)], in: world)
         cleanSubscriber = CleanSubscriber("clean", filter: "t/#", streams: streams, in: world)
         statusSubscriber = StatusSubscriber(in: world)
         retained = RetainedAudit(in: world)
         overload = Overload(bystander: subscribers[0].accounts[0], in: world)
         status = StatusAudit(in: world)
-        subscribers += workers + [overload.subscriber, statusSubscriber]
+        subscribers += workers + [overload.subscriber, statusSubscriber, absentSubscriber]
+    }
+
+    var witnesses: FaultInjector.Witnesses {
+        .init(direct: publishers[1], delayed: publishers[3], stored: storedPublisher)
     }
 
     func start() throws(Violation) {
         try world.wait(for: "the first subscriptions") {
             subscribers.allSatisfy(\.isSubscribed) && retained.writer.hasBulk
         }
+        absentSubscriber.stall = .isOffline
         devices = [
             Device("persistent-device", isPersistent: true, in: world),
             Device("clean-device", isPersistent: false, in: world),
@@ -117,8 +127,9 @@ final class Workload {
         }
         setPublishing(false)
         subscribers[1].isMobile = false
+        absentSubscriber.stall = nil
         try world.wait(for: "the last acknowledgements") {
-            (publishers + overload.publishers).allSatisfy(\.isIdle) && retained.writer.isIdle
+            (publishers + overload.publishers + [storedPublisher]).allSatisfy(\.isIdle) && retained.writer.isIdle
         }
         try finishSubscribers()
         try retained.finish()
@@ -133,7 +144,9 @@ final class Workload {
         }
         for device in devices {
             if let number = device.awaitedWill {
-                world.report(.willLost, "\(device.id) has no will for connection \(number)")
+                world.report(
+                    .willLost, sentAt: device.vanishedAt,
+                    "\(device.id) has no will for connection \(number), which ended at \(device.vanishedAt) ms")
             }
         }
         var drops = 0

@@ -7,6 +7,9 @@ func main() throws(RunnerError) -> Bool {
     if getenv("SWIFT_DETERMINISTIC_HASHING") == nil {
         setenv("SWIFT_DETERMINISTIC_HASHING", "1", 1)
         setenv("SLUICE_ASSERTIONS", "1", 1)
+        // Huge pages and larger caches make malloc faster.
+        setenv(
+            "GLIBC_TUNABLES", "glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=1000:glibc.malloc.top_pad=67108864", 0)
         execv("/proc/self/exe", CommandLine.unsafeArgv)
         throw RunnerError(failed: "restart the program")
     }

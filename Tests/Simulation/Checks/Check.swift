@@ -19,14 +19,25 @@ enum Check: String, CaseIterable {
     case clusterUnsettled = "cluster-unsettled"
     case storesDiffer = "stores-differ"
     case alarmStays = "alarm-stays"
+    /// The session log has lost a voter that is still a member.
+    case voterRemoved = "voter-removed"
+    // Any loss or duplicate around a ``RiskyChange``.
+    case lostAfterRevival = "lost-after-revival"
+    case duplicatedAfterRevival = "duplicated-after-revival"
+    /// Two leaders name different voters.
+    case splitAfterRevival = "split-after-revival"
+    case lostAfterShrink = "lost-after-shrink"
+    case duplicatedAfterShrink = "duplicated-after-shrink"
 
     // Messages and sessions.
     case messageLost = "message-lost"
     /// A node acknowledged a message for a persistent subscription whose filter it had not learned.
     case messageLostForNewFilter = "message-lost-new-filter"
     case messageDuplicated = "message-duplicated"
+    case qos0Duplicated = "qos0-duplicated"
     case messageOrder = "message-order"
     case sessionLost = "session-lost"
+    case sessionLostAfterWrongClock = "session-lost-after-wrong-clock"
     case cleanMessageLost = "clean-message-lost"
     /// A message that another node got after the SUBACK did not reach a clean subscriber.
     case subackWithoutRoute = "suback-without-route"
@@ -46,7 +57,7 @@ enum Check: String, CaseIterable {
     case banIgnored = "ban-ignored"
     case banUnexpected = "ban-unexpected"
 
-    // Rows and the rules' state. "After move": the publisher sent the message again to another node.
+    // Rows and the rules' state. "After move": the publisher sent the message again to another node, during a fault.
     case rowLost = "row-lost"
     case rowMisdirected = "row-misdirected"
     case rowOrder = "row-order"

@@ -24,6 +24,8 @@ final class DropCounters {
     private static let interval: Int64 = 250
 
     private(set) var total = Counts()
+    /// For drops that a fault may delay beyond the time in which they are expected.
+    var readsAlways = false
     private unowned let world: World
     private var processes: [String: Process] = [:]
     private var watchedUntil = Int64.min
@@ -47,7 +49,7 @@ final class DropCounters {
             if isWatched || known.isAsked { gaps.append(min(world.now, watchedUntil)) }
             processes[node.name] = nil
         }
-        guard isWatched, let broker = node.broker else { return }
+        guard isWatched || readsAlways, let broker = node.broker else { return }
         let process = processes[node.name] ?? Process(broker)
         processes[node.name] = process
         guard !exchange(&process.isAsked, with: true) else { return }

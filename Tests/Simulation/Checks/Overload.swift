@@ -13,6 +13,9 @@ final class Overload {
         let rows: Range<Int>
         let counted: DropCounters.Counts
         let isRefusing: Bool
+        /// The slow session's count of drops when it stops, and when it goes on; nil if no node has answered.
+        let earlierSessionDrops: Int?
+        var sessionDrops: Int?
     }
 
     /// Half of them go to the slow receiver, and need about twice its buffer.
@@ -45,12 +48,13 @@ final class Overload {
     }
 
     private func stall() {
+        let sessionDrops = readSessionDrops()
         let count = world.limits.queueMessages + world.limits.readAhead + 40
         let rows = world.rows.burst
         let burst = Burst(
             startedAt: world.now, messages: messages.count..<messages.count + count,
             rows: rows.count..<rows.count + Self.rowCount, counted: world.drops.total,
-            isRefusing: world.chance(oneIn: 3))
+            isRefusing: world.chance(oneIn: 3), earlierSessionDrops: sessionDrops)
         subscriber.stall = world.pick(Subscriber.Stall.allCases)
         world.rows.slowSenders = []
         world.rows.slowReceiver = burst.isRefusing ? .refusing : .unavailable
@@ -84,7 +88,9 @@ final class Overload {
     }
 
     private func resume(_ burst: Burst, fullAt: Int64) {
+        var burst = burst
         if isUndisturbed(burst) { checkOthers(burst, since: fullAt) }
+        burst.sessionDrops = readSessionDrops()
         world.trace("overload", "ends")
         subscriber.stall = nil
         world.rows.slowReceiver = nil
@@ -108,6 +114,16 @@ final class Overload {
         let deadline = deadline ?? world.now + 20_000
         guard world.now < deadline, !condition() else { return body() }
         world.after(250) { [self] in when(condition, deadline: deadline, then: body) }
+    }
+
+    /// The nodes' counters include the drops of other sessions. Blocks.
+    private func readSessionDrops() -> Int? {
+        for node in world.nodes where world.calmTime > 0 && node.claimsReadiness {
+            // Only its holder finds it.
+            guard let session = try? node.run(ClientOperations.show, .init(id: subscriber.id)) else { continue }
+            return session.traffic["send_msg.dropped.queue_full"]
+        }
+        return nil
     }
 
     private func isUndisturbed(_ burst: Burst) -> Bool {
@@ -156,7 +172,10 @@ final class Overload {
         if kept > limit + Limits.inflight { world.report(.boundExceeded, detail) }
         if kept < min(limit, acknowledged.count) { world.report(.droppedBelowBound, detail) }
         if counted < acknowledged.count - kept { world.report(.dropNotCounted, detail) }
-        if counted > acknowledged.count - kept { world.report(.statusCounters, detail) }
+        guard let before = burst.earlierSessionDrops, let after = burst.sessionDrops else { return }
+        if after - before > acknowledged.count - kept {
+            world.report(.statusCounters, "\(detail), \(after - before) of them for this session")
+        }
     }
 
     private func checkBuffer(_ burst: Burst) {

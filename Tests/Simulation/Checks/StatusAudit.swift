@@ -77,6 +77,7 @@ final class StatusAudit {
             guard let leader = status.leader else { return checkAlarm(of: broker, on: node) }
             checkMembers(status, leader: leader, on: node)
             checkLag(status, on: node)
+            world.voters.check(status, of: node)
         }
     }
 

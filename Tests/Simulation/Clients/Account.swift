@@ -41,7 +41,7 @@ final class Account {
                 if world.isCalm(since: stream.messages[next.number].sentAt - 2000) { countableDrops += 1 }
             } else {
                 world.report(
-                    lossCheck(for: next, in: world),
+                    lossCheck(for: next, in: world), sentAt: stream.messages[next.number].sentAt,
                     "\(subscriber) lacks message \(next.number) of \(stream.topic), which \(next.node.name) acknowledged at \(next.at) ms"
                 )
             }
@@ -71,8 +71,8 @@ final class Account {
 
     func duplicateCheck(for number: Int) -> Check {
         switch stream.path {
-        case .direct: .messageDuplicated
-        case .delayed: stream.messages[number].hasMoved ? .delayedDuplicatedAfterMove : .delayedDuplicated
+        case .direct: stream.qos == .atMostOnce ? .qos0Duplicated : .messageDuplicated
+        case .delayed: stream.messages[number].hasMovedAfterFault ? .delayedDuplicatedAfterMove : .delayedDuplicated
         case .republished: .republishDuplicated
         }
     }

@@ -1,8 +1,8 @@
 import MQTTCodec
 
 /// A subscriber without a stored session. On each connection, the messages of one connection of a publisher come in
-/// order, and without a gap unless a link between the two nodes may have broken. A message comes at most as often as
-/// it was sent.
+/// order, and without a gap unless a link between the two nodes may have broken. A message comes at most as often on it
+/// as it was sent.
 final class CleanSubscriber: SimulatedClient {
     private let filter: String
     private let streams: [Stream]
@@ -23,6 +23,7 @@ final class CleanSubscriber: SimulatedClient {
     override func connected(isPresent: Bool) {
         if isPresent { world.report(.protocolError, "\(id) has a session after a clean start") }
         latest = streams.map { _ in nil }
+        copies = streams.map { _ in [:] }
         subscribe(to: [filter], qos: .atMostOnce)
     }
 

@@ -44,6 +44,12 @@ final class Publisher: SimulatedClient {
         return world.draw(0...3 * interval)
     }
 
+    /// Publishes at once, as far as its connection and its window allow, and the rest later.
+    func publish(count: Int) {
+        backlog += count
+        if isConnected { sendBacklog() }
+    }
+
     private func sendBacklog() {
         while backlog > 0, flows.count < window {
             backlog -= 1

@@ -64,6 +64,7 @@ class SimulatedClient {
     private static let connectTimeout: Int64 = 15_000
     /// Milliseconds after which an idle client checks its connection.
     private static let idleInterval: Int64 = 100
+    private static let listener = ListenerOptions(kind: .tcp, name: "simulated", host: "127.0.0.1", port: 0)
 
     let id: String
     unowned let world: World
@@ -109,6 +110,8 @@ class SimulatedClient {
     func connected(isPresent: Bool) {}
     func received(_ packet: Packet) {}
     func refused(_ reason: ReasonCode) {}
+    /// Its node's process has ended during a connection. Called once the client is offline.
+    func lostNode() {}
     /// Called while it is connected.
     /// - Returns: the milliseconds until the next call.
     func act() -> Int64 { 60_000 }
@@ -155,7 +158,9 @@ class SimulatedClient {
         let isTimedOut =
             world.now - aliveAt > Self.silenceTimeout || !isConnected && world.now - link.openedAt > Self.connectTimeout
         guard link.node.broker === link.broker, !link.transport.isClosed, !isTimedOut else {
-            return disconnect(for: world.draw(10...300))
+            let hasLostNode = isConnected && link.node.broker !== link.broker
+            disconnect(for: world.draw(10...300))
+            return hasLostNode ? lostNode() : ()
         }
         if isConnected {
             if link.node.isRunning { onlineAt = world.runtime.read().wall }
@@ -185,9 +190,7 @@ class SimulatedClient {
         guard let node = world.pick(nodes), let broker = node.broker else { return nextAttempt = world.now + 100 }
         let shard = world.draw(0...SimulatedNode.shards - 1)
         let transport = MemoryTransport()
-        let listener = ListenerContext(
-            ListenerOptions(kind: .tcp, name: "simulated", host: "127.0.0.1", port: 0),
-            logger: world.logger(for: node.name))
+        let listener = ListenerContext(Self.listener, logger: world.logger(for: node.name))
         link = Link(node: node, broker: broker, shard: shard, transport: transport, openedAt: world.now)
         node.pendingEvents.append { transport.delegate = broker.accept(transport, listener: listener, on: shard) }
         aliveAt = world.now
@@ -221,7 +224,10 @@ class SimulatedClient {
         }
         world.trace(id, "is connected to \(name)")
         if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
-            world.report(.sessionLost, "\(id) has lost its session, on \(name)")
+            let hadWrongClock = world.faults.wasActive([.wrongClock], during: max(0, world.now - 30_000)...world.now)
+            world.report(
+                hadWrongClock && expiry != .max ? .sessionLostAfterWrongClock : .sessionLost,
+                "\(id) has lost its session, on \(name)")
         }
         isConnected = true
         needsCleanStart = false

@@ -21,10 +21,13 @@ final class Device: SimulatedClient {
     var isActive = true
     /// The connection whose will is due.
     private(set) var awaitedWill: Int?
+    /// When that connection ended.
+    private(set) var vanishedAt: Int64 = 0
     /// Seconds.
     private let willDelay: UInt32
     private let isPersistent: Bool
     private var connections: [Int: Connection] = [:]
+    private var arrivedWills: Set<Int> = []
     /// When it ends this connection; nil until `online` is acknowledged.
     private var leavesAt: Int64?
 
@@ -84,16 +87,28 @@ final class Device: SimulatedClient {
         switch how {
         case .normal: send(.disconnect(DisconnectPacket()))
         case .reconnect: disconnect(for: world.draw(0...300))
-        case .vanish:
-            let number = connectionCount
-            awaitedWill = number
-            disconnect(for: .max / 2)
-            // A node that cannot store it does not keep the will of a clean session.
-            guard !isPersistent else { return }
-            let endedAt = world.now
-            world.after(2000) { [self] in
-                if awaitedWill == number, !world.isCalm(since: endedAt - 2000) { comeBack() }
-            }
+        case .vanish: vanish()
+        }
+    }
+
+    override func lostNode() {
+        // Its CONNECT is stored once `online` is acknowledged.
+        guard leavesAt != nil, connections[connectionCount]?.end == nil, world.chance(oneIn: 2) else { return }
+        if !arrivedWills.contains(connectionCount) { vanish() }
+    }
+
+    private func vanish() {
+        let number = connectionCount
+        let hadPeers = world.voters.count > 1
+        awaitedWill = number
+        vanishedAt = world.now
+        disconnect(for: .max / 2)
+        guard !isPersistent else { return }
+        // The exceptions of docs/guide/durability.md.
+        world.after(2000) { [self] in
+            let isFull = world.faults.wasActive([.fullDisk], during: vanishedAt - 2000...world.now)
+            let mayHaveDiedAlone = (!hadPeers || world.voters.count < 2) && !world.isCalm(since: vanishedAt - 2000)
+            if awaitedWill == number, isFull || mayHaveDiedAlone { comeBack() }
         }
     }
 
@@ -110,6 +125,7 @@ final class Device: SimulatedClient {
     /// A subscriber has got a message on the status topic.
     func noteStatus(_ message: PublishPacket) {
         guard let number = Self.connection(ofWill: message) else { return }
+        arrivedWills.insert(number)
         if awaitedWill == number { comeBack() }
         // A fault may end a connection without the client's knowledge, or lose its DISCONNECT.
         guard let connection = connections[number], world.isCalm(since: connection.acceptedAt - 2000),

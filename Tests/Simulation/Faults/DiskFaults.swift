@@ -23,12 +23,18 @@ final class DiskFaults {
         world.after(latency + 10) { [self] in slowDown(disk, until: end, latency: latency) }
     }
 
-    /// Stops each node's disk between two calls, and kills the nodes together a moment later. What a node acknowledges
-    /// in between is not on its disk.
+    /// Stops each node's disk between two calls, or only its syncs, and kills the nodes together a moment later. What a node
+    /// acknowledges in between is not on its disk.
     func crash(_ nodes: [SimulatedNode], losesPower: Bool, for duration: Int64) {
         let delay = min(duration, world.draw(0...Self.maxCrashDelay))
         let end = world.now + delay
+        let stopsOnlySyncs = losesPower && world.chance(oneIn: 2)
         for disk in nodes.map(\.disk) {
+            guard !stopsOnlySyncs else {
+                disk.syncStalls += 1
+                world.after(delay + Scheduler.stepMilliseconds) { disk.syncStalls -= 1 }
+                continue
+            }
             disk.interrupt(afterCalls: world.draw(0...4)) { [self] in
                 if world.now < end { stall(disk, for: end - world.now) }
             }

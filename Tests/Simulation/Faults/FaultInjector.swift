@@ -1,5 +1,15 @@
 /// Draws faults, lets them overlap, and records them for the checks.
 final class FaultInjector {
+    /// Publishers whose messages show a fault's effect.
+    struct Witnesses {
+        /// With QoS 2. A message arrives twice if the session log applies a repeated batch.
+        let direct: Publisher
+        /// With QoS 2. A message arrives twice if the session log applies a fenced node's batch.
+        let delayed: Publisher
+        /// Its subscriber is offline until the end, so a message is lost unless it is on a disk.
+        let stored: Publisher
+    }
+
     private(set) var records: [FaultRecord] = []
 
     private unowned let world: World
@@ -21,32 +31,57 @@ final class FaultInjector {
     }
 
     /// Begins up to three faults within the next seconds.
-    func schedule() {
-        if world.chance(oneIn: 8) { return scheduleSilenceDuringStall() }
+    func schedule(witnesses: Witnesses) {
+        if world.chance(oneIn: 5) {
+            return after(world.draw(0...1500)) { [self] in beginSilenceDuringStall(witnesses) }
+        }
+        if world.chance(oneIn: 5) {
+            return after(world.draw(0...1500)) { [self] in beginBlackoutUnderLoad(witnesses.stored) }
+        }
         for index in 0..<(world.pick([0, 1, 1, 2, 2, 3]) ?? 0) {
             // The long ones outlast the leases and the time after which a node is fenced.
             let duration: Int64 = world.chance(oneIn: 4) ? world.draw(11_000...16_000) : world.draw(200...6000)
-            schedule(world.pick(Fault.allCases), after: world.draw(0...(index == 0 ? 1500 : 4000)), for: duration)
+            after(world.draw(0...(index == 0 ? 1500 : 4000))) { [self] in beginAnyFault(for: duration) }
         }
     }
 
     /// A node falls silent and returns while nothing is committed, so that it sends batches again that are in the log
-    /// already, possibly after the entry that fences it. Independent draws rarely give this.
-    private func scheduleSilenceDuringStall() {
-        let start: Int64 = world.draw(0...1500)
-        let silence: Int64 = world.draw(1600...4500)
-        schedule(.stalledStorage, after: start, for: silence + world.draw(1000...2500))
-        schedule(world.pick([.freeze, .freeze, .isolation]), after: start + 100, for: silence, prefersLeader: false)
+    /// already, or that follow the entry that fences it. Independent draws rarely give this.
+    private func beginSilenceDuringStall(_ witnesses: Witnesses) {
+        let isFenced = world.chance(oneIn: 2)
+        let witness = isFenced ? witnesses.delayed : witnesses.direct
+        guard let node = witness.node, !leads(node) else { return beginAnyFault(for: world.draw(200...6000)) }
+        witness.publish(count: 1)
+        let delay: Int64 = world.draw(0...500)
+        let silence: Int64 = world.draw(isFenced ? 3000...3900 : 1600...2400)
+        if isFenced { after(delay + 100) { witness.publish(count: 2) } }
+        let stall = delay + silence + world.draw(1000...2500)
+        for other in world.nodes where other !== node && other.isSupervised {
+            begin(.stalledDisk, at: other, for: stall)
+        }
+        after(delay) { [self] in begin(world.chance(oneIn: 3) ? .isolation : .freeze, at: node, for: silence) }
     }
 
-    private func schedule(_ fault: Fault?, after delay: Int64, for duration: Int64, prefersLeader: Bool = true) {
+    /// The power fails while messages are being stored.
+    private func beginBlackoutUnderLoad(_ witness: Publisher) {
+        guard let node = witness.node else { return }
+        witness.publish(count: 3)
+        begin(.blackout, at: node, for: world.draw(200...1500))
+    }
+
+    /// The leader is chosen more often than the others.
+    private func beginAnyFault(for duration: Int64) {
+        let nodes = world.nodes.filter(\.isSupervised)
+        let leaders = nodes.filter(leads)
+        let node = world.pick(leaders.isEmpty || world.chance(oneIn: 2) ? nodes : leaders)
+        if let node, let fault = world.pick(Fault.allCases) { begin(fault, at: node, for: duration) }
+    }
+
+    private func after(_ delay: Int64, _ body: @escaping () -> Void) {
         pendingCount += 1
         world.after(delay) { [self] in
             pendingCount -= 1
-            let nodes = world.nodes.filter(\.isSupervised)
-            let preferred = nodes.filter { leads($0) == prefersLeader }
-            let node = world.pick(preferred.isEmpty || world.chance(oneIn: 2) ? nodes : preferred)
-            if let fault, let node { begin(fault, at: node, for: duration) }
+            body()
         }
     }
 

@@ -12,6 +12,8 @@ final class MemoryDisk {
     var failsReads = false
     /// Calls that change the disk block while this is above zero.
     var stalls = 0
+    /// Syncs block while this is above zero, and writes go on into the cache.
+    var syncStalls = 0
     /// The disk has lost data that the node's durability setting does not protect.
     var hasDamage = false
 
@@ -19,7 +21,7 @@ final class MemoryDisk {
     private var earlierNames: [Names] = []
     private var interruption: (callsLeft: Int, body: () -> Void)?
 
-    var isHealthy: Bool { room == nil && !failsReads && stalls == 0 }
+    var isHealthy: Bool { room == nil && !failsReads && stalls == 0 && syncStalls == 0 }
 
     func changeNames(_ change: (inout Names) -> Void) {
         earlierNames.append(names)

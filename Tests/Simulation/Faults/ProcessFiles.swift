@@ -18,9 +18,10 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
         self.pause = pause
     }
 
-    var isStalled: Bool { disk.stalls > 0 }
+    /// A WAL's background writer gets no turn meanwhile, since it would block the shards with it.
+    var isStalled: Bool { disk.stalls > 0 || disk.syncStalls > 0 }
 
-    func waitWhileStalled() { while isStalled, !isDead, let pause { pause(1) } }
+    func waitWhileStalled() { while disk.stalls > 0, !isDead, let pause { pause(1) } }
 
     /// Precedes each call that changes the disk.
     /// - Returns: false if the process has ended.
@@ -96,7 +97,8 @@ final class ProcessFiles: FileOperations, @unchecked Sendable {
     func size(_ descriptor: Int32) -> Int { withFile(descriptor, \.size) }
 
     func sync(_ descriptor: Int32) -> Int {
-        changeFile(descriptor) { file in
+        while disk.syncStalls > 0, !isDead, let pause { pause(1) }
+        return changeFile(descriptor) { file in
             file.sync()
             return 0
         }

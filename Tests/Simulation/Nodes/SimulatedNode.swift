@@ -25,7 +25,9 @@ final class SimulatedNode {
     /// It has joined, and has neither left nor been given up.
     var isMember = false
     /// The load balancer sends it new clients.
-    var isBalanced = false
+    var isBalanced = false {
+        didSet { if !isBalanced { world.voters.release(self) } }
+    }
     /// `cluster.expected_cores`; nil for a node without discovery.
     var expectedCores: Int?
     var featureLevel: Int?

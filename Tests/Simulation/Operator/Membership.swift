@@ -30,6 +30,10 @@ struct Membership {
     func join(_ node: SimulatedNode, byCommand: Bool) throws(Violation) {
         var hasJoined = !byCommand
         try console.retry("\(node.name) joins", else: .joinStuck) { () throws(ControlError) in
+            if node.isBroken {
+                destroy(node)
+                node.isSupervised = true
+            }
             if !hasJoined, !isInCluster(node) {
                 guard let target = world.pick(world.nodes.filter { $0.isBalanced && $0 !== node }) else {
                     throw ControlError(.unreachable, "no node serves")
@@ -55,6 +59,9 @@ struct Membership {
     /// `cluster leave`, repeated a few times if it is refused. The node then stays a member.
     func leave(_ node: SimulatedNode) throws(Violation) {
         node.isBalanced = false
+        let isShrink = node.role == .core && world.nodes.count { $0.isBalanced && $0.role == .core } == 1
+        let change = isShrink ? world.beginRiskyChange(.shrink) : nil
+        defer { change?.endedAt = world.now }
         var refusals = 0
         try console.retry("\(node.name) leaves or stays", else: .leaveStuck) { () throws(ControlError) in
             do throws(ControlError) {

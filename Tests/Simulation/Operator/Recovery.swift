@@ -23,6 +23,8 @@ struct Recovery {
         for node in lost { membership.destroy(node) }
         for node in members where node.isMember { node.isSupervised = true }
         guard kept != nil else { return }
+        let change = others.contains(where: \.isMember) ? world.beginRiskyChange(.revival) : nil
+        defer { change?.endedAt = world.now }
         for node in others where node.isMember {
             try world.run(for: world.draw(0...6000))
             node.isBalanced = false
@@ -40,6 +42,7 @@ struct Recovery {
             let epoch = try command(on: cores[index]).keep { [world] address in
                 world.nodes.contains { $0.host == address.host && $0.process != nil }
             }
+            world.voters.reset()
             world.trace("operator", "recovers \(cores[index].name) in epoch \(epoch)")
             return cores[index]
         } catch {

@@ -24,6 +24,7 @@ final class DeadLetterAudit {
         guard refusedBytes > Limits.bufferBytes else { return }
         fullSince = fullSince ?? world.now
         world.drops.watch(for: 3000)
+        world.drops.readsAlways = true
     }
 
     func wasDead(_ row: Row) -> Bool { refused.contains(row) || seen.contains(row) }

@@ -60,7 +60,8 @@ final class QoS0RowAudit {
             })
         else { return }
         world.report(
-            .rowLost, "\(lost.node.name) evaluated QoS 0 message \(lost.number) at \(lost.time) ms, and its row is lost"
+            .rowLost, sentAt: lost.time,
+            "\(lost.node.name) evaluated QoS 0 message \(lost.number) at \(lost.time) ms, and its row is lost"
         )
     }
 }

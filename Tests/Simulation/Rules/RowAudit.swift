@@ -67,10 +67,11 @@ final class RowAudit {
         guard row.topic != burst.topic else { return }
         let since = max(waitingSince[receiver] ?? world.now, world.readiness.servingSince ?? world.now)
         waitingSince[receiver] = since
+        // Rows that cannot be read stay queued, and have no other copy with one voter.
+        if world.voters.count < 2, world.faults.wasActive([.readErrors], during: since...world.now) {
+            return waitingSince[receiver] = world.now
+        }
         guard world.now - since > Streaks.tolerance, lastRequest(to: receiver) < since else { return }
-        // Rows that cannot be read stay queued, and have no other copy with one core.
-        let cores = world.nodes.count { $0.isMember && $0.role == .core }
-        guard cores > 1 || !world.faults.wasActive([.readErrors], during: since...world.now) else { return }
         world.report(
             .rowsStalled, "receiver \(receiver) has had no request since \(since) ms, while its rows are acknowledged")
     }
@@ -142,11 +143,26 @@ final class RowAudit {
                     || world.faults.wasActive([.blackout], during: period))
     }
 
+    private func mayBeDamaged(_ row: Row) -> Bool {
+        guard let holder = order.holder(of: row),
+            let acknowledgement = stream(of: row).messages[row.number].acknowledgement
+        else { return false }
+        return mayHaveLostData(holder, since: acknowledgement.at)
+    }
+
     /// The node's disk is destroyed, with the rows and dead letters that only its own buffer has.
     func release(_ node: SimulatedNode) {
         qos0.release(node)
         abandoned.formUnion(
             owed.filter { !order.hasArrived($0) && order.holder(of: $0) === node })
+        guard world.voters.count < 2 else { return }
+        // A QoS 2 message gives its row where it arrives first, even if another node acknowledges it later.
+        for stream in streams where stream.qos == .exactlyOnce {
+            for (number, message) in stream.messages.enumerated()
+            where message.acknowledgement == nil && message.firstNode === node {
+                abandoned.insert(Row(topic: stream.topic, number: number))
+            }
+        }
     }
 
     // MARK: The end
@@ -189,15 +205,16 @@ final class RowAudit {
     }
 
     private func account(for missing: [Row]) {
-        deadLetters.checkEvictions(missing.count { deadLetters.mayBeEvicted($0) && !mayBeDropped($0) })
+        deadLetters.checkEvictions(
+            missing.count { deadLetters.mayBeEvicted($0) && !mayBeDropped($0) && !mayBeDamaged($0) })
         var dropped = 0
         for row in missing where !deadLetters.mayBeEvicted(row) {
             if mayBeDropped(row), let burst = bursts.first(where: { $0.numbers.contains(row.number) }) {
                 if world.drops.isComplete(during: burst.period) { dropped += 1 }
             } else if let acknowledgement = stream(of: row).messages[row.number].acknowledgement {
-                if let holder = order.holder(of: row), mayHaveLostData(holder, since: acknowledgement.at) { continue }
+                if mayBeDamaged(row) { continue }
                 world.report(
-                    .rowLost,
+                    .rowLost, sentAt: stream(of: row).messages[row.number].sentAt,
                     "\(row), which \(acknowledgement.node.name) acknowledged at \(acknowledgement.at) ms, is neither delivered nor a dead letter"
                 )
             }

@@ -54,9 +54,10 @@ final class StateAudit {
             let count = counts[words[1], default: [:]][number, default: 0] + digits >> (4 * place) & 15
             counts[words[1], default: [:]][number] = count
             if words[1] == streams[1].topic, count > 1 {
-                let hasMoved = number < streams[1].count && streams[1].messages[number].hasMoved
+                let message = number < streams[1].count ? streams[1].messages[number] : nil
                 world.report(
-                    hasMoved ? .inputCountedTwiceAfterMove : .inputCountedTwice,
+                    message?.hasMovedAfterFault == true ? .inputCountedTwiceAfterMove : .inputCountedTwice,
+                    sentAt: message?.sentAt,
                     "\(words[1]) \(number) was counted twice")
             }
         }
@@ -74,7 +75,9 @@ final class StateAudit {
         for input in missing {
             let check: Check =
                 world.faults.wasActive([.wrongClock], during: 0...input.at) ? .inputLostAfterWrongClock : .inputLost
-            world.report(check, "\(input.topic) \(input.number), acknowledged at \(input.at) ms, is in no result")
+            world.report(
+                check, sentAt: input.at,
+                "\(input.topic) \(input.number), acknowledged at \(input.at) ms, is in no result")
         }
     }
 }
