@@ -108,7 +108,7 @@ final class QueueCoordinator {
         if hasUnreplicatedRows(now: now) { summary.alarms.insert(.notReplicated) }
         let canHandOver = reports.contains { $0 != name && $1.isReady && !$1.isDraining }
         summary.hasWorkToHandOver = supervisors.contains { $0.isMoving || canHandOver && $0.sharedKey != nil }
-        // No event tells of the removal of replicated rows, and only a pass counts them.
+        // No event reports the removal of replicated rows, and only a pass counts them.
         let hasSharedRows = supervisors.contains { $0.queue.view.sharedRows ?? 0 > 0 }
         let isTicking =
             hasNews || hasSharedRows || shared.awaitsCheckIn || leading?.keeper.awaitsAdoption == true
