@@ -278,7 +278,8 @@ let package = Package(
                 "Control", "Broker", "Listeners", "Replication", "Cluster", "ClusterSimulation", "Access", "Storage",
                 "MQTTCodec", "Dispatcher", "RowQueue", "NodeConfig", "ConfigSchema", "Buffers", "CFibers", "JSONTree",
                 log,
-            ], path: "Tests/Simulation", swiftSettings: settings),
+            ], path: "Tests/Simulation", exclude: ["known-failures.txt", "planted-faults.toml"],
+            swiftSettings: settings),
         .testTarget(
             name: "ClusterTests",
             dependencies: [
