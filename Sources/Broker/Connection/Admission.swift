@@ -101,7 +101,7 @@ final class Admission {
     func enter(_ connection: Connection, _ session: Session, isPresent: Bool) {
         guard connection.state == .awaitingSession, let packet = connection.terms.connect else { return }
         // While it waited for the session, it may have been banned, or its listener may have begun to require a login.
-        let isBanned = review.isBanned(packet, from: connection)
+        let isBanned = review.isBanned(packet, from: connection.endpoints.peerHost)
         guard !isBanned, !review.lacksLogin(connection.authorization.client) else {
             if session.connectedAt == 0 { sessions.terminate(session, reason: .sessionEnded) }
             return refuseLogin(connection, isBanned ? .banned : .noCredentials, packet)

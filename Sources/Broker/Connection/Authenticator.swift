@@ -103,7 +103,7 @@ final class Authenticator {
     }
 
     func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
-        review.isBanned(packet, from: connection)
+        review.isBanned(packet, from: connection.endpoints.peerHost)
     }
 
     /// The client identifier under `use_username_as_clientid`; nil if the client keeps its own. A token in the user name's

@@ -14,9 +14,9 @@ final class AccessReview {
         self.sessions = sessions
     }
 
-    func isBanned(_ packet: ConnectPacket, from connection: Connection) -> Bool {
+    func isBanned(_ packet: ConnectPacket, from peerHost: String) -> Bool {
         access?.bans.isBanned(
-            clientID: packet.clientID, username: packet.username, peerHost: connection.endpoints.peerHost,
+            clientID: packet.clientID, username: packet.username, peerHost: peerHost,
             now: context.wall / 1000) ?? false
     }
 
