@@ -71,17 +71,23 @@ def test_an_unrendered_row_survives_a_kill_and_is_replayed_once_its_action_is_re
     broker = sluice(rules=written("${v}"))
     publish(client(broker), BAD)
     broker.kill()
-    found = wait_for_letters(broker.start(), 2)
+    broker.start()
+    # A row is removed after its dead letter is stored. A kill between the two gives it another, with the same id.
+    sinks = ("http:r~1", "file:r~2")
+    wait_for(lambda: len({letter["id"] for letter in letters(broker)}) == 2)
+    wait_for(lambda: not any(broker.sink(sink)["queuing"] for sink in sinks))
+    found = letters(broker)
+    hook_ids, file_ids = ([letter["id"] for letter in found if letter["sink"] == sink] for sink in sinks)
+    assert all(len(ids) <= 2 and len(set(ids)) == 1 for ids in (hook_ids, file_ids))
     refused = broker.ctl("dlq", "replay", check=False)
     assert refused.returncode != 0 and "cannot render headers.Title" in refused.stderr
     assert letters(broker) == found
 
     edit(broker, written("${n}"))
-    assert broker.ctl_json("dlq", "replay")["replayed"] == 2
-    [request] = wait_for(lambda: receiver.accepted)
-    assert (request.headers["Title"], request.json) == ("0", {"n": 0, "v": BAD})
-    assert [request.headers["Webhook-Id"]] == [letter["id"] for letter in found if letter["sink"] == "http:r~1"]
-    wait_for(lambda: sink_lines(broker.folder, "lines") == ["0"])
+    assert broker.ctl_json("dlq", "replay")["replayed"] == len(found)
+    wait_for(lambda: [request.headers["Webhook-Id"] for request in receiver.accepted] == hook_ids)
+    assert all((request.headers["Title"], request.json) == ("0", {"n": 0, "v": BAD}) for request in receiver.accepted)
+    wait_for(lambda: sink_lines(broker.folder, "lines") == ["0"] * len(file_ids))
     assert letters(broker) == []
 
     [row] = [row for row in query(broker) if row["event"] == "message.publish"]
@@ -89,7 +95,7 @@ def test_an_unrendered_row_survives_a_kill_and_is_replayed_once_its_action_is_re
     def outcomes():
         return [step["outcome"] for step in trace(broker, row["id"])["steps"] if step["subject"] == "http:r~1"]
 
-    wait_for(lambda: outcomes() == ["dead letter", "replayed", "delivered"], what=outcomes)
+    wait_for(lambda: list(dict.fromkeys(outcomes())) == ["dead letter", "replayed", "delivered"], what=outcomes)
 
 
 def test_on_error_or_a_target_takes_an_unrendered_row_and_a_refused_republish_is_stored(sluice, client):
