@@ -91,7 +91,7 @@ package protocol ClusterMesh: MeshLinks {
 /// What nodes of a cluster can do together: the lowest level of its members counts.
 package enum ClusterFeatures {
     /// Of this version.
-    package static let level: UInt32 = 7
+    package static let level: UInt32 = 8
     /// The level of version 0.3, the oldest that this version links to. Stored state may be at a lower level, and so is a
     /// cluster whose nodes of 0.3 have a lower `cluster.feature_level`.
     package static let oldestSupported: UInt32 = 7
@@ -101,6 +101,8 @@ package enum ClusterFeatures {
     static let accessChains: UInt32 = 7
     /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.
     static let tables: UInt32 = 7
+    /// The state has the members' intents.
+    static let intents: UInt32 = 8
 }
 
 /// What a node is started with.
