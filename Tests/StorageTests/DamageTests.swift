@@ -169,6 +169,35 @@ import Testing
         #expect(report.findings.map { $0.kind } == [.tornTail])
     }
 
+    @Test(arguments: [(64, false, false), (64, true, false), (4096, false, false), (4096, true, true)])
+    func `a newest segment of zeros is damage only if it is known to have had records`(
+        size: Int, isListed: Bool, isLoss: Bool
+    ) throws {
+        let directory = TemporaryDirectory()
+        try DurableStore.open(options(directory)).store.close()
+        unlink(directory.path + "/snapshot")
+        if !isListed { directory.write("lock", []) }
+        let name = try #require(directory.logs.last)
+        directory.write(name, [UInt8](repeating: 0, count: size))
+        let (store, report) = try DurableStore.open(options(directory))
+        store.close()
+        #expect(report.findings.map(\.kind) == [isLoss ? .damaged : .tornTail])
+        let (again, next) = try DurableStore.open(options(directory))
+        again.close()
+        #expect(next.findings.isEmpty)
+    }
+
+    @Test func `a newest segment with records after a header of zeros is damage, and stays`() throws {
+        let directory = try Self.make(clean: false)
+        let name = try #require(directory.logs.last)
+        directory.write(name, [UInt8](repeating: 0, count: 64) + directory.read(name).dropFirst(64))
+        unlink(directory.path + "/snapshot")
+        let (store, report) = try DurableStore.open(options(directory))
+        store.close()
+        #expect(report.findings.contains { $0.kind == .damaged && $0.file.hasSuffix(name) })
+        #expect(directory.logs.contains(name))
+    }
+
     @Test func `a torn tail is cut, said, and gone at the next start`() throws {
         let directory = try Self.make(clean: false)
         let name = try #require(directory.logs.last)

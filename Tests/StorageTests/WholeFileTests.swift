@@ -13,4 +13,15 @@ import Testing
         var status = stat()
         #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o600)
     }
+
+    @Test func `a renaming and a removal are synced, and a missing file counts as removed`() throws {
+        let directory = TemporaryDirectory()
+        let files = FaultyFiles()
+        directory.write("a", [1])
+        try files.renameFile(directory.path + "/a", to: directory.path + "/b")
+        try files.removeFile(directory.path + "/b")
+        #expect(files.trace == ["rename", "syncDirectory", "remove", "syncDirectory"])
+        #expect(directory.names.isEmpty)
+        try files.removeFile(directory.path + "/b")
+    }
 }

@@ -46,12 +46,31 @@ extension FileOperations {
         try syncParent(of: path)
     }
 
+    /// Removes the file if it exists, and syncs the removal.
+    package func removeFile(_ path: String) throws(StorageError) {
+        guard case let result = remove(path), result != -Int(ENOENT) else { return }
+        try check(result, "unlink", path)
+        try syncParent(of: path)
+    }
+
+    /// Renames a file or a directory within its directory, and syncs the new name.
+    package func renameFile(_ path: String, to newPath: String) throws(StorageError) {
+        try check(rename(path, to: newPath), "rename", path)
+        try syncParent(of: newPath)
+    }
+
+    /// Creates the directory if it is missing, and syncs its name. Its parent must exist.
+    package func createDirectory(_ path: String) throws(StorageError) {
+        guard !exists(path) else { return }
+        try check(makeDirectory(path), "mkdir", path)
+        try syncParent(of: path)
+    }
+
     /// Creates the directory and the missing ones above it, and syncs their names.
     package func makeDirectories(_ path: String) throws(StorageError) {
         guard !exists(path) else { return }
         if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try makeDirectories(String(path[..<slash])) }
-        try check(makeDirectory(path), "mkdir", path)
-        try syncParent(of: path)
+        try createDirectory(path)
     }
 
     /// Makes the creation, renaming or removal of a path survive a loss of power.

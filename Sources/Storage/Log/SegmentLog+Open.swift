@@ -28,8 +28,7 @@ extension SegmentLog {
     package static func open(
         options: LogOptions, files: any FileOperations, from start: Start? = nil, visit: (LogRecord) -> Void
     ) throws(StorageError) -> Opened {
-        let made = files.makeDirectory(options.directory)
-        if made < 0 { throw .failed(operation: "mkdir", path: options.directory, errno: Int32(-made)) }
+        try files.createDirectory(options.directory)
         let lock = try lock(options.directory, files)
         let list = SegmentList(descriptor: lock, files: files)
         var reader = LogReader(options: options, files: files, expected: list.expected)
@@ -162,11 +161,12 @@ private struct LogReader {
         guard size >= 0, count >= 0 else {
             throw .failed(operation: "read", path: path, errno: Int32(-min(size, count)))
         }
-        if isLast, count < LogFormat.headerBytes {
-            // Created and not written yet, unless it is known to have been.
-            try found(Finding(expected.contains(number) ? .damaged : .tornTail, file: path, offset: 0, length: size))
-            let removed = files.remove(path)
-            if removed < 0 { throw .failed(operation: "unlink", path: path, errno: Int32(-removed)) }
+        let isBlank = header.allSatisfy { $0 == 0 } ? try isZeroed(probe, size: size) : false
+        if isLast, count < LogFormat.headerBytes || isBlank {
+            // Created, and its content has not reached the disk. If it is listed, only a size without records proves that.
+            let isLoss = expected.contains(number) && size != LogFormat.headerBytes
+            try found(Finding(isLoss ? .damaged : .tornTail, file: path, offset: 0, length: size))
+            try files.removeFile(path)
             return nil
         }
         switch header.withUnsafeBytes({ LogFormat.readHeader($0, segment: number) }) {
@@ -180,6 +180,18 @@ private struct LogReader {
             try found(Finding(.damaged, file: path, offset: 0, length: size))
             return nil
         }
+    }
+
+    /// A power loss can leave a file's size without its sectors.
+    private func isZeroed(_ segment: Segment, size: Int) throws(StorageError) -> Bool {
+        var window = SegmentWindow(segment, end: size)
+        defer { window.deallocate() }
+        for offset in stride(from: 0, to: size, by: LogFormat.headerBytes) {
+            let bytes = window.bytes(at: offset, count: min(LogFormat.headerBytes, size - offset))
+            if let code = window.failure { throw .failed(operation: "pread", path: segment.path, errno: code) }
+            guard bytes?.allSatisfy({ $0 == 0 }) == true else { return false }
+        }
+        return true
     }
 
     private mutating func read(
