@@ -1,5 +1,4 @@
 import Buffers
-import Glibc
 package import Logging
 package import Storage
 import Synchronization
@@ -83,12 +82,17 @@ package final class ClusterDiscovery: @unchecked Sendable {
     }
 
     private func persist(_ isEnabled: Bool) {
-        guard !isEnabled else { return _ = files.remove(switchFile) }
-        let descriptor = files.open(switchFile, flags: O_CREAT | O_WRONLY)
-        guard descriptor < 0 else { return files.close(descriptor) }
-        logger.warning(
-            "Cannot persist that discovery is disabled; it will be enabled again at the next start.",
-            metadata: ["cluster.file": "\(switchFile)", "errno": "\(-descriptor)"])
+        do throws(StorageError) {
+            if isEnabled {
+                try files.removeFile(switchFile)
+            } else if !files.exists(switchFile) {
+                try files.replaceFile(switchFile, with: [])
+            }
+        } catch {
+            logger.warning(
+                "Cannot persist whether discovery is enabled; the next start will use the previous setting.",
+                metadata: ["cluster.file": "\(switchFile)", "error": "\(error)"])
+        }
     }
 
     /// Where a member that is down may be.

@@ -53,16 +53,13 @@ package final class RaftStorage: ClusterStorage {
         } catch {
             throw ClusterStorageError(error.description)
         }
-        try check(files.makeDirectory(folder), "creating", folder)
+        try change { () throws(StorageError) in try files.createDirectory(folder) }
         for marker in ClusterMarker.allCases { try write([], to: file(marker)) }
     }
 
     package var markers: Set<ClusterMarker> { Set(ClusterMarker.allCases.filter { files.exists(file($0)) }) }
 
-    package func remove(_ marker: ClusterMarker) throws(ClusterStorageError) {
-        let result = files.remove(file(marker))
-        if result != -Int(ENOENT) { try check(result, "deleting", file(marker)) }
-    }
+    package func remove(_ marker: ClusterMarker) throws(ClusterStorageError) { try delete(file(marker)) }
 
     package func identity() throws(ClusterStorageError) -> (identity: ClusterIdentity, isNew: Bool) {
         do throws(ConsensusStartError) {
@@ -88,7 +85,7 @@ package final class RaftStorage: ClusterStorage {
         do throws(ConsensusStartError) {
             try writing.withLock { _ throws(ConsensusStartError) in try stored.write(to: folder, files: files) }
         } catch { throw ClusterStorageError(error.description) }
-        if identity.joining.isEmpty { _ = files.remove(joiningFile) }
+        if identity.joining.isEmpty { try delete(joiningFile) }
     }
 
     package func open(
@@ -145,14 +142,14 @@ package final class RaftStorage: ClusterStorage {
             number += 1
             place = "\(folder).\(stamp)-\(number)"
         }
-        try check(files.rename(folder, to: place), "renaming", folder)
+        try change { () throws(StorageError) in try files.renameFile(folder, to: place) }
         return place
     }
 
     package func bringBack(_ place: String) throws(ClusterStorageError) {
         // What was begun meanwhile is kept as well.
         if files.exists(folder) { _ = try renamed() }
-        try check(files.rename(place, to: folder), "renaming", place)
+        try change { () throws(StorageError) in try files.renameFile(place, to: folder) }
     }
 
     package func readMembers() -> [UInt8]? { read(membersFile) }
@@ -211,15 +208,18 @@ package final class RaftStorage: ClusterStorage {
         do throws(ConsensusStartError) {
             try RaftDirectory.recover(configuration(identity, name), members: [own])
         } catch { throw ClusterStorageError(error.description) }
-        _ = files.remove(exclusionFile)
+        try delete(exclusionFile)
         return identity.epoch
     }
 
     // MARK: Files
 
-    private func check(_ result: Int, _ doing: String, _ path: String) throws(ClusterStorageError) {
-        guard result < 0 else { return }
-        throw ClusterStorageError("\(doing) \(path): \(String(cString: strerror(Int32(-result))))")
+    private func change(_ body: () throws(StorageError) -> Void) throws(ClusterStorageError) {
+        do { try body() } catch { throw ClusterStorageError("\(error)") }
+    }
+
+    private func delete(_ path: String) throws(ClusterStorageError) {
+        try change { () throws(StorageError) in try files.removeFile(path) }
     }
 
     /// - Returns: nil for a file that is missing or cannot be read.

@@ -1,7 +1,6 @@
 package import Broker
 import Buffers
 package import Cluster
-import Glibc
 import JSONTree
 import Listeners
 package import Logging
@@ -198,11 +197,11 @@ package final class Evacuation: Sendable {
             state.hasLeft = true
             state.hasLeftClosed = true
         }
-        let descriptor = node.files.open(leftMarker, flags: O_CREAT | O_WRONLY)
-        guard descriptor < 0 else { return node.files.close(descriptor) }
-        logger.error(
-            "Cannot record that the node has left; a restart will open its listeners.",
-            metadata: ["file": "\(leftMarker)"])
+        do { try node.files.replaceFile(leftMarker, with: []) } catch {
+            logger.error(
+                "Cannot record that the node has left; a restart will open its listeners.",
+                metadata: ["file": "\(leftMarker)", "error": "\(error)"])
+        }
     }
 
     /// The node is in a cluster again.
@@ -213,7 +212,7 @@ package final class Evacuation: Sendable {
 
     private func removeLeftMarker() throws(ControlError) {
         guard state.withLock({ exchange(&$0.hasLeftClosed, with: false) }) else { return }
-        do { try node.files.check(node.files.remove(leftMarker), "remove", leftMarker) } catch {
+        do { try node.files.removeFile(leftMarker) } catch {
             throw ControlError(.failed, "cannot remove \(leftMarker): \(error)")
         }
     }

@@ -44,7 +44,5 @@ final class EvacuationFile: Sendable {
         try writing.withLock { _ in try files.replaceFile(path, with: bytes) }
     }
 
-    func remove() throws {
-        if files.exists(path) { try files.check(files.remove(path), "remove", path) }
-    }
+    func remove() throws { try files.removeFile(path) }
 }

@@ -226,6 +226,7 @@ final class ClusterRules: RuleSource {
             guard rename(path, path + ".imported") == 0 else {
                 throw ControlError(.failed, String(cString: strerror(errno)))
             }
+            try WholeFile.syncFolder(of: path)
         } catch {
             logger.warning(
                 "The rules that were applied without a cluster could not be imported. Export them by starting without the cluster section, or delete the file.",

@@ -164,7 +164,7 @@ package final class SettingsDeployment: Sendable {
     private func adopt(_ shared: SharedSettings, _ configuration: BrokerConfiguration) throws(Failure) {
         do throws(StorageError) {
             if shared.values.isEmpty {
-                _ = node.files.remove(path)
+                try node.files.removeFile(path)
             } else {
                 try node.files.replaceFile(path, with: Array(shared.yaml.utf8))
             }

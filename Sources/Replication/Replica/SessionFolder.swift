@@ -58,9 +58,7 @@ struct SessionFolder: Sendable {
         }
     }
 
-    func make(_ directory: String) throws(StorageError) {
-        try check(files.makeDirectory(directory), "mkdir", directory)
-    }
+    func make(_ directory: String) throws(StorageError) { try files.createDirectory(directory) }
 
     /// Completes or undoes the replacement of the store that a crash has interrupted.
     func recoverReplacement() throws(StorageError) {
@@ -68,16 +66,12 @@ struct SessionFolder: Sendable {
         if exists(store) { try remove(replaced) } else { try move(replaced, to: store) }
     }
 
-    func markDamaged() throws(StorageError) {
-        try make(damageMarker)
-        try check(files.syncDirectory(store), "fsync", store)
-    }
+    func markDamaged() throws(StorageError) { try make(damageMarker) }
 
     /// Replaces what is at the target.
     func move(_ directory: String, to target: String) throws(StorageError) {
         try remove(target)
-        try check(files.rename(directory, to: target), "rename", directory)
-        try check(files.syncDirectory(path), "fsync", path)
+        try files.renameFile(directory, to: target)
     }
 
     /// Renames the directory first, so that a crash leaves it whole or not at all.
@@ -85,17 +79,13 @@ struct SessionFolder: Sendable {
         let trash = path + "/trash"
         if exists(trash) { try removeTree(trash) }
         guard exists(directory) else { return }
-        try check(files.rename(directory, to: trash), "rename", directory)
+        try files.renameFile(directory, to: trash)
         try removeTree(trash)
     }
 
     private func removeTree(_ path: String) throws(StorageError) {
         guard files.remove(path) != 0 else { return }
         for name in files.list(path) ?? [] where name != "." && name != ".." { try removeTree(path + "/" + name) }
-        try check(files.remove(path), "rmdir", path)
-    }
-
-    private func check(_ code: Int, _ operation: String, _ path: String) throws(StorageError) {
-        if code < 0 { throw .failed(operation: operation, path: path, errno: Int32(-code)) }
+        try files.check(files.remove(path), "rmdir", path)
     }
 }

@@ -240,8 +240,7 @@ package final class SegmentLog: @unchecked Sendable {
         guard segmentList.remove(segment.number) else {
             throw .failed(operation: "write", path: options.directory + "/lock", errno: EIO)
         }
-        try files.check(files.remove(segment.path), "unlink", segment.path)
-        try files.syncParent(of: segment.path)
+        try files.removeFile(segment.path)
     }
 
     package func register(_ waiter: LogWaiter) { monitor.withLock { waiters.append(waiter) } }

@@ -44,6 +44,13 @@ final class MemoryDisk {
         for (_, file) in sortedFiles { file.losePower(using: &random) }
     }
 
+    /// The power loss that leaves the least.
+    func loseUnsynced() {
+        names = earlierNames.first ?? names
+        syncNames()
+        for file in names.files.values { file.loseUnsynced() }
+    }
+
     /// - Returns: the place of the byte; nil if all files are empty.
     func flipByte(using random: inout some RandomNumberGenerator) -> String? {
         guard let (path, file) = sortedFiles.filter({ !$0.value.bytes.isEmpty }).randomElement(using: &random) else {

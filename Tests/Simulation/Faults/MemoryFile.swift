@@ -45,6 +45,11 @@ final class MemoryFile {
         if keepsSize { bytes += repeatElement(0, count: size - bytes.count) }
     }
 
+    func loseUnsynced() {
+        bytes = synced
+        unsyncedFrom = nil
+    }
+
     func flipByte(at offset: Int) {
         bytes[offset] ^= 0xFF
         if offset < synced.count { synced[offset] ^= 0xFF }

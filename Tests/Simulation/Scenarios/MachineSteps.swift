@@ -10,6 +10,8 @@ import JSONTree
 ///     start a b                       returns when their starts have ended, with the time as `took`
 ///     listeners a                     has the result `open` or `closed`
 ///     stop a b | crash a b | wipe a b         SIGTERM, SIGKILL, and SIGKILL with the loss of the disk
+///     unplug a                        a power loss that takes all that is not synced
+///     skip-hours 25                   moves all clocks forward, for nodes that are down
 ///     delete a PATH                   a file or a directory in the data directory
 ///     move a HOST                     gives a stopped node another address
 ///     recover a [live]                `cluster recover --keep`
@@ -43,6 +45,12 @@ struct MachineSteps {
                 if verb == "stop" { try node.stop(for: 0) } else { node.kill(for: 0) }
                 if verb == "wipe" { node.wipe() }
             }
+        case ("unplug", 1):
+            let node = try world.node(labelled: words[0])
+            node.isSupervised = false
+            node.kill(for: 0, losesPower: true)
+            node.disk.loseUnsynced()
+        case ("skip-hours", 1): try world.setClocks(forward: Int64(world.number(words[0])) * 3_600_000)
         case ("delete", 2): try delete(words[1], from: world.node(labelled: words[0]).disk)
         case ("move", 2): try world.node(labelled: words[0]).host = words[1]
         case ("recover", 1): return try recover(world.node(labelled: words[0]), mayBeAlive: false)
