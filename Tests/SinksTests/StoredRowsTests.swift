@@ -133,6 +133,31 @@ import Testing
         sink.end()
     }
 
+    @Test func `block keeps acknowledged rows beyond any bound, and drops others before they are stored`() async throws
+    {
+        let sink = try StoredSink(TemporaryDirectory()) {
+            $0.maxBytes = 64 << 10
+            $0.onFull = .block
+        }
+        try sink.send(0..<2000)
+        await eventually(60, "all rows to be counted") { sink.rig.counters.received == 2000 }
+        #expect(sink.rig.worker.isCongested && sink.rig.counters.dropped == 0)
+        sink.rig.isExpendable = true
+        var next = 2000
+        try await eventually(60, "a row to be dropped") {
+            try sink.send(next..<next + 1)
+            next += 1
+            return sink.rig.counters.droppedQueueFull > 0
+        }
+        let dropped = sink.rig.counters.droppedQueueFull
+        #expect(sink.storedRows == next - dropped)
+        sink.open()
+        await sink.rig.settle()
+        #expect(sink.seen == Array(0..<next - dropped))
+        #expect(sink.rig.counters.addsUp)
+        sink.end()
+    }
+
     @Test func `an edited action gets the rows that are on disk only`() async throws {
         let sink = try StoredSink(TemporaryDirectory())
         try sink.send(0..<3000)

@@ -297,7 +297,7 @@ import Testing
         rig.drain()
     }
 
-    @Test func `block asks publishers to slow down and drops nothing up to twice the bound`() async throws {
+    @Test func `block asks publishers to slow down and drops nothing`() async throws {
         let isOpen = Atomic(false)
         let rig = try rig({
             $0.maxBytes = 10_000

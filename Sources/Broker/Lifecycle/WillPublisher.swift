@@ -122,6 +122,7 @@ final class WillPublisher {
             var view = will.message.view
             view.id = context.nextMessageID()
             view.traits.receivedAt = context.wall
+            view.traits.isUnacknowledged = true
             // No Local compares the session's current number. [MQTT-3.8.3-3]
             view.traits.publisherID = session.id
             if let expiry = will.expiry {

@@ -19,6 +19,9 @@ struct MessageTraits: BitwiseCopyable {
     var hops: UInt8 = 0
     /// Goes to subscribers alone, past rules and the retained store. [EMQX rule-sql: direct_dispatch]
     var bypassesHooks = false
+    /// No sender gets an acknowledgement for it, whatever its QoS: a will, a republished dead letter, or what a rule has derived
+    /// from a will, an event or a QoS 0 message.
+    var isUnacknowledged = false
 
     /// The ``hops`` of a message that was published for a dead letter. No rule republishes it, and a row that is made from
     /// it is not forwarded as a dead letter again.

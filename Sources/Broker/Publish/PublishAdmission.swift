@@ -205,7 +205,7 @@ final class PublishAdmission {
     // MARK: Steps
 
     /// The bytes that a producer of batches may publish before it calls ``endStep()`` and repeats the test. A buffer with
-    /// `on_full: block` drops what overshoots it by far.
+    /// `on_full: block` drops the QoS 0 messages that overshoot it by far.
     var maxStepBytes: Int { rules.sets.mayBlock ? 16 << 10 : .max }
 
     /// Hands the rows so far to their sinks, so that the next test sees them.

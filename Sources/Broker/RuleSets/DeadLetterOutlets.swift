@@ -59,7 +59,8 @@ enum DeadLetterOutlets {
             on: route, qos: made.qos, isRetained: made.retain, hasPayload: !made.payload.isEmpty, beginsFlow: false)
         guard isRefused != true else { return nil }
         let publisher = Publisher(clientID: ruleID, username: nil, peerHost: "", peerName: "", ruleID: ruleID)
-        let message = made.message(by: publisher, hops: MessageTraits.deadLetterHops, on: shard.context)
+        let message = made.message(
+            by: publisher, hops: MessageTraits.deadLetterHops, isUnacknowledged: true, on: shard.context)
         if let parent { shard.rules.tracer.note(deadLetter: message.view, of: parent) }
         let outcome = shard.pipeline.publish(message)
         // The commit includes the rows that rules make of it, also at QoS 0.

@@ -64,7 +64,8 @@ final class Republisher {
                 throw .badArgument(function: "republish", reason: problem)
             }
             try checkSize(made.payload.count)
-            let child = made.message(by: runner.publisher, hops: hops, on: shard)
+            let child = made.message(
+                by: runner.publisher, hops: hops, isUnacknowledged: writer.record.isExpendable, on: shard)
             try enqueue(child, PendingRepublish(counters: runner.counters, action: index), of: message, runner.rule)
         } catch {
             noteFailure(of: runner, error.explanation)

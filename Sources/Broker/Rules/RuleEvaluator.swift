@@ -55,10 +55,13 @@ final class RuleEvaluator {
         topic: Bytes
     ) {
         var record = RowEvent(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
+        record.isExpendable = true
         if let message {
             record.messageID = SourceMessageID(message.id)
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
             record.isExactlyOnce = kind != .delivery && repeats.isExactlyOnce(message.id)
+            record.isExpendable =
+                kind != .message || message.traits.qos == 0 || message.traits.isUnacknowledged
         }
         writer.begin(record, kind: kind)
         let tracedID = set.archives && kind == .message ? message?.id : nil

@@ -32,6 +32,8 @@ struct InboxBuffer {
     init(_ settings: WorkerSettings) { self.settings = settings }
 
     var heldBytes: Int { bytes + takenBytes - pendingDrop }
+    /// With `on_full: block`, the appenders drop expendable rows meanwhile.
+    var isOverfull: Bool { congestedSince != 0 && heldBytes / 2 >= settings.maxBytes }
 
     // MARK: Arrivals
 
@@ -40,7 +42,7 @@ struct InboxBuffer {
     mutating func add(_ chunk: RowChunk, now: Int64) -> (empty: RowChunk, isAccepted: Bool) {
         var room = Int.max
         let (maxBytes, held) = (settings.maxBytes, heldBytes)
-        if settings.onFull != .dropOldest { room = (settings.onFull == .block ? 2 * maxBytes : maxBytes) - held }
+        if settings.onFull == .dropNewest { room = maxBytes - held }
         var count = 0
         var scanned: (stream: Int, end: UInt64) = (0, 0)
         chunk.filter { frame in
@@ -52,10 +54,7 @@ struct InboxBuffer {
                 uses[frame.use].transferred += 1
                 return false
             }
-            uses[frame.use].received += 1
-            uses[frame.use].queuing += 1
-            uses[frame.use].queuingBytes += frame.length
-            if !place.isStored { uses[frame.use].inMemory += 1 }
+            receive(frame)
             // After one is dropped, all that follow it are, so that the order has no gaps.
             room -= frame.length
             guard room >= 0, !isClosed else {
@@ -68,9 +67,24 @@ struct InboxBuffer {
         let excess = held + chunk.buffer.count - maxBytes
         if excess > 0, settings.onFull == .dropOldest, count > 0 { makeRoom(excess) }
         let empty = count > 0 ? store(chunk, rows: count, now: now) : chunk
-        updateCongestion(now, isFull: room < 0)
+        updateCongestion(now)
         empty.hasUnrendered = false
         return (empty, room >= 0 && !isClosed)
+    }
+
+    /// Counts rows that an appender has dropped before they were stored.
+    mutating func drop(overflow frames: OutputBuffer) {
+        frames.forEachFrame { frame in
+            receive(frame)
+            drop(frame, by: .queueFull)
+        }
+    }
+
+    private mutating func receive(_ frame: RowFrame) {
+        uses[frame.use].received += 1
+        uses[frame.use].queuing += 1
+        uses[frame.use].queuingBytes += frame.length
+        if !frame.place.isStored { uses[frame.use].inMemory += 1 }
     }
 
     private mutating func drop(_ frame: RowFrame, by policy: DropPolicy) {
@@ -139,12 +153,10 @@ struct InboxBuffer {
     }
 
     /// Publishers go on once a fifth is free.
-    mutating func updateCongestion(_ now: Int64, isFull: Bool = false) {
-        if settings.onFull != .block || isClosed
-            || hasAllRows && bytes + takenBytes < settings.maxBytes / 5 * 4 && !isFull
-        {
+    mutating func updateCongestion(_ now: Int64) {
+        if settings.onFull != .block || isClosed || hasAllRows && bytes + takenBytes < settings.maxBytes / 5 * 4 {
             congestedSince = 0
-        } else if congestedSince == 0, isFull || heldBytes > settings.maxBytes {
+        } else if congestedSince == 0, heldBytes > settings.maxBytes {
             congestedSince = now
         }
     }

@@ -22,13 +22,17 @@ package final class SinkAppender {
     private let inbox: SinkInbox
     private let queue: ActionQueue
     private let writer: QueueWriter?
+    /// `on_full: block`.
+    private let blocks: Bool
     private var chunk = RowChunk()
+    /// The frames that it has dropped, for the inbox to count and trace.
+    private let overflow = OutputBuffer()
     private var tally = AppendTally()
     private var isDirty = false
     /// The beginning of the chunk that has been written to the local log.
     private var storedBytes = 0
-    /// Where the last frame begins in the chunk.
-    private var lastFrame = 0
+    /// Where the last frame begins in the chunk; nil if it was dropped.
+    private var lastFrame: Int?
     /// The last value of ``lastID`` whose row has failed without an outcome to come.
     private var failedID: DeliveryID?
 
@@ -37,6 +41,7 @@ package final class SinkAppender {
         self.queue = queue
         isStored = version.settings.isStored
         requiresReplication = version.settings.requiresReplication
+        blocks = version.settings.onFull == .block
         encoder = RowEncoder(version.format)
         sinkID = version.definition.id
         archiveKey = version.definition.archiveKey
@@ -50,7 +55,7 @@ package final class SinkAppender {
     }
 
     /// Whether it has so many rows that they should be handed over before the tick ends.
-    package var isFull: Bool { chunk.buffer.count >= RowChunk.size }
+    package var isFull: Bool { chunk.buffer.count + overflow.count >= RowChunk.size }
 
     /// The bytes that the next hand-over brings.
     var pendingBytes: Int { chunk.buffer.count }
@@ -67,29 +72,40 @@ package final class SinkAppender {
         lastID.low &+= 1
         var event = event
         if archiveKey != 0 { event.archives = 0 }
+        let isDropped = blocks && event.isExpendable && isOverfull
+        let output = isDropped ? overflow : chunk.buffer
         do throws(EvaluationError) {
-            let mark = chunk.buffer.count
-            try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: chunk.buffer)
-            lastFrame = mark
+            let mark = output.count
+            try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: output)
+            lastFrame = isDropped ? nil : mark
         } catch {
-            append(unrendered: row, use, event, error)
+            append(unrendered: row, use, event, error, to: output)
             context.actionFailure = error
         }
         return !exchange(&isDirty, with: true)
     }
 
+    /// `on_full: block` drops no row once it is queued, since it may have been acknowledged. Its bound for the producers that
+    /// cannot wait applies here.
+    private var isOverfull: Bool {
+        writer?.usesSharedLog(isAwaited: false) == true ? queue.isOverfull : inbox.isOverfull
+    }
+
     @inline(never)
-    private func append(unrendered row: Value, _ use: RuleUse, _ event: RowEvent, _ error: EvaluationError) {
+    private func append(
+        unrendered row: Value, _ use: RuleUse, _ event: RowEvent, _ error: EvaluationError, to output: OutputBuffer
+    ) {
         let reason = encoder.reason(for: error)
         tally.lastError = reason
         if use.hasErrorAction || archiveKey != 0 { failedID = lastID }
         guard !use.hasErrorAction else { return tally.passToErrorAction(use.index) }
-        encoder.append(unrendered: row, use, event, id: event.deliveryID ?? lastID, reason: reason, to: chunk.buffer)
+        encoder.append(unrendered: row, use, event, id: event.deliveryID ?? lastID, reason: reason, to: output)
         chunk.hasUnrendered = true
     }
 
     /// Adds to the body of an archive's last rendered row, which is not stored yet.
     package func extendLastRow(_ append: (OutputBuffer) -> Void) {
+        guard let lastFrame else { return }
         assert(archiveKey != 0 && (storedBytes..<chunk.buffer.count).contains(lastFrame), "The row is still its own.")
         var header = RowFrame(start: chunk.buffer.start + chunk.buffer.head + lastFrame).header
         let later = chunk.hasUnrendered ? Array(chunk.buffer.bytes[(lastFrame + Int(header.length))...]) : nil
@@ -166,7 +182,8 @@ package final class SinkAppender {
     @discardableResult
     package func handOver() -> Bool {
         guard exchange(&isDirty, with: false) else { return true }
-        let isAccepted = inbox.accept(&chunk, tally)
+        let isAccepted = inbox.accept(&chunk, overflow: overflow, tally)
+        overflow.removeAll()
         writer?.didCommit()
         tally.removeAll()
         storedBytes = 0

@@ -41,6 +41,7 @@ final class SinkInbox: Sendable {
 
     private let state: Mutex<State>
     private let congested = Atomic(false)
+    private let overfull = Atomic(false)
     private let runtime: any Runtime
     private let wakeUp: @Sendable () -> Void
 
@@ -53,6 +54,8 @@ final class SinkInbox: Sendable {
 
     /// Whether `on_full: block` asks publishers to wait.
     var isCongested: Bool { congested.load(ordering: .relaxed) }
+    /// See ``InboxBuffer/isOverfull``.
+    var isOverfull: Bool { overfull.load(ordering: .relaxed) }
 
     var renderError: (text: String, at: Int64)? { state.withLock { $0.renderError } }
 
@@ -74,8 +77,9 @@ final class SinkInbox: Sendable {
     }
 
     /// Takes an appender's chunk, and gives it an empty one.
-    /// - Returns: false if rows were dropped.
-    func accept(_ chunk: inout RowChunk, _ tally: AppendTally) -> Bool {
+    /// - Parameter overflow: the frames that the appender has dropped.
+    /// - Returns: false if rows of the chunk were dropped.
+    func accept(_ chunk: inout RowChunk, overflow: OutputBuffer, _ tally: AppendTally) -> Bool {
         let filled = chunk
         let now = runtime.nanoseconds
         let (added, wakes) = state.withLock { state in
@@ -87,6 +91,7 @@ final class SinkInbox: Sendable {
                 state.renderError = (error, now)
                 state.hasNews = true
             }
+            state.buffer.drop(overflow: overflow)
             let added = state.buffer.add(filled, now: now)
             if state.buffer.rows > 0 { state.hasArrivals = true }
             publishCongestion(&state)
@@ -102,6 +107,7 @@ final class SinkInbox: Sendable {
     }
 
     private func publishCongestion(_ state: inout State) {
+        if state.buffer.isOverfull != isOverfull { overfull.store(state.buffer.isOverfull, ordering: .relaxed) }
         let isCongested = state.buffer.congestedSince != 0
         guard isCongested != self.isCongested else { return }
         congested.store(isCongested, ordering: .relaxed)

@@ -15,6 +15,8 @@ package struct RowEvent {
     package var isDeadLetter = false
     /// See ``RowHeader/Flags/isExactlyOnce``.
     package var isExactlyOnce = false
+    /// No acknowledgement depends on its rows, so an overfull buffer with `on_full: block` drops them.
+    package var isExpendable = false
     /// See ``RowTrace/archives``; 0 if the row's outcome is not recorded.
     package var archives: UInt64 = 0
     /// For a row that may be made again and is to keep its id; nil for a new id.

@@ -6,9 +6,6 @@ import RuleEngine
 /// The deliveries of one version of an action under one lease. Any change ends it, and the next run begins with all rows that
 /// have no outcome. Confined to the worker's thread. [ADR-0037]
 final class DeliveryRun {
-    /// Publishers on other nodes learn of a full buffer late, so `on_full: block` accepts this much more.
-    private static let blockSlack = 64 << 20
-
     let ledger: RowLedger
     let scheduler: DeliveryScheduler
     let backlog: RowBacklog
@@ -108,12 +105,7 @@ final class DeliveryRun {
             for part in rows.parts { adopt(part.span) }
             backlog.append(batch: rows, savedKey: key)
         }
-        let limit =
-            switch settings.onFull {
-            case .dropNewest where backlog.isCaughtUp: settings.maxBytes
-            case .block where backlog.isCaughtUp: 2 * settings.maxBytes + Self.blockSlack
-            default: Int.max
-            }
+        let limit = settings.onFull == .dropNewest && backlog.isCaughtUp ? settings.maxBytes : .max
         var found = arrivals.found[...]
         var isFull = false
         for span in arrivals.spans {

@@ -35,7 +35,7 @@ package final class ActionQueue: Sendable {
         /// It may have rows in the local log, which new rows must not overtake.
         static let hasLocalRows = Flags(rawValue: 1 << 0)
         static let paused = Flags(rawValue: 1 << 1)
-        /// The sender's buffer is full.
+        /// The replicated rows fill its buffer. See ``SharedFill``, also for ``overfull``.
         static let fullElsewhere = Flags(rawValue: 1 << 2)
         /// The move of the local rows ends only if publishers wait a moment.
         static let awaitsMove = Flags(rawValue: 1 << 3)
@@ -44,6 +44,7 @@ package final class ActionQueue: Sendable {
         static let unattended = Flags(rawValue: 1 << 5)
         /// The shared log has rows that new rows must not overtake, even if only one core is left.
         static let hasSharedRows = Flags(rawValue: 1 << 6)
+        static let overfull = Flags(rawValue: 1 << 7)
     }
 
     private struct State {
@@ -144,6 +145,8 @@ package final class ActionQueue: Sendable {
     package var isReplicated: Bool { logs.shared.conditions.contains(.replicated) }
     package var isPaused: Bool { flags.contains(.paused) }
     package var isFullElsewhere: Bool { flags.contains(.fullElsewhere) }
+    /// Whether the replicated rows exceed the buffer by more than waiting publishers can explain.
+    package var isOverfull: Bool { flags.contains(.overfull) }
 
     /// The rows in the node's own WAL.
     package var localSize: (rows: Int, bytes: Int) { logs.streams.streams(of: binding.entry.key).size(in: logs.local) }

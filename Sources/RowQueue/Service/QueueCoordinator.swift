@@ -219,7 +219,7 @@ final class QueueCoordinator {
             view.sharedRows = queue.view.sharedRows
         }
         if let sender = view.sender, sender != name { view.remote = reports[sender]?.queues[stream]?.health }
-        queue.set(.fullElsewhere, view.remote?.isFull == true)
+        supervisor.updateFill(view)
         queue.view = view
     }
 

@@ -24,6 +24,7 @@ final class QueueSupervisor {
     /// Why the last sender could not deliver the replicated rows, until the next one has tried.
     private var outage: QueueAlarm?
     private var sharedPause: (value: Bool?, since: Int64)?
+    private var fill = SharedFill()
 
     init(_ queue: ActionQueue, node: String) {
         self.queue = queue
@@ -78,6 +79,21 @@ final class QueueSupervisor {
         }
         if let next = reader?.pump() { delay = min(delay ?? next, next) }
         return delay
+    }
+
+    /// Tells the node's publishers how full the replicated rows make the buffer.
+    func updateFill(_ view: QueueView) {
+        if queue.binding.entry.action.replicates, queue.belongsInSharedLog, !queue.isFallingBack {
+            // The sender's own publishers wait for its inbox.
+            fill.update(
+                bytes: view.sharedRows == nil ? nil : view.sharedBytes, maxBytes: queue.reader?.maxBytes ?? .max,
+                isSenderFull: sharedKey == nil ? view.remote?.isFull : false)
+        } else {
+            // New rows go to the node's own buffer.
+            fill = SharedFill()
+        }
+        queue.set(.fullElsewhere, fill.isFull || view.remote?.isFull == true)
+        queue.set(.overfull, fill.isOverfull)
     }
 
     /// Those of the node's worker, and of the sender's.

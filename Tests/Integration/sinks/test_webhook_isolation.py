@@ -6,6 +6,7 @@ import pytest
 
 from support.api import serve
 from support.cluster import alarms
+from support.mqtt import Will
 from support.waiting import wait_for
 
 SINK = "http:r~1"
@@ -112,6 +113,23 @@ def test_a_full_sink_pauses_only_its_own_rules_publishers(sluice, client, faulty
     for number in range(20):
         publish(free, [number], "free/a")
     wait_for(lambda: arrived(up, "free") == list(range(20)))
+
+
+@pytest.mark.parametrize("mode", ["disk", "memory"])
+def test_block_keeps_all_rows_of_an_acknowledged_message_and_drops_those_of_a_will(sluice, client, faulty_receiver, mode):
+    is_up = []
+    receiver = faulty_receiver(lambda request, number: 200 if is_up else 503)
+    rules = rule(receiver.url, buffer={"mode": mode, "max_bytes": "64KB", "on_full": "block"}, batch={"max_messages": 100})
+    rules["r.yaml"] = rules["r.yaml"].replace("SELECT clientid, payload.n", "FOREACH payload.items DO clientid, item")
+    node = sluice(rules=rules)
+    device = client(node, "device", will=Will("r/a", b'{"items": [1], "pad": ""}', qos=1))
+    client(node, "c").publish("r/a", json.dumps({"items": list(range(400)), "pad": "x" * 1000}).encode(), qos=1)
+    wait_for(lambda: node.sink(SINK)["queuing_bytes"] >= 400_000)
+    device.close()
+    wait_for(lambda: node.sink(SINK)["dropped.queue_full"] == 1)
+    is_up.append(True)
+    wait_for(lambda: arrived(receiver, "c") == list(range(400)))
+    assert arrived(receiver, "device") == []
 
 
 @pytest.mark.parametrize(

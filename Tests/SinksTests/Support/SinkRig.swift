@@ -63,6 +63,8 @@ final class SinkRig {
     private(set) var appender: SinkAppender
     let context = EvaluationContext(node: "n1", random: RandomSource(seed: 1))
     var uses: [String: RuleUse] = [:]
+    /// Whether the next rows are those of events, for which no acknowledgement waits.
+    var isExpendable = false
     /// Rows given to the sink.
     private(set) var given = 0
 
@@ -102,7 +104,8 @@ final class SinkRig {
         var topic = "t/\(client)"
         client.withUTF8 { client in
             topic.withUTF8 { topic in
-                let event = RowEvent(timestamp: time, clientID: .init(client), topic: .init(topic))
+                var event = RowEvent(timestamp: time, clientID: .init(client), topic: .init(topic))
+                event.isExpendable = isExpendable
                 appender.append(row: row, use: use, event: event, context: context)
             }
         }
