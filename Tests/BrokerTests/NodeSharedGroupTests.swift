@@ -187,7 +187,7 @@ import Testing
                 if publisher.unacknowledged.isEmpty { publisher.publish("s", "probe", qos: .atLeastOnce) }
                 return !far.state.messages.isEmpty
             }
-            cluster.meshes[1].hold()
+            cluster.meshes[1].hold(lane: .messages)
             for number in 0..<20 { publisher.publish("s", "\(number)", qos: .atLeastOnce) }
             try pump([far, publisher], "all are taken") { publisher.unacknowledged.isEmpty }
             let near = try cluster.client(0, "near")

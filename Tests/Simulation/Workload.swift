@@ -95,7 +95,7 @@ final class Workload {
     func addSubscriber() {
         let stream = Stream("late/\(subscribers.count)", qos: .atLeastOnce)
         subscribers.append(
-            Subscriber(stream.topic, filter: stream.topic, accounts: [Account(forNewFilter: stream)], in: world))
+            Subscriber(stream.topic, filter: stream.topic, accounts: [Account(stream)], in: world))
         publishers[0].streams = publishers[0].streams.prefix(2) + [stream]
     }
 

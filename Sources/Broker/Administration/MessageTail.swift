@@ -30,7 +30,7 @@ package final class MessageTail: Sendable {
         self.node = node
         self.subscription = subscription
         // After both properties are set, so that `deinit` removes the subscription if this times out.
-        try ShardCall(on: shard, returning: { _ in node.router.add(subscription) }).wait()
+        try ShardCall(on: shard, returning: { _ in _ = node.router.add(subscription) }).wait()
     }
 
     deinit {

@@ -42,7 +42,7 @@ final class SubscriptionHandler {
 
     // MARK: SUBSCRIBE
 
-    /// Each filter is granted or refused separately, and is routed by the time SUBACK is sent. [MQTT-3.8.4-1]
+    /// Each filter is granted or refused separately, and is routed on all nodes by the time SUBACK is sent. [MQTT-3.8.4-1]
     /// [MQTT-3.8.4-2] [MQTT-3.8.4-5] [MQTT-3.8.4-6] [MQTT-3.8.4-7] [MQTT-3.9.3-1] [MQTT-2.2.1-6] [MQTT3-2.3.1-7]
     /// [MQTT3-3.8.4-1] [MQTT3-3.8.4-2] [MQTT3-3.8.4-4] [MQTT3-3.8.4-5] [MQTT3-3.9.3-1]
     ///
@@ -132,12 +132,13 @@ final class SubscriptionHandler {
     }
 
     /// Routes a subscription, in place of one with the same filter. [MQTT-3.8.4-3] [MQTT3-3.8.4-3] [MQTT-3.8.4-4]
+    /// The client's output, which has the SUBACK or the CONNACK, waits until the other nodes have the route.
     /// - Returns: whether there was none.
     private func install(_ subscription: Subscription, properties: Properties) -> Bool {
         let session = subscription.session
         let previous = session.add(subscription)
         // Added first, so that no message falls between the two.
-        router.add(subscription)
+        if let addition = router.add(subscription) { session.writer?.hold(untilRouted: addition) }
         if let previous { router.remove(previous) }
         context.counters.subscribes.add(1)
         ruleEvents.sessionSubscribed(session, subscription: subscription, properties: properties)

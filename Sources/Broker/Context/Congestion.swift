@@ -28,6 +28,8 @@ final class Congestion {
     var mayRefuseMessages = false
     /// The filters of persistent sessions are not all known, so every QoS 1 or 2 message goes to the session log.
     var lacksFilters = false
+    /// They may not all be known, and the session log is unavailable, so such a message is stored to be routed later.
+    var routesLater = false
     /// The filters of many persistent sessions, each with their number; nil if there is none.
     var broadcasts: TopicIndex<Int>?
     /// The session log is busy with this shard's messages for those filters, so their publishers wait.

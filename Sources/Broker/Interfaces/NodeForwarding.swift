@@ -28,6 +28,9 @@ protocol NodeForwarding: AnyObject {
     func forward(retained message: MessageView, _ stamp: RetainedStamp)
     func forward(deletionOf topic: Bytes, _ stamp: RetainedStamp)
 
+    /// The last addition to this node's routes that all other nodes have. The shard is woken when it rises next.
+    func confirmedAddition() -> UInt64
+
     /// Handles a batch from another node.
     func receiveBatch(_ bytes: Bytes, lane: MeshLane, from slot: Int)
     /// The shard has emptied its mailbox, so nodes that were paused may resume.

@@ -71,6 +71,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
 
     /// Queues a message for the persistent sessions that subscribe to its topic, or for a persistent member of a group.
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect
+    /// Stores a message for the persistent sessions that the node has not heard of. See ``Congestion/routesLater``.
+    func routeLater(_ message: MessageView) -> StorageEffect
     /// Gives an offline session's queued messages of shared groups to the groups' online members, in later ticks.
     func passOnSharedBacklog(of session: Session)
     /// Sends queued messages while the client has room.

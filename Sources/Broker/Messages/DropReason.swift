@@ -26,8 +26,10 @@ enum DropReason: Int, CaseIterable {
 /// part of its counter's name.
 enum MessageDropReason: Int, CaseIterable {
     case noSubscribers, expired, banned, deleted
+    /// A node with subscribers was not linked, or its link went down before it acknowledged the message.
+    case nodeDown
     // Always 0. Their counters are part of the released interface.
-    case nodeDown, nodeQueueFull, nodeRemoved
+    case nodeQueueFull, nodeRemoved
 
     var text: StaticString {
         switch self {

@@ -60,7 +60,7 @@ final class NodeCore: @unchecked Sendable {
         self.links = links
         persistence.retainedSync = links.retainedSync
         services.conditions.set([.starting: true])
-        services.router.links = links
+        services.router.links = links.routes
         services.router.exclusive.links = links.exclusives
         services.retained.replicate(origin: withBytes(services.name) { topicHash($0) })
         links.handleRouteHash()

@@ -5,11 +5,15 @@ protocol OutputHolder: AnyObject {
     func holdBack(_ writer: PacketWriter) -> Bool
 }
 
-/// The writers that have output in this tick, and those whose sockets are full. Confined to its shard.
+/// The writers that have output in this tick, those whose sockets are full, and those that wait for other nodes
+/// to confirm a route. Confined to its shard.
 final class OutputQueue {
     let holder: (any OutputHolder)?
     private var dirty: [PacketWriter] = []
     private var stalled: [PacketWriter] = []
+    private var unrouted: [PacketWriter] = []
+    /// None of these writers has anything to release before this addition is confirmed.
+    private var firstAwaitedAddition = UInt64.max
 
     init(holder: (any OutputHolder)?) { self.holder = holder }
 
@@ -19,6 +23,21 @@ final class OutputQueue {
     func add(dirty writer: PacketWriter) { dirty.append(writer) }
 
     func add(stalled writer: PacketWriter) { stalled.append(writer) }
+
+    @inline(__always)
+    var awaitsRoutes: Bool { !unrouted.isEmpty }
+
+    func add(unrouted writer: PacketWriter, addition: UInt64) {
+        unrouted.append(writer)
+        firstAwaitedAddition = min(firstAwaitedAddition, addition)
+    }
+
+    /// - Parameter confirmed: the last addition to this node's routes that all other nodes have.
+    func releaseRouted(through confirmed: UInt64) {
+        guard confirmed >= firstAwaitedAddition else { return }
+        firstAwaitedAddition = .max
+        for writer in exchange(&unrouted, with: []) { writer.releaseRouted(through: confirmed) }
+    }
 
     /// Flushes every writer, including those that get output meanwhile.
     func flush() {
@@ -40,5 +59,9 @@ final class OutputQueue {
         stalled += remaining
     }
 
-    func removeAll() { (dirty, stalled) = ([], []) }
+    func removeAll() {
+        dirty = []
+        stalled = []
+        unrouted = []
+    }
 }

@@ -19,8 +19,9 @@ protocol PacketWriterDelegate: AnyObject {
 
 /// The sending half of a connection: encodes packets into one buffer, which is written at the end of the tick.
 ///
-/// Output passes through up to three stages: `output` (being gathered), held (waiting for the WAL, in the hands of the
-/// ``OutputHolder``), and `released` (no longer held, and first in line for the socket). Confined to its shard.
+/// Output passes through up to four stages: `output` (being gathered), held (waiting for the WAL, in the hands of the
+/// ``OutputHolder``), `unrouted` (waiting until other nodes have a route), and `released` (first in line for the socket).
+/// Confined to its shard.
 final class PacketWriter {
     /// What the client asked for in CONNECT.
     struct Limits {
@@ -53,7 +54,7 @@ final class PacketWriter {
     private var isAbandoned = false
     /// Buffers that the holder has. Later output must follow them.
     private(set) var heldCount = 0
-    /// Bytes in held and released buffers.
+    /// Bytes in held, unrouted and released buffers.
     private var heldBytes = 0
 
     private let context: ShardContext
@@ -66,6 +67,10 @@ final class PacketWriter {
     }
     /// Owned by `output`. [ADR-0016]
     private var unretainedOutput: Unmanaged<OutputBuffer>?
+    /// Oldest first, each with the addition to this node's routes that it waits for.
+    private var unrouted: [(addition: UInt64, bytes: OutputBuffer)] = []
+    /// The one that further output waits for; 0 for none.
+    private var awaitedAddition: UInt64 = 0
     private var released: OutputBuffer?
     private var aliases: OutboundAliases?
     private var isDirty = false
@@ -99,7 +104,7 @@ final class PacketWriter {
 
     var hasBuffer: Bool { output != nil }
 
-    var isDrained: Bool { output == nil && heldCount == 0 && released == nil }
+    var isDrained: Bool { output == nil && heldCount == 0 && unrouted.isEmpty && released == nil }
 
     /// The peer has gone, so messages are queued in the session.
     func stopMessages() { highWaterMark = 0 }
@@ -232,6 +237,7 @@ final class PacketWriter {
         isDirty = false
         guard !isAbandoned else { return }
         if isHeld || heldCount > 0, queue.holder?.holdBack(self) == true { return }
+        guard awaitedAddition == 0 else { return holdUnrouted() }
         if released != nil {
             writeReleased()
             // Messages that were sent meanwhile may be held in their turn.
@@ -327,12 +333,8 @@ final class PacketWriter {
         assert(heldCount > 0, "A held buffer is returned once.")
         heldCount -= 1
         if heldCount == 0, !isHeld { awaitsRouting = false }
-        if let released {
-            released.append(bytes.bytes)
-            context.buffers.giveBack(bytes)
-        } else {
-            released = bytes
-        }
+        guard awaitedAddition == 0 else { return appendUnrouted(bytes) }
+        appendReleased(bytes)
         writeReleased()
         // A client that keeps publishing always has held output, so its queue cannot wait for the output to drain.
         if released == nil, heldCount > 0 || isHeld { delegate?.sendQueued() }
@@ -347,6 +349,53 @@ final class PacketWriter {
         abandonOutput()
     }
 
+    // MARK: Output that waits for other nodes
+
+    /// Holds the output from this tick on, until all other nodes have an addition to this node's routes.
+    func hold(untilRouted addition: UInt64) {
+        if awaitedAddition == 0 { queue.add(unrouted: self, addition: addition) }
+        awaitedAddition = max(awaitedAddition, addition)
+    }
+
+    /// Sends the output that waits for no later addition.
+    func releaseRouted(through confirmed: UInt64) {
+        let count = unrouted.prefix { $0.addition <= confirmed }.count
+        for (_, bytes) in unrouted[..<count] { appendReleased(bytes) }
+        unrouted.removeFirst(count)
+        if awaitedAddition <= confirmed {
+            assert(unrouted.isEmpty, "No buffer waits for a later addition than the writer.")
+            awaitedAddition = 0
+            unrouted = []
+        } else {
+            queue.add(unrouted: self, addition: unrouted.first?.addition ?? awaitedAddition)
+        }
+        guard count > 0, !isAbandoned else { return }
+        writeReleased()
+        if released == nil, !isDrained { delegate?.sendQueued() }
+    }
+
+    private func holdUnrouted() {
+        guard let buffer = output.take() else { return }
+        heldBytes += buffer.count
+        appendUnrouted(buffer)
+    }
+
+    private func appendUnrouted(_ bytes: OutputBuffer) {
+        guard let last = unrouted.last, last.addition == awaitedAddition else {
+            return unrouted.append((awaitedAddition, bytes))
+        }
+        last.bytes.append(bytes.bytes)
+        context.buffers.giveBack(bytes)
+    }
+
+    // MARK: Released output
+
+    private func appendReleased(_ bytes: OutputBuffer) {
+        guard let released else { return released = bytes }
+        released.append(bytes.bytes)
+        context.buffers.giveBack(bytes)
+    }
+
     private func writeReleased() {
         guard let buffer = released, let accepted = writeToTransport(buffer) else { return }
         heldBytes -= accepted
@@ -355,7 +404,7 @@ final class PacketWriter {
         context.buffers.giveBack(buffer)
         if output != nil {
             scheduleFlush()
-        } else if heldCount == 0 {
+        } else if heldCount == 0, unrouted.isEmpty {
             delegate?.backlogEased()
             delegate?.outputDrained()
         }

@@ -10,12 +10,14 @@ import Synchronization
 
 /// What a node stores: its own WAL, and its part in the session log, whose events it passes to the shards.
 ///
-/// `@unchecked Sendable`: `service`, `store`, `journaled`, `retainedSync` and the shards are set before the threads start; `inbox` belongs
+/// `@unchecked Sendable`: `service`, `store`, `unrouted`, `journaled`, `retainedSync` and the shards are set before the threads start; `inbox` belongs
 /// to whoever holds the log client's lock; the rest is thread-safe.
 final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// Nil for a node that stores nothing.
     let service: SessionService?
     private(set) var store: DurableStore?
+    /// Nil without a WAL.
+    private(set) var unrouted: UnroutedQueue?
     private(set) var journaled = RowJournal.Recovered()
     private(set) var shards: [PersistentShard] = []
     /// Nil for a node without a mesh.
@@ -69,6 +71,9 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         let (store, report) = try DurableStore.open(settings, files: storage.files)
         self.store = store
         self.report(report.findings)
+        let unrouted = UnroutedQueue(store)
+        self.unrouted = unrouted
+        if let first = shards.first { first.unroutedRouter = UnroutedRouter(unrouted, side: first) }
         for (shard, mailbox) in zip(shards, mailboxes) {
             shard.local = LocalWrites(store: store, context: shard.context) { mailbox.wake() }
         }

@@ -29,6 +29,8 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     private var leaderLoss: LeaderLoss!
     /// Nil with `durability: none`.
     var local: LocalWrites?
+    /// The same, and on all shards but the first.
+    var unroutedRouter: UnroutedRouter?
 
     private var completions: [(Bool) -> Void] = []
     /// A batch of this tick has left already, and completions may depend on it.
@@ -114,6 +116,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         let state = state
         updateCongestion(state)
         node.noteDropListeners(core.rules.events.wantsDeliveryDropped)
+        if unroutedRouter != nil, canRouteUnrouted, !state.contains(.behind) { unroutedRouter?.schedule() }
         if writer.hasDeferred { core.scheduler.wakeSoon() }
         if let local, let awaited = holds.awaitedSequence(above: local.store.acknowledgeable) {
             local.waiter.wait(for: awaited)
@@ -134,15 +137,24 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         let congestion = context.congestion
         congestion.isLogBehind =
             local?.store.log.isBehind == true || state.contains(.unverified) || core.rules.sets.delaysRows
-            || state.delaysWrites
+            || state.delaysWrites || canRouteUnrouted && node.unrouted?.isUnreadable.load(ordering: .relaxed) == false
         congestion.isBroadcastBehind = writer.broadcasts.isBehind && !state.refusesWrites
         congestion.isBroadcastQueueLong = writer.broadcasts.queue.isHalfFull
         congestion.isStorageRefusing = local?.refuses == true || state.refusesWrites
         congestion.mayRefuseMessages = congestion.isStorageRefusing || core.rules.pending.stateInputs.mayRefuse
         congestion.lacksFilters = state.contains(.lacksFilters)
+        congestion.routesLater = state.contains(.unverifiable)
+    }
+
+    /// The node has unrouted messages, and all filters. Publishers of stored messages wait, so that they do not overtake these.
+    var canRouteUnrouted: Bool {
+        guard node.unrouted?.isEmpty == false, local?.hasFailed == false else { return false }
+        let state = state
+        return state.contains(.served) && !state.contains(.lacksFilters) && !state.refusesWrites
     }
 
     func timerTick() {
+        unroutedRouter?.timerTick()
         holder.registerSessions()
         leaderLoss.timerTick(state)
         drain.timerTick()
@@ -161,6 +173,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     func close() {
         local.take()?.close()
+        unroutedRouter = nil
         holds.removeAll()
         completions = []
         writer.broadcasts.queue.removeAll()
@@ -179,6 +192,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         if local?.refuses == true, isRetained && hasPayload || route.rules?.isStored == true { return true }
         if route.rules?.refusesMessages == true { return true }
         guard state.refusesWrites else { return false }
+        if state.contains(.unverifiable) {
+            // A refusal lets the publisher try another node, but it would also stop the rules and live subscribers.
+            let matchesNothing = route.rules == nil && !route.hasSubscribers
+            if matchesNothing || local?.refuses == true || node.unrouted?.isFull == true { return true }
+        }
         let replicatesRetained = isRetained && state.contains(.hasPeers) && (hasPayload || state.contains(.unavailable))
         return beginsFlow || replicatesRetained || state.contains(.lacksFilters)
             || route.isStored(qos: qos, context.settings)
@@ -317,6 +335,14 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     // MARK: Messages of persistent sessions
 
     func publish(_ message: MessageView, group: SharedGroup?) -> StorageEffect { writer.publish(message, group: group) }
+
+    func routeLater(_ message: MessageView) -> StorageEffect {
+        guard let unrouted = node.unrouted else { return [] }
+        do throws(StorageError) {
+            local?.follow(try unrouted.append(message))
+            return .written
+        } catch { return writer.refuse(isTemporary: error != .tooLarge) }
+    }
 
     func passOnSharedBacklog(of session: Session) {
         if let held = HeldSession.of(session) { sharedBacklogs.begin(session, held) }

@@ -75,8 +75,13 @@ final class PublishPipeline {
             || congestion.lacksFilters && message.traits.qos > 0
         {
             publication.storage.formUnion(persistence?.publish(message, group: nil) ?? [])
+        } else if congestion.routesLater, message.traits.qos > 0 {
+            publication.storage.formUnion(routeLater(message, route: route))
         }
+        let missesNode = route.hasUnreachableSubscribers && message.traits.qos > 0
+        if missesNode { reportNodeDown(message) }
         guard route.hasSubscribers else {
+            if missesNode { return false }
             if congestion.lacksFilters, message.traits.qos > 0 { return true }
             // A consuming rule counts as a subscriber.
             if let runner = route.rules, runner.consumes, !message.traits.bypassesHooks { return true }
@@ -91,6 +96,18 @@ final class PublishPipeline {
         if nodes != 0 { forwarding?.forward(message, to: nodes) }
         if !route.groups.isEmpty { groups.dispatch(message, &publication, route: route) }
         return true
+    }
+
+    /// A known group's message goes to the session log, and would be duplicated.
+    @inline(never)
+    private func routeLater(_ message: MessageView, route: Route) -> StorageEffect {
+        route.groups.contains(where: \.hasStored) ? [] : persistence?.routeLater(message) ?? []
+    }
+
+    @inline(never)
+    private func reportNodeDown(_ message: MessageView) {
+        context.counters.countMessagesDropped(.nodeDown)
+        if rules.events.wantsDropped { rules.events.messageDropped(message, reason: MessageDropReason.nodeDown.text) }
     }
 
     // MARK: Messages of the broker itself

@@ -25,6 +25,7 @@ struct RouteDraft {
     /// A bit for each other node that subscribes.
     var remoteNodes: UInt64 = 0
     var liveNodes: UInt64 = 0
+    var hasUnreachableSubscribers = false
     var storedQoS: UInt8?
     var groups: [GroupSnapshot] = []
 
@@ -63,6 +64,7 @@ struct RouteDraft {
     /// Keeps the buffers for the next match.
     fileprivate mutating func reset() {
         (remoteShards, liveShards, remoteNodes, liveNodes, storedQoS) = (0, 0, 0, 0, nil)
+        hasUnreachableSubscribers = false
         if !groups.isEmpty { groups.removeAll(keepingCapacity: true) }
         if !positions.isEmpty { positions.removeAll(keepingCapacity: true) }
     }
@@ -106,6 +108,8 @@ final class Route {
     /// The same two for other nodes, by slot.
     private(set) var remoteNodes: UInt64 = 0
     private(set) var liveNodes: UInt64 = 0
+    /// A node whose link has just gone down has subscribers that do not get QoS 1 and 2 from the session log.
+    private(set) var hasUnreachableSubscribers = false
     /// The highest QoS with which a persistent session on any node subscribes, outside shared groups; nil if none does.
     private(set) var storedQoS: UInt8?
     private(set) var groups: [GroupSnapshot] = []
@@ -135,6 +139,7 @@ final class Route {
         (self.number, epoch, self.rules) = (number, draft.epoch, rules)
         (remoteShards, liveShards) = (draft.remoteShards, draft.liveShards)
         (remoteNodes, liveNodes, storedQoS) = (draft.remoteNodes, draft.liveNodes, draft.storedQoS)
+        hasUnreachableSubscribers = draft.hasUnreachableSubscribers
         if !groups.isEmpty || !draft.groups.isEmpty { swap(&groups, &draft.groups) }
         storage.baseAddress?.deinitialize(count: targetCount)
         targetCount = draft.targets.count

@@ -54,11 +54,16 @@ final class RouteTable {
                 }
             case .group(let group):
                 let snapshot = GroupSnapshot(group.takeUnretainedValue(), reachable: reachable)
-                if !snapshot.isEmpty || snapshot.hasStored { draft.groups.append(snapshot) }
+                if !snapshot.isEmpty || snapshot.hasStored {
+                    draft.groups.append(snapshot)
+                } else {
+                    draft.hasUnreachableSubscribers = true
+                }
             case .nodes(let subscribers):
                 let (nodes, stored) = subscribers._withUnsafeGuaranteedRef { ($0.nodes, $0.stored) }
                 draft.remoteNodes |= nodes & reachable
                 draft.liveNodes |= nodes & reachable & ~stored
+                if nodes & ~reachable & ~stored != 0 { draft.hasUnreachableSubscribers = true }
             case .stored(let qos): draft.addStored(qos: qos)
             case .rule(let rule): rules.add(rule)
             }

@@ -47,19 +47,25 @@ final class Router: @unchecked Sendable {
 
     /// Every subscribed filter, a shared one with its `$share/group/`, and where it is subscribed: on which other nodes,
     /// by slot, and whether on this one.
-    var routes: [(filter: String, nodes: UInt64, isHere: Bool)] { lock.read { table.routes } }
+    var routes: [(filter: String, nodes: UInt64, isHere: Bool)] {
+        let reachable = reachableNodes.load(ordering: .acquiring)
+        return lock.read { table.routes }.map { ($0.filter, $0.nodes & reachable, $0.isHere) }
+            .filter { $0.nodes != 0 || $0.isHere }
+    }
 
     // MARK: Writers
 
     /// Puts a subscription in force; one of the same session and filter must have been removed before.
-    func add(_ subscription: Subscription) {
+    /// - Returns: see ``RouteAdvertiser/advertise(_:isPresent:)``.
+    @discardableResult
+    func add(_ subscription: Subscription) -> UInt64? {
         if subscription.isExclusive { exclusive.add(subscription) }
         if subscription.isToSystem { systemReaders.wrappingAdd(1, ordering: .relaxed) }
         withBytes(subscription.topicFilter) { filter in
             lock.write { table.add(subscription, filter: filter) }
             invalidate(filter)
         }
-        links?.advertise(subscription, isPresent: true)
+        return links?.advertise(subscription, isPresent: true)
     }
 
     func remove(_ subscription: Subscription) {
@@ -113,7 +119,13 @@ final class Router: @unchecked Sendable {
     // MARK: Other nodes
 
     /// Puts in force what another node says of its subscriptions. Some hundred at a time, since publishers wait meanwhile.
-    func apply(_ changes: ArraySlice<RouteChange>, from node: RemoteNode) {
+    /// Every shard's next lookup sees the changes.
+    func apply(_ changes: [RouteChange], from node: RemoteNode) {
+        let step = 256
+        for start in stride(from: 0, to: changes.count, by: step) { apply(changes[start...].prefix(step), from: node) }
+    }
+
+    private func apply(_ changes: ArraySlice<RouteChange>, from node: RemoteNode) {
         var hasWildcard = false
         lock.write {
             for change in changes {

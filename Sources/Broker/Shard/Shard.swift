@@ -269,6 +269,7 @@ final class Shard: @unchecked Sendable {
     /// per sink. It repeats while wills and rules produce more.
     func endTick() {
         context.assertConfined()
+        if output.awaitsRoutes, let forwarding { output.releaseRouted(through: forwarding.confirmedAddition()) }
         persistence?.releaseOutput()
         repeat {
             // Rules on client and delivery events have no PUBLISH for their messages to follow.

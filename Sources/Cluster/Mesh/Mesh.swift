@@ -143,6 +143,10 @@ package final class Mesh: MeshLinks {
         return number
     }
 
+    package func acknowledgeNow(_ slot: Int) {
+        run { core in if core.slots.indices.contains(slot) { core.slots[slot]?.link?.acknowledgeNow() } }
+    }
+
     package func backlog(of slot: Int) -> Int {
         core.outboxes.indices.contains(slot) ? core.outboxes[slot].backlog : 0
     }

@@ -89,6 +89,9 @@ package protocol MeshLinks: AnyObject, Sendable {
     /// - Returns: the batch's number on this lane, from 1; 0 when the node is not up, or is so anew, and the batch has been dropped.
     func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane, association: UInt64?) -> UInt64
 
+    /// Acknowledges what has come from that node without the usual delay, because it waits for that.
+    func acknowledgeNow(_ slot: Int)
+
     /// A buffer for a batch, from those that have been acknowledged.
     func takeBuffer() -> OutputBuffer
 
@@ -119,6 +122,26 @@ extension MeshLinks {
 
     package func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane) -> UInt64 {
         post(batch, to: slot, lane: lane, association: nil)
+    }
+
+    /// Posts a copy to each of the nodes.
+    /// - Parameters:
+    ///   - slots: one bit for each.
+    ///   - didPost: gets each node's slot and batch number.
+    package func post(
+        _ batch: OutputBuffer, toAll slots: UInt64, lane: MeshLane, didPost: (Int, UInt64) -> Void = { _, _ in }
+    ) {
+        var left = slots
+        while left != 0 {
+            let slot = left.trailingZeroBitCount
+            left &= left &- 1
+            var copy = batch
+            if left != 0 {
+                copy = OutputBuffer(capacity: batch.count)
+                copy.append(batch.bytes)
+            }
+            didPost(slot, post(copy, to: slot, lane: lane))
+        }
     }
 
     package func takeBuffer() -> OutputBuffer { OutputBuffer(capacity: 1024) }

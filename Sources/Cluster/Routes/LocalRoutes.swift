@@ -15,6 +15,8 @@ package struct LocalRoutes {
         /// What the others were told.
         var told: RouteValue?
         var isChanged = false
+        /// A node that has this addition routes all that the entry's subscribers need.
+        var addition: UInt64 = 0
 
         var value: RouteValue? {
             guard members > 0 else { return nil }
@@ -33,6 +35,8 @@ package struct LocalRoutes {
     package private(set) var version: UInt64 = 0
     /// Over what the others were told; order does not matter.
     package private(set) var hash: UInt64 = 0
+    /// Counts the *additions*: the changes for which other nodes have to send messages that they have not sent before.
+    package private(set) var lastAddition: UInt64 = 0
     private var lastDump: UInt32 = 0
 
     package init() {}
@@ -42,16 +46,25 @@ package struct LocalRoutes {
     package var hasChanges: Bool { !changed.isEmpty }
 
     /// Counts subscriptions that came, went, or changed their state.
+    /// - Returns: the entry's last addition, which may be an earlier subscription's.
+    @discardableResult
     package mutating func change(_ key: RouteKey, members: Int, online: Int = 0, stored: Int = 0, storedOnline: Int = 0)
+        -> UInt64
     {
         let place = places[key] ?? insert(key)
         entries[place]?.members += members
         entries[place]?.online += online
         entries[place]?.stored += stored
         entries[place]?.storedOnline += storedOnline
-        guard let entry = entries[place], !entry.isChanged, entry.value != entry.told else { return }
-        entries[place]?.isChanged = true
-        changed.append(place)
+        guard let entry = entries[place] else { return 0 }
+        if !entry.isChanged, entry.value != entry.told {
+            entries[place]?.isChanged = true
+            changed.append(place)
+        }
+        guard entry.value?.needsMore(than: entry.told) == true else { return entry.addition }
+        lastAddition += 1
+        entries[place]?.addition = lastAddition
+        return lastAddition
     }
 
     private mutating func insert(_ key: RouteKey) -> Int {

@@ -52,6 +52,15 @@ package struct RouteValue: Hashable, Sendable {
         self.online = online
         self.stored = stored
     }
+
+    /// Whether a node that routes by the earlier value withholds messages from these subscribers.
+    func needsMore(than earlier: RouteValue?) -> Bool {
+        guard let earlier else { return true }
+        return online > 0 && earlier.online == 0 || hasLiveMembers && !earlier.hasLiveMembers
+    }
+
+    /// Some get QoS 1 and 2 messages over the link.
+    private var hasLiveMembers: Bool { (online > 0 ? online : members) > stored }
 }
 
 /// One entry of a node as it is from now on; nil: it is no more.

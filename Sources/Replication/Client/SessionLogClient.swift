@@ -53,6 +53,8 @@ package final class SessionLogClient: @unchecked Sendable {
     private var membership: SessionLogState = []
     /// Set while the node has peers and is not served.
     private var probe: LeaderProbe?
+    /// Of the leader that served the node last. Empty if the node has not watched the cluster since.
+    private var lastVoters: [String] = []
     /// Monotonic milliseconds of the last change.
     private var checkedAt: Int64
     /// Monotonic milliseconds at which the node was last served with no batch waiting, or had one confirmed.
@@ -356,6 +358,7 @@ package final class SessionLogClient: @unchecked Sendable {
                 before.contains(.hasPeers)
             {
                 leader = nil
+                lastVoters = []
                 if !before.contains(.unavailable) { progressAt = min(now, progressAt + pause) }
             }
             report.lacksRetained = delegate.lacksRetained
@@ -382,23 +385,35 @@ package final class SessionLogClient: @unchecked Sendable {
     private var peers: [Endpoint] { postbox.peers.map { .peer(slot: $0.slot) } }
 
     private func probePeers(now: Int64) {
+        if let leader, leader.isServing { lastVoters = leader.announcement.voters }
         guard membership.contains(.hasPeers), !isServed(now: now) else { return probe = nil }
         probe = probe ?? LeaderProbe(now: now)
         guard probe?.isDue(now: now) == true else { return }
         for peer in peers { postbox.send(MessageKind.probe.message { _ in }, to: peer) }
     }
 
+    /// What the node knows of its filters while no leader serves it.
+    private func probedState(isUnavailable: Bool, now: Int64) -> SessionLogState {
+        guard let probe else { return [] }
+        guard !isUnavailable else {
+            return probe.isCutOff(now: now) ? .cutOff : probe.hasSeenLeader ? .unverified : .unverifiable
+        }
+        let peers = postbox.peers
+        let voters = lastVoters.map { name -> Endpoint? in
+            name == registration.name ? .local : peers.first { $0.name.text == name }.map { .peer(slot: $0.slot) }
+        }
+        return self.probe?.verifyFilters(voters: voters, now: now) == true ? [] : .unverified
+    }
+
     /// - Parameter now: nil keeps what depends on the time.
     private func publishState(now: Int64?) {
-        var next = membership.union(state.intersection([.served, .unavailable, .unverified, .cutOff]))
+        var next = membership.union(state.intersection([.served, .unavailable, .unverified, .unverifiable, .cutOff]))
         if let now {
             next = membership
             if isServed(now: now) { next.insert(.served) }
             if next.contains(.served), stream.isEmpty { progressAt = now }
             if now - progressAt > Self.timeout { next.insert(.unavailable) }
-            if let probe, probe.isUnverified(peers: peers, now: now) {
-                next.insert(next.contains(.unavailable) && probe.isCutOff(now: now) ? .cutOff : .unverified)
-            }
+            next.formUnion(probedState(isUnavailable: next.contains(.unavailable), now: now))
         }
         if leader?.announcement.isDiskFull == true { next.insert(.diskFull) }
         if report.isUpgrading || leader?.announcement.isUpgrading == true {

@@ -36,6 +36,8 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let catchingUp = SessionLogState(rawValue: 1 << 14)
     /// This core's store is more than ``LagMeter/alarmDelay`` behind the leader's.
     package static let lagging = SessionLogState(rawValue: 1 << 15)
+    /// The log is unavailable here, and no node in reach has a leader. One may serve others, and add filters.
+    package static let unverifiable = SessionLogState(rawValue: 1 << 24)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.

@@ -201,6 +201,9 @@ final class LocalMesh: MeshLinks {
         owner?.acknowledged(upTo: number, by: peer)
     }
 
+    /// Every batch is acknowledged at once.
+    func acknowledgeNow(_ slot: Int) {}
+
     func backlog(of slot: Int) -> Int { state.withLock { $0.backlog[slot] ?? 0 } }
 
     func call(

@@ -75,6 +75,7 @@ final class LocalLinks: MeshLinks {
 
     var peers: [MeshPeer] { network.peers(of: peer.name) }
     func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane, association: UInt64?) -> UInt64 { 0 }
+    func acknowledgeNow(_ slot: Int) {}
     func backlog(of slot: Int) -> Int { 0 }
     func own(_ lane: MeshLane, _ owner: any MeshLaneOwner) {}
 

@@ -38,6 +38,52 @@ import Testing
         #expect(local.count == 0)
     }
 
+    @Test func `only a change that asks for more messages is an addition`() {
+        var local = LocalRoutes()
+        let key = RouteKey(filter: "t")
+        #expect(local.change(key, members: 1, stored: 1) == 1)
+        _ = local.takeDelta()
+        #expect(local.change(key, members: 1, stored: 1) == 1)
+        // The first subscriber that gets QoS 1 over the link.
+        #expect(local.change(key, members: 1) == 2)
+        _ = local.takeDelta()
+        #expect(local.change(key, members: 1) == 2)
+        #expect(local.change(key, members: -2) == 2)
+    }
+
+    @Test func `an addition is confirmed when the last node has its dump and its delta`() {
+        var confirmations = RouteConfirmations()
+        confirmations.post(through: 1, batches: [], now: 0)
+        #expect(confirmations.confirmed == 1)
+        for slot in 0..<2 { confirmations.beginDump(to: slot, now: 0) }
+        confirmations.endDump(to: 0, batch: 2)
+        confirmations.post(through: 2, batches: [(0, 3), (1, 2)], now: 0)
+        confirmations.acknowledge(upTo: 2, by: 0)
+        confirmations.acknowledge(upTo: 2, by: 1)
+        #expect(confirmations.confirmed == 0)
+        confirmations.endDump(to: 1, batch: 3)
+        confirmations.acknowledge(upTo: 3, by: 1)
+        #expect(confirmations.confirmed == 1)
+        confirmations.acknowledge(upTo: 3, by: 0)
+        #expect(confirmations.confirmed == 2)
+    }
+
+    @Test func `a late node is not waited for until it has caught up`() {
+        var confirmations = RouteConfirmations()
+        let timeout = RouteConfirmations.timeout
+        confirmations.beginDump(to: 7, now: 0)
+        confirmations.endDump(to: 7, batch: 1)
+        #expect(confirmations.checkTimeouts(now: timeout - 1) == [])
+        #expect(confirmations.checkTimeouts(now: timeout) == [7])
+        confirmations.post(through: 1, batches: [(7, 2)], now: timeout)
+        #expect(confirmations.confirmed == 1)
+        confirmations.acknowledge(upTo: 2, by: 7)
+        confirmations.post(through: 2, batches: [(7, 3)], now: timeout)
+        #expect(confirmations.confirmed == 1)
+        confirmations.remove(7)
+        #expect(confirmations.confirmed == 2)
+    }
+
     @Test func `100,000 subscriptions are copied completely`() {
         var local = LocalRoutes()
         for number in 0..<100_000 { local.change(RouteKey(filter: "device/\(number)/command/+"), members: 1) }

@@ -31,8 +31,6 @@ enum Check: String, CaseIterable {
 
     // Messages and sessions.
     case messageLost = "message-lost"
-    /// A node acknowledged a message for a persistent subscription whose filter it had not learned.
-    case messageLostForNewFilter = "message-lost-new-filter"
     case messageDuplicated = "message-duplicated"
     case qos0Duplicated = "qos0-duplicated"
     case messageOrder = "message-order"

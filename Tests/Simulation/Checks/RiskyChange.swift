@@ -29,7 +29,7 @@ final class RiskyChange {
         if kind == .revival, check == .voterRemoved { return .splitAfterRevival }
         guard time >= startedAt - Self.lead, time - Self.lag <= endedAt ?? .max else { return nil }
         switch check {
-        case .messageLost, .messageLostForNewFilter, .sessionLost, .delayedLost, .republishLost, .willLost, .rowLost,
+        case .messageLost, .sessionLost, .delayedLost, .republishLost, .willLost, .rowLost,
             .inputLost:
             return kind == .revival ? .lostAfterRevival : .lostAfterShrink
         case .messageDuplicated, .delayedDuplicated, .republishDuplicated, .rowTwoIDs, .inputCountedTwice:

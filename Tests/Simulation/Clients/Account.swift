@@ -9,17 +9,10 @@ final class Account {
     private(set) var receivedAt: Int64 = 0
     /// Messages that a full queue dropped in calm times. The nodes must have counted them.
     private(set) var countableDrops = 0
-    /// For a filter that is new to the cluster, the nodes that have shown that they know it.
-    private var informedNodes: Set<String>?
     /// The acknowledgements before this one are settled.
     private var settled = 0
 
     init(_ stream: Stream) { self.stream = stream }
-
-    convenience init(forNewFilter stream: Stream) {
-        self.init(stream)
-        informedNodes = []
-    }
 
     /// - Returns: false for a duplicate.
     func add(_ number: Int, at time: Int64) -> Bool {
@@ -34,7 +27,6 @@ final class Account {
         while settled < stream.acknowledgements.count, case let next = stream.acknowledgements[settled], next.at < time
         {
             settled += 1
-            if informedNodes != nil, received.contains(next.number) { informedNodes?.insert(next.node.name) }
             guard isMissing(next) else { continue }
             if metOverflow(next) {
                 world.drops.watch(for: 1000)
@@ -59,8 +51,7 @@ final class Account {
 
     private func lossCheck(for acknowledgement: Stream.Acknowledgement, in world: World) -> Check {
         switch stream.path {
-        case .direct:
-            informedNodes?.contains(acknowledgement.node.name) == false ? .messageLostForNewFilter : .messageLost
+        case .direct: .messageLost
         case .delayed:
             world.faults.wasActive(
                 [.wrongClock], during: stream.messages[acknowledgement.number].sentAt...acknowledgement.at)

@@ -6,6 +6,7 @@ import MQTTCodec
 ///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain]
 ///                                     a session with an expiry is resumed; the will's payload is the id
 ///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
+///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
 ///     disconnect ID | drop ID         with and without DISCONNECT
 ///     client ID                       only has the result
 ///     mark                            `times` counts from here
@@ -30,6 +31,7 @@ final class ClientSteps {
         case ("subscribe", 2):
             try client(words[0]).subscribe(to: words[1])
             error = try client(words[0]).refusal
+        case ("ask", 2): try client(words[0]).beginSubscribing(to: words[1])
         case ("publish", 3), ("retain", 3):
             try client(words[0]).publish(words[2], to: words[1], isRetained: verb == "retain")
             error = try client(words[0]).refusal

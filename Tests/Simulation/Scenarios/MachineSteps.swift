@@ -1,3 +1,4 @@
+import Broker
 import Cluster
 import Control
 import JSONTree
@@ -9,6 +10,7 @@ import JSONTree
 ///     configure autoclean: 1m         sets a key of the `cluster` section on all nodes, for their next starts
 ///     start a b                       returns when their starts have ended, with the time as `took`
 ///     listeners a                     has the result `open` or `closed`
+///     metric a NAME                   has the counter's value as its result
 ///     stop a b | crash a b | wipe a b         SIGTERM, SIGKILL, and SIGKILL with the loss of the disk
 ///     unplug a                        a power loss that takes all that is not synced
 ///     skip-hours 25                   moves all clocks forward, for nodes that are down
@@ -38,6 +40,8 @@ struct MachineSteps {
             return ["took": .integer(Int(world.now - startedAt))]
         case ("listeners", 1):
             return try world.node(labelled: words[0]).process?.isListening == true ? "open" : "closed"
+        case ("metric", 2):
+            return try world.node(labelled: words[0]).broker.map { .integer($0.metric(words[1])) } ?? .null
         case ("configure", 2...): for node in world.nodes { node.clusterKeys.append(words.joined(separator: " ")) }
         case ("stop", 1...), ("crash", 1...), ("wipe", 1...):
             for node in try words.map(world.node(labelled:)) {

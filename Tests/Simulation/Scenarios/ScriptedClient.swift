@@ -40,8 +40,13 @@ final class ScriptedClient: SimulatedClient {
     }
 
     func subscribe(to filter: String) throws(Violation) {
-        subscribe(to: [filter], qos: .atLeastOnce)
+        beginSubscribing(to: filter)
         try awaitAnswer()
+    }
+
+    func beginSubscribing(to filter: String) {
+        answer = nil
+        subscribe(to: [filter], qos: .atLeastOnce)
     }
 
     func publish(_ payload: String, to topic: String, isRetained: Bool) throws(Violation) {

@@ -22,7 +22,11 @@ final class LinkLane: MeshLaneOwner {
     }
 
     func acknowledged(upTo number: UInt64, by peer: MeshPeer) {
-        if lane == .messages { links()?.setAcknowledged(number, by: peer.slot) }
+        if lane == .state {
+            links()?.routes.acknowledged(upTo: number, by: peer.slot)
+        } else {
+            links()?.setAcknowledged(number, by: peer.slot)
+        }
     }
 
     func down(_ peer: MeshPeer) {
@@ -33,9 +37,6 @@ final class LinkLane: MeshLaneOwner {
 
 /// What the mesh says, on its thread.
 extension NodeLinks {
-    /// Entries that are put in force under one holding of the router's lock.
-    private static let slice = 256
-
     private static func isSlot(_ slot: Int) -> Bool { slot >= 0 && slot < 64 }
 
     // MARK: State
@@ -44,6 +45,7 @@ extension NodeLinks {
         guard Self.isSlot(peer.slot), isStarted else { return }
         let name = peer.name.text
         let slot = peer.slot
+        lostNodes.forget(slot)
         names.withLock { $0[slot] = name }
         for shard in shards { shard.execute { $0.associate(slot, peer.association) } }
 
@@ -59,7 +61,8 @@ extension NodeLinks {
 
     /// All routes, and what the retained topics come to.
     private func tellState(to slot: Int) {
-        beginDump(to: slot)
+        routes.beginDump(to: slot)
+        shards.first?.execute { $0.add(ShardLinks.Replay(slot: slot, buckets: nil)) }
         tellRetained(to: slot)
     }
 
@@ -72,13 +75,13 @@ extension NodeLinks {
         up.bitwiseAnd(~(1 << UInt64(peer.slot)), ordering: .acquiringAndReleasing)
         // At once for all routes; the entries are taken out afterwards.
         router.setReachable(peer.slot, false)
-        endFollowing(peer.slot)
+        routes.linkDown(peer.slot)
         retainedSync.linkDown(peer)
         compareRetained(afterLossOf: peer.slot)
-        guard var gone = peers[peer.slot] else { return }
+        guard let gone = peers[peer.slot] else { return }
         peers[peer.slot] = nil
         current.withLock { _ = $0.remove(gone.node.name) }
-        apply(gone.routes.drop(), from: gone.node)
+        lostNodes.add(gone.node, routes: gone.routes, now: services.runtime.now)
     }
 
     func receivedState(_ bytes: Bytes, _ peer: MeshPeer) {
@@ -112,7 +115,11 @@ extension NodeLinks {
             peers[slot]?.isDamaged = true
             reject(peer)
         }
-        apply(changes, from: node)
+        router.apply(changes, from: node)
+        // The acknowledgement tells the other node that all shards here route by the batch. Its SUBACKs wait for it.
+        if StateBatch(of: bytes) == .routeDumpEnd || changes.contains(where: { $0.value != nil }) {
+            mesh.acknowledgeNow(slot)
+        }
         if let routes = peers[slot]?.routes, routes.isCurrent, peers[slot]?.isBack == false {
             peers[slot]?.isBack = true
             current.withLock { _ = $0.insert(node.name) }
@@ -122,15 +129,6 @@ extension NodeLinks {
     private func requestDump(from slot: Int) {
         peers[slot]?.isDamaged = false
         if let request = peers[slot]?.routes.dumpRequest() { _ = mesh.post(request, to: slot, lane: .state) }
-    }
-
-    private func apply(_ changes: [RouteChange], from node: RemoteNode) {
-        var start = 0
-        while start < changes.count {
-            let end = min(start + Self.slice, changes.count)
-            router.apply(changes[start..<end], from: node)
-            start = end
-        }
     }
 
     /// Milliseconds since 1970.
@@ -180,7 +178,7 @@ extension NodeLinks {
                 reply(.failure(.refused("stopping")))
                 return
             }
-            reply(.success(routes.withLock { $0.local.summary }))
+            reply(.success(routes.summary))
         }
     }
 

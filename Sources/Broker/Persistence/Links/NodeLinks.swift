@@ -5,16 +5,9 @@ import Synchronization
 
 /// What this node tells the others and is told by them: routes, messages, retained topics.
 ///
-/// `@unchecked Sendable`: `peers` and `inboxes` belong to the mesh's thread, `routes` is under its lock, the rest are
-/// atomics or does not change. Outlives no shard: the mesh ends before the node goes.
-final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
-    struct RouteState {
-        var local = LocalRoutes()
-        /// Nodes that deltas are posted to: those that a dump has begun for.
-        var followers: UInt64 = 0
-        var dumps: [Int: LocalRoutes.Dump] = [:]
-    }
-
+/// `@unchecked Sendable`: `peers` and `inboxes` belong to the mesh's thread, the rest is
+/// thread-safe or does not change. Outlives no shard: the mesh ends before the node goes.
+final class NodeLinks: @unchecked Sendable {
     /// A node that can be reached.
     struct Peer {
         var peer: MeshPeer
@@ -35,8 +28,8 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     let logger: Logger
     /// Bytes towards one node at which publishers are no longer read from.
     let highWaterMark: Int
-    let routes = Guarded(RouteState())
-    private let routesChanged = Atomic<Bool>(false)
+    let routes: RouteAnnouncer
+    let lostNodes: LostNodes
     /// By slot.
     var peers: [Peer?] = Array(repeating: nil, count: 64)
     /// Names of the nodes whose routes are all known here.
@@ -80,6 +73,8 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
         self.services = services
         self.node = node
         router = node.router
+        routes = RouteAnnouncer(mesh: mesh, time: services.runtime)
+        lostNodes = LostNodes(router: node.router)
         logger = services.logger
         self.highWaterMark = highWaterMark
         self.comparisonInterval = comparisonInterval
@@ -161,111 +156,27 @@ final class NodeLinks: RouteAdvertiser, @unchecked Sendable {
     @inline(__always)
     var isPressing: Bool { pressing.load(ordering: .relaxed) != 0 }
 
-    // MARK: Routes of this node
+    // MARK: The lane `state`
 
-    private enum Advertised {
-        static let present: UInt8 = 1
-        static let online: UInt8 = 2
-        static let stored: UInt8 = 4
-        static let storedOnline: UInt8 = 8
-    }
-
-    /// Counts a subscription that has come or gone. On the thread of its session's shard.
-    func advertise(_ subscription: Subscription, isPresent: Bool) {
-        var flags: UInt8 = 0
-        if isPresent {
-            flags = Advertised.present
-            if subscription.isStored { flags |= Advertised.stored }
-            if subscription.shared != nil, subscription.session.isOnline {
-                flags |= Advertised.online | (subscription.isStored ? Advertised.storedOnline : 0)
-            }
-        }
-        let old = subscription.advertised.exchange(flags, ordering: .relaxed)
-        guard old != flags else { return }
-        func change(_ bit: UInt8) -> Int { Int(flags & bit) / Int(bit) - Int(old & bit) / Int(bit) }
-        let key = RouteKey(filter: subscription.topicFilter, group: subscription.shared?.group)
-        routes.withLock {
-            $0.local.change(
-                key, members: change(Advertised.present), online: change(Advertised.online),
-                stored: change(Advertised.stored), storedOnline: change(Advertised.storedOnline))
-        }
-        routesChanged.store(true, ordering: .releasing)
-    }
-
-    /// The same for one whose session has changed; one that is not in force stays so.
-    func advertiseAgain(_ subscription: Subscription) {
-        if subscription.advertised.load(ordering: .relaxed) != 0 { advertise(subscription, isPresent: true) }
-    }
-
-    @inline(__always)
-    var hasRouteChanges: Bool { routesChanged.load(ordering: .relaxed) }
-
-    /// Under the lock, so that all nodes get the deltas in their order.
-    func postRouteChanges() {
-        routesChanged.store(false, ordering: .relaxed)
-        routes.withLock { state in
-            while let delta = state.local.takeDelta() { post(delta, to: state.followers) }
-        }
-    }
-
-    /// To every node that is up, on the lane `state`.
+    /// To every node that is up.
     /// - Returns: these nodes, by slot.
     func postToAll(_ batch: OutputBuffer) -> UInt64 {
         let nodes = up.load(ordering: .acquiring)
-        post(batch, to: nodes)
+        mesh.post(batch, toAll: nodes, lane: .state)
         return nodes
-    }
-
-    private func post(_ batch: OutputBuffer, to slots: UInt64) {
-        var left = slots
-        while left != 0 {
-            let slot = left.trailingZeroBitCount
-            left &= left &- 1
-            var copy = batch
-            if left != 0 {
-                copy = OutputBuffer(capacity: batch.count)
-                copy.append(batch.bytes)
-            }
-            _ = mesh.post(copy, to: slot, lane: .state)
-        }
-    }
-
-    /// A node wants to know all.
-    func beginDump(to slot: Int) {
-        routes.withLock { state in
-            // A dump tells what the others know already: all of it.
-            while let delta = state.local.takeDelta() { post(delta, to: state.followers) }
-            let (dump, batch) = state.local.beginDump()
-            state.dumps[slot] = dump
-            state.followers |= 1 << UInt64(slot)
-            _ = mesh.post(batch, to: slot, lane: .state)
-        }
-        shards.first?.execute { $0.add(ShardLinks.Replay(slot: slot, buckets: nil)) }
-    }
-
-    func endFollowing(_ slot: Int) {
-        routes.withLock { state in
-            state.followers &= ~(1 << UInt64(slot))
-            state.dumps[slot] = nil
-        }
-    }
-
-    /// - Returns: whether the dump has come to its end.
-    func postRouteChunk(to slot: Int) -> Bool {
-        routes.withLock { state in
-            guard var dump = state.dumps[slot] else { return true }
-            let batch = state.local.nextChunk(of: &dump)
-            state.dumps[slot] = dump.isFinished ? nil : dump
-            _ = mesh.post(batch, to: slot, lane: .state)
-            return dump.isFinished
-        }
     }
 
     /// Twice a second: asks the other nodes what this one's copies of their routes should be.
     func timerTick(now: Int64) {
         if isPressing { relieve() }
         if node.missesRetained.load(ordering: .relaxed), now >= nextRetainedRequest { requestRetained(now: now) }
-        if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) { compareRetained() }
+        for slot in routes.checkTimeouts(now: now) {
+            logger.warning(
+                "A node does not confirm new routes; SUBACKs do not wait for it until it catches up.",
+                metadata: ["peer.name": "\(name(of: slot))"])
+        }
+        let isComparisonDue = lostNodes.timerTick(now: now)
+        if hasLostPeer.exchange(false, ordering: .acquiringAndReleasing) || isComparisonDue { compareRetained() }
         lookAtClock(now: now)
         noteRetainedSync(now: now)
         exclusives.timerTick(now: now)

@@ -42,6 +42,8 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     private var unnumbered: [(slot: Int, message: Message, group: UInt32)] = []
     private var unconfirmed: [Deque<Unconfirmed>] = Array(repeating: [], count: 64)
     private var unconfirmedSlots: UInt64 = 0
+    /// By slot, the QoS 1 and 2 messages that no other subscriber gets if the node is lost.
+    private var inTransit = [MessagesInTransit](repeating: MessagesInTransit(), count: 64)
     private var replays: [Replay] = []
     /// By slot: the ``MeshPeer/association`` that messages are written for; 0 while the node is down. The mesh's thread may be further.
     private var associations = [UInt64](repeating: 0, count: 64)
@@ -78,6 +80,8 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     func mailboxDrained() { if hub.isPressing { hub.relieve() } }
 
+    func confirmedAddition() -> UInt64 { hub.routes.confirmedAddition(waking: shard.mailbox) }
+
     // MARK: Messages
 
     func forward(_ message: MessageView, to nodes: UInt64) {
@@ -87,6 +91,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         while left != 0 {
             let slot = left.trailingZeroBitCount
             left &= left &- 1
+            if message.traits.qos > 0 { inTransit[slot].add() }
             let isFull = write(to: slot) { outbox in
                 if withPublisher {
                     LinkMessage.append(message, group: Bytes(start: nil, count: 0), passes: 0, to: outbox)
@@ -103,6 +108,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
     ) {
         // It is remembered until the node has had it.
         if message.traits.qos == 1 { unnumbered.append((slot, publication.copy(of: message), group.number)) }
+        if message.traits.qos == 2 { inTransit[slot].add() }
         let isFull = write(to: slot) { outbox in
             group.name.withUnsafeBytes { LinkMessage.append(message, group: $0, passes: hop.encoded, to: outbox) }
         }
@@ -168,7 +174,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
 
     /// Hands over what has gathered.
     func postBatches() {
-        if hub.hasRouteChanges { hub.postRouteChanges() }
+        if hub.routes.hasChanges { hub.routes.postChanges() }
 
         postRetained()
         while used != 0 { post(used.trailingZeroBitCount) }
@@ -185,6 +191,11 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         context.counters.forwardedOut.add(written)
         written = 0
         let number = hub.mesh.post(batch, to: slot, lane: .messages, association: associations[slot])
+        if number == 0 {
+            context.counters.countMessagesDropped(.nodeDown, inTransit[slot].dropUnposted())
+        } else {
+            inTransit[slot].post(as: number, acknowledged: hub.acknowledged(by: slot))
+        }
         if !unnumbered.isEmpty { numberUnconfirmed(slot, number) }
         noteCongestion(slot)
     }
@@ -254,6 +265,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
         associate(slot, 0)
         endCongestion(slot)
         replays.removeAll { $0.slot == slot }
+        context.counters.countMessagesDropped(.nodeDown, inTransit[slot].dropBatches(after: acknowledged))
         let lost = unconfirmed[slot]
         unconfirmed[slot] = []
         unconfirmedSlots &= ~(1 << UInt64(slot))
@@ -285,7 +297,7 @@ final class ShardLinks: NodeForwarding, @unchecked Sendable {
             }
             let isDone =
                 replays[index].buckets == nil
-                ? hub.postRouteChunk(to: slot)
+                ? hub.routes.postChunk(to: slot)
                 : hub.postRetainedChunk(to: slot, &replays[index].buckets, wall: context.wall)
             guard isDone, replays.remove(at: index).buckets != nil else { continue }
             _ = hub.mesh.post(StateBatch.retainedEnd.signal, to: slot, lane: .state, association: associations[slot])

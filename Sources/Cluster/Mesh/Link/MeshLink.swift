@@ -331,10 +331,14 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         core.loop.scheduleTask(deadline: deadline) { [weak self] in
             guard let self, promisedBy == deadline else { return }
             promisedBy = nil
-            isAcknowledgementDue = true
-            pump()
-            isAcknowledgementDue = false
+            acknowledgeNow()
         }
+    }
+
+    func acknowledgeNow() {
+        isAcknowledgementDue = true
+        pump()
+        isAcknowledgementDue = false
     }
 
     /// Every keep-alive time.
