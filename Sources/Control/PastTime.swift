@@ -47,11 +47,10 @@ package enum PastTime {
     package static func isUTCDate(_ text: String) -> Bool { text.wholeMatch(of: #/[0-9]{4}-[0-9]{2}-[0-9]{2}/#) != nil }
 
     /// - Parameter mayBeEmpty: true if a cursor has its own period.
-    package static func period(since: String?, until: String?, in zone: LocalZone, mayBeEmpty: Bool)
+    package static func period(since: String?, until: String?, in zone: LocalZone, mayBeEmpty: Bool, now: Int64)
         throws(ControlError)
         -> (since: Int64?, until: Int64?)
     {
-        let now = WallClock.microseconds / 1000
         let start = try since.map { text throws(ControlError) in try milliseconds(text, of: "since", in: zone, now: now)
         }
         let end = try until.map { text throws(ControlError) in try milliseconds(text, of: "until", in: zone, now: now) }
@@ -69,7 +68,7 @@ package enum PastTime {
     ///   - name: what errors call it.
     ///   - now: milliseconds since 1970, like the result.
     package static func milliseconds(
-        _ text: String, of name: String, in zone: LocalZone = .system, now: Int64 = WallClock.microseconds / 1000
+        _ text: String, of name: String, in zone: LocalZone = .system, now: Int64
     ) throws(ControlError) -> Int64 {
         if let duration = Units.duration(text), let past = Int64(exactly: (duration / .milliseconds(1)).rounded()) {
             return now - past

@@ -118,7 +118,9 @@ package final class EmbeddedBroker {
 
     /// Moves the clock, with a timer tick at each interval.
     package func advance(milliseconds: Int64) {
-        guard let runtime = runtime as? ManualRuntime else { preconditionFailure("Only a manual clock can be moved.") }
+        guard let runtime = node.clock.system as? ManualRuntime else {
+            preconditionFailure("Only a manual clock can be moved.")
+        }
         let end = runtime.now + milliseconds
         while runtime.now < end {
             runtime.elapsed += min(end, nextTimer) - runtime.now

@@ -27,7 +27,7 @@ final class SessionTable {
     private let offlineMembers: OfflineMembers
     private var sessions: [ObjectIdentifier: Session] = [:]
     private var deadlines = Heap<Deadline>()
-    /// The wall clock minus the monotonic clock at the last timer tick, in milliseconds.
+    /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
 
     init(

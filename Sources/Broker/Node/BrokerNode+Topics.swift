@@ -22,13 +22,13 @@ extension BrokerNode {
     package var retainedCount: Int { retained.count }
 
     /// All topics with a retained message, sorted.
-    package var retainedTopics: [String] { retained.topics(now: Int64(time(nil)) * 1000).sorted() }
+    package var retainedTopics: [String] { retained.topics(now: runtime.read().wall).sorted() }
 
     /// The retained messages that match a filter, unsorted; those of `$SYS` only for a filter that begins so.
     package func retainedMessages(matching filter: String, withPayloads: Bool = false) -> [MessageStatus] {
         var messages: [MessageStatus] = []
         withBytes(filter) {
-            retained.match($0, now: Int64(time(nil)) * 1000) {
+            retained.match($0, now: runtime.read().wall) {
                 messages.append(MessageStatus($0, withPayload: withPayloads))
             }
         }

@@ -1,5 +1,6 @@
 package import Access
 package import Buffers
+package import Cluster
 import Glibc
 import Listeners
 package import Logging
@@ -18,7 +19,9 @@ import Synchronization
 package final class BrokerNode: @unchecked Sendable {
     package let name: String
     package let version: String
-    package let runtime: any Runtime
+    package let clock: ClusterClock
+    /// Its wall clock is the cluster time.
+    package var runtime: any Runtime { clock }
     /// Has the data directory.
     package let files: any FileOperations
     /// False if an ``EmbeddedBroker`` runs it.
@@ -52,11 +55,11 @@ package final class BrokerNode: @unchecked Sendable {
         if !hasThreads { options.storage?.hasThreads = false }
         name = options.name
         version = options.version
-        self.runtime = runtime
+        clock = ClusterClock(runtime)
         files = options.storage?.files ?? SystemFiles()
         self.hasThreads = hasThreads
         settings = options.mqtt
-        core = NodeCore(options, access: access, runtime: runtime, logger: logger)
+        core = NodeCore(options, access: access, runtime: clock, logger: logger)
         startedAt = runtime.now
     }
 

@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Cluster
 import Listeners
 import Logging
 import Synchronization
@@ -24,7 +25,7 @@ final class Housekeeper: @unchecked Sendable {
     private var accessAlarms: Set<String> = []
     private var closedListeners: Set<String> = []
     private var ruleAlarms = RuleAlarms()
-    /// The wall clock minus the monotonic clock at the last tick, in milliseconds.
+    /// The system clock minus the monotonic clock at the last tick, in milliseconds.
     private var clockOffset: Int64
 
     init(node: BrokerNode, options: NodeOptions) {
@@ -32,7 +33,7 @@ final class Housekeeper: @unchecked Sendable {
         systemTopics = SystemTopics(
             node: node.name, version: node.version, heartbeatInterval: options.heartbeatInterval,
             messageInterval: options.systemMessageInterval, startedAt: node.startedAt)
-        let time = node.services.runtime.read()
+        let time = node.clock.system.read()
         clockOffset = time.wall - time.now
     }
 
@@ -50,7 +51,7 @@ final class Housekeeper: @unchecked Sendable {
 
     private func tick() {
         let time = node.services.runtime.read()
-        reportClockStep(time)
+        reportClockStep(node.clock.system.read())
         node.peaks.note(node.gauges)
         boundsReport.report(node.shards.map(\.counters), now: time.now, to: node.logger)
         flushThrottledLines(now: time.now)

@@ -53,7 +53,7 @@ struct SourceRouter: SourceHost {
         let admission = shard.admission
         guard let set = stage.sets.bySource[messages.source.id], !set.refusesMessages else { return done(.postponed) }
         shard.pipeline.publishEvents()
-        let event = SourceEvent(messages)
+        let event = SourceEvent(messages, time: shard.runtime)
         let end = min(messages.count, maxMessagesPerTick)
         var count = 0
         var bytes = 0

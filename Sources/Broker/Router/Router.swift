@@ -19,7 +19,7 @@ final class Router: @unchecked Sendable {
     private let exactGenerations: UnsafeMutablePointer<Atomic<UInt64>>
     let wildGeneration = Atomic<UInt64>(1)
     let strategy: SharedStrategy
-    let exclusive = ExclusiveTable()
+    let exclusive: ExclusiveTable
     /// Subscriptions to `$SYS/…`.
     let systemReaders = Atomic<Int>(0)
     /// A bit for each other node that can be reached, by slot: routes name no others.
@@ -27,8 +27,9 @@ final class Router: @unchecked Sendable {
     /// Set before the shards run; nil for a node without a mesh.
     var links: (any RouteAdvertiser)?
 
-    init(strategy: SharedStrategy) {
+    init(strategy: SharedStrategy, time: any TimeSource) {
         self.strategy = strategy
+        exclusive = ExclusiveTable(clock: time)
         exactGenerations = .allocate(capacity: Self.generationCount)
         for slot in 0..<Self.generationCount { (exactGenerations + slot).initialize(to: Atomic(1)) }
     }

@@ -14,10 +14,11 @@ final class SourceEvent: EventColumns {
     private let server = OutputBuffer(capacity: 64)
     let receivedAt: Int64
 
-    init(_ messages: SourceMessages) {
+    init(_ messages: SourceMessages, time: any TimeSource) {
         name.append(RuleTopic.sourcePrefix + messages.source.id)
         server.append(messages.source.server)
-        receivedAt = messages.receivedAt
+        let age = messages.ageNanoseconds
+        receivedAt = (time.read().wallNanoseconds - age) / 1_000_000
     }
 
     var present: [Column] { Self.columns }

@@ -25,6 +25,9 @@ final class ExclusiveTable: @unchecked Sendable {
     private let state = Guarded(State())
     /// Nil for a node without a mesh.
     var links: (any ExclusivePeers)?
+    private let clock: any TimeSource
+
+    init(clock: any TimeSource) { self.clock = clock }
 
     /// A client wants these filters. What of them it does not subscribe to is to be given back by ``withdraw(_:_:)``.
     /// - Parameter body: called on any thread with the claim's number once other nodes have been heard.
@@ -35,7 +38,7 @@ final class ExclusiveTable: @unchecked Sendable {
         var settled: UInt64?
         change { state in
             let (number, actions) = state.claims.claim(
-                filters, for: ByteString(clientID), at: Self.time, now: MonotonicClock.milliseconds)
+                filters, for: ByteString(clientID), at: time, now: clock.now)
             if actions.isEmpty { settled = number } else { state.waiting[number] = body }
             return actions
         }
@@ -57,7 +60,7 @@ final class ExclusiveTable: @unchecked Sendable {
         let client = ByteString(subscription.session.clientID)
         change {
             $0.claims.add(
-                ByteString(subscription.topicFilter), ObjectIdentifier(subscription), of: client, at: Self.time)
+                ByteString(subscription.topicFilter), ObjectIdentifier(subscription), of: client, at: time)
         }
     }
 
@@ -76,7 +79,7 @@ final class ExclusiveTable: @unchecked Sendable {
 
     var holds: [ExclusiveHold] { state.withLock { $0.claims.holds } }
 
-    private static var time: UInt64 { HybridClock.reading(wall: WallClock.microseconds / 1000) }
+    private var time: UInt64 { HybridClock.reading(wall: clock.read().wall) }
 
     // MARK: Other nodes
 

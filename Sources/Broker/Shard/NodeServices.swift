@@ -27,7 +27,7 @@ final class NodeServices: @unchecked Sendable {
     init(_ options: NodeOptions, access: AccessControl?, runtime: any Runtime, logger: Logger) {
         let mqtt = options.mqtt
         name = options.name
-        router = Router(strategy: mqtt.sharedStrategy)
+        router = Router(strategy: mqtt.sharedStrategy, time: runtime)
         retained = RetainedStore(limit: mqtt.retainedLimit, byteLimit: mqtt.retainedByteLimit)
         delayed = DelayedStore(limit: mqtt.topics.delayedLimit, byteLimit: mqtt.topics.delayedByteLimit)
         self.access = access

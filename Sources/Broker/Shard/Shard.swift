@@ -195,6 +195,8 @@ final class Shard: @unchecked Sendable {
         context.confineToCurrentThread()
         let previous = context.now
         readClock()
+        // Before the tick records any time by a clock that was set.
+        sessions.followClock()
         if context.now - previous > Self.stallTime { persistence?.resumeAfterStall() }
     }
 
@@ -247,7 +249,6 @@ final class Shard: @unchecked Sendable {
     func timerTick() {
         context.assertConfined()
         handlers.connections.checkDeadlines()
-        sessions.followClock()
         sessions.expireDue()
         sessions.passOnSharedBacklogs()
         persistence?.timerTick()

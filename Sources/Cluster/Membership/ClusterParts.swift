@@ -101,6 +101,8 @@ package enum ClusterFeatures {
     static let accessChains: UInt32 = 7
     /// Rule files may bring large tables, so the history of the rules is bounded in bytes too.
     static let tables: UInt32 = 7
+    /// Links carry reports of the nodes' clocks.
+    static let clusterTime: UInt32 = 8
     /// The state has the members' intents.
     static let intents: UInt32 = 8
 }

@@ -105,6 +105,13 @@ package final class Mesh: MeshLinks {
         run { core in core.observer = observer }
     }
 
+    /// Keeps the clock at the cluster time. Call it before ``start()``.
+    /// - Parameter isJoining: called on the mesh's thread; must not block.
+    package func synchronize(_ clock: ClusterClock, isJoining: @escaping @Sendable () -> Bool) {
+        clock.set(offset: nil, isSynchronized: false)
+        run { core in core.clock = MeshClock(clock, core: core, isJoining: isJoining) }
+    }
+
     /// The other members of the cluster: a link to each is kept up, all others end.
     /// - Parameters:
     ///   - removed: ids of nodes that are told so when they come.

@@ -169,6 +169,7 @@ extension MeshCore {
         // By how much this thread has stood still is nobody else's silence.
         let lateness = max(.nanoseconds(0), now - lastTick - interval * 2)
         lastTick = now
+        clock?.update()
         let limit = TimeAmount.milliseconds(Int64(options.failureMilliseconds))
         for peer in slots.compactMap({ $0 }) {
             if lateness > .nanoseconds(0) {
@@ -191,6 +192,9 @@ extension MeshCore {
     // MARK: Membership
 
     func setMembers(_ list: [MeshMember], removed gone: Set<UInt64>, asOf sequence: UInt64) {
+        // A lone node's present time becomes its cluster's, and a new core may complete a majority.
+        clock?.update()
+        defer { clock?.update() }
         options.membersAsOf = sequence
         members = Dictionary(list.filter { $0.name != options.name }.map { ($0.name, $0) }) { $1 }
         removed = gone

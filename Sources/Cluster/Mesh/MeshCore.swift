@@ -30,6 +30,7 @@ final class MeshCore: @unchecked Sendable {
     let logger: Logger
     var resolver: (@Sendable (NodeName) -> [MeshAddress])?
     var observer: (@Sendable (MeshEvent) -> Void)?
+    var clock: MeshClock?
     var owners: [(any MeshLaneOwner)?] = MeshLane.allCases.map { _ in nil }
     /// Each sets the connection's user.
     var streamAcceptors: [MeshStreamGroup: (MeshConnection, MeshHello) -> Void] = [:]
@@ -73,6 +74,7 @@ final class MeshCore: @unchecked Sendable {
     func start() {
         hasStarted = true
         lastTick = loop.now
+        clock?.update()
         for case let peer? in slots where peer.isWanted { dialSoon(peer) }
     }
 

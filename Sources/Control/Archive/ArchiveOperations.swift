@@ -47,7 +47,7 @@ package enum ArchiveOperations {
     /// A caller who may not see payloads gets rows without them, and may not use SQL.
     package static let query = ControlOperation<ArchiveQuery, ArchiveResult>.query("archive.query") {
         plane, caller, query in
-        try query.run(ClusterSearch(plane: plane, caller: caller).page)
+        try query.run(now: plane.node.runtime.read().wall, ClusterSearch(plane: plane, caller: caller).page)
     }.unredacted
 
     static let searchHere = ControlOperation<Search, ArchivePage>.query("archive.search-here") {

@@ -4,6 +4,7 @@ package import Cluster
 package import Logging
 package import NodeConfig
 import Replication
+import Synchronization
 
 /// A node's part in a cluster, from the configuration: identity, links, membership, discovery.
 ///
@@ -30,6 +31,8 @@ package final class RunningCluster: Sendable {
     private static let foundingMilliseconds: Int64 = 10_000
     /// How long it waits for other members: what a node that was just lost takes to be given up.
     private static let absenceMilliseconds: Int64 = 3000
+    /// The part of that time for which it waits for the cluster time, before it opens its stores.
+    private static let clockMilliseconds: Int64 = 1000
     private static let exclusionAlarm = "cluster_excluded"
 
     let node: ClusterNode
@@ -37,7 +40,9 @@ package final class RunningCluster: Sendable {
     /// Where other nodes reach this one.
     package let address: String
     package let mesh: Mesh
-    private let runtime: any Runtime
+    private let runtime: ClusterClock
+    /// Milliseconds for which the start has waited for the cluster time.
+    private let clockWait = Atomic<Int64>(0)
     private let storage: RaftStorage
     private let sessions: MeshCluster
     private let alarms: ClusterAlarms
@@ -47,7 +52,7 @@ package final class RunningCluster: Sendable {
         _ configuration: BrokerConfiguration, for broker: BrokerNode, credentials: Credentials, logger: Logger,
         makeMesh: (MeshOptions) throws -> Mesh
     ) throws(Failure) {
-        runtime = broker.runtime
+        runtime = broker.clock
         let settings = configuration.cluster
         let (name, directory) = (configuration.node.name, configuration.node.dataDirectory)
         let role: NodeRole = configuration.node.role == .core ? .core : .replicant
@@ -84,6 +89,7 @@ package final class RunningCluster: Sendable {
             node, mesh: mesh, snapshotBytes: settings.snapshotAfter.bytes, logger: logger, files: broker.files,
             runtime: runtime, hasThreads: broker.hasThreads)
         broker.sessionLog?.join(sessions)
+        mesh.synchronize(runtime) { [weak node] in node?.identity.joining.isEmpty == false }
         mesh.observe { [weak node] in node?.handle($0) }
         node.observeExclusion { [weak broker] refusal in
             guard let refusal else {
@@ -174,6 +180,7 @@ package final class RunningCluster: Sendable {
             throw Failure("\(error); change cluster.listen")
         }
         node.watchHealth { [alarms] in alarms.update($0) }
+        awaitClusterTime()
         guard node.options.role == .core else { return }
         let founded = runtime.makeSemaphore()
         node.store.machine.observe { state, _ in if state.clusterID != 0 { founded.signal() } }
@@ -185,12 +192,22 @@ package final class RunningCluster: Sendable {
         }
     }
 
+    /// The broker is about to open its stores, and drops what has expired in them.
+    private func awaitClusterTime() {
+        guard node.hasOthers || !node.identity.joining.isEmpty else { return }
+        let start = runtime.now
+        runtime.wait(until: start + Self.clockMilliseconds, every: 2) {
+            runtime.isSynchronized || node.exclusion != nil
+        }
+        clockWait.store(runtime.now - start, ordering: .relaxed)
+    }
+
     /// Looks for a cluster to join, where the configuration says how.
     func discover() { discovery?.start() }
 
     /// Waits until the broker knows what the other members subscribe to, as long as it takes to notice that one is dead.
     func awaitMembers(for broker: BrokerNode, logger: Logger) {
-        let deadline = runtime.now + Self.absenceMilliseconds
+        let deadline = runtime.now + Self.absenceMilliseconds - clockWait.load(ordering: .relaxed)
         runtime.wait(until: deadline, every: 2) { !node.isPending && node.isCurrent && hasEnteredItself || staysAlone }
         guard !staysAlone else { return }
         let missing = broker.awaitRoutes(of: node.others, until: deadline)

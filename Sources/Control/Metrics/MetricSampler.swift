@@ -81,9 +81,9 @@ final class MetricSampler: Sendable {
         state.withLock { $0.samples.filter { $0.time >= milliseconds } }
     }
 
-    /// At multiples of the interval on the wall clock, so that the samples of all nodes have the same times.
+    /// At multiples of the interval on the cluster time, so that the samples of all nodes have the same times.
     private func scheduleRead() {
-        let now = WallClock.microseconds / 1000
+        let now = node.runtime.read().wall
         let due = (now + 1000) / Self.interval * Self.interval + Self.interval
         queue.asyncAfter(deadline: .now() + .milliseconds(Int(due - now))) { [weak self] in
             guard let self, !state.withLock({ $0.isStopped }) else { return }

@@ -53,7 +53,7 @@ package enum AccessCheck {
         let session = isDescribed ? nil : try clients.identity(of: request.clientid)
         let client = try session ?? described(request, access)
         var result = Result(allowed: false, source: "banned", fromSession: session != nil, username: client.username)
-        let now = WallClock.microseconds / 1_000_000
+        let now = Int64(plane.node.runtime.unixSeconds)
         if access.bans.isBanned(
             clientID: client.clientID, username: client.username, peerHost: client.peerHost, now: now)
         {

@@ -112,8 +112,11 @@ package enum AccessOperations {
         package var ban: BanRecord
         /// Whether to replace an existing ban instead of failing.
         package var replace: Bool
+        /// How long it lasts by the cluster time. It overrides the ban's `until`, which a node of 0.3 uses.
+        package var seconds: Int64?
 
-        package init(ban: BanRecord, replace: Bool) {
+        package init(ban: BanRecord, replace: Bool, seconds: Int64? = nil) {
+            self.seconds = seconds
             self.ban = ban
             self.replace = replace
         }
@@ -291,14 +294,15 @@ package enum AccessOperations {
         "banned.add", audit: { "\($0.ban.kind.rawValue) \($0.ban.who)" }
     ) { plane, caller, request in
         let (given, now) = (request.ban, Int64(plane.node.runtime.unixSeconds))
+        let until = request.seconds.map { now + min($0, 1 << 37) } ?? given.until
         // The table removes the bans that have ended by a new ban's `at`.
-        guard (0...now + 60).contains(given.at ?? now), (now..<1 << 37).contains(given.until ?? now) else {
+        guard (0...now + 60).contains(given.at ?? now), (now..<1 << 37).contains(until ?? now) else {
             throw ControlError(.rejected, "until must be in the future, and at must not be")
         }
         let ban = Ban(
             kind: given.kind, who: given.who, by: given.by ?? caller.signature(local: "sluice ctl"),
             reason: given.reason ?? "",
-            at: min(now, given.at ?? now), until: given.until)
+            at: min(now, given.at ?? now), until: until)
         try plane.access.change(bans: [request.replace ? .add(ban) : .create(ban)])
         return record(ban)
     }

@@ -301,10 +301,13 @@ package enum DeadLetterOperations {
         filter.sinks = try query.sink.map { name throws(ControlError) in try sinks(named: name, plane) }
         filter.cause = query.cause
         filter.exactCause = query.exactCause
+        let now = plane.node.runtime.read().wall
         filter.since =
-            try query.since.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "since") } ?? .min
+            try query.since.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "since", now: now) }
+            ?? .min
         filter.until =
-            try query.until.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "until") } ?? .max
+            try query.until.map { text throws(ControlError) in try PastTime.milliseconds(text, of: "until", now: now) }
+            ?? .max
         return filter
     }
 }

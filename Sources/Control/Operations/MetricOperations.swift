@@ -83,7 +83,7 @@ package enum MetricOperations {
         guard (0...1 << 32).contains(request.seconds) else {
             throw ControlError(.invalid, "the period is out of range")
         }
-        return plane.monitor.samples(since: Int(WallClock.microseconds / 1000) - request.seconds * 1000)
+        return plane.monitor.samples(since: Int(plane.node.runtime.read().wall) - request.seconds * 1000)
     }.unredacted
 
     package static let current = ControlOperation<Empty, Current>.query("monitor.current") { plane, _, _ in
@@ -131,7 +131,7 @@ package enum MetricOperations {
                 "over_rule_limit": losses.overRuleLimit, "unstored": losses.unstored,
             ], deciders: try deciders.body(plane, caller, none), users: access.users.count,
             accessRules: access.rules.count,
-            bans: access.bans.list(now: WallClock.microseconds / 1_000_000).count)
+            bans: access.bans.list(now: Int64(plane.node.runtime.unixSeconds)).count)
     }
 
     /// A connector has no connection of its own: it counts as connected unless one of its actions or sources is disconnected.

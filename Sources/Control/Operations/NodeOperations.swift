@@ -120,7 +120,7 @@ package enum NodeOperations {
     package static let broker = ControlOperation<Empty, Broker>.query("broker") { plane, _, _ in
         Broker(
             sysdescr: "Sluice", version: plane.node.version,
-            datetime: Timestamp.rfc3339(milliseconds: WallClock.microseconds / 1000),
+            datetime: Timestamp.rfc3339(milliseconds: plane.node.runtime.read().wall),
             uptimeMs: Int(plane.node.uptimeMilliseconds))
     }
 

@@ -1,4 +1,5 @@
 package import Archive
+package import Buffers
 package import ConfigSchema
 package import Dispatcher
 package import RowQueue
@@ -41,6 +42,8 @@ package struct SinkEnvironment: Sendable {
     package let hasStore: Bool
     package let archives: ArchiveStore
     package var nodeName = ""
+    /// The clock of the rows' timestamps.
+    package var time: any TimeSource = SystemRuntime()
     /// Of a message that the node accepts. A buffer without `max_bytes` holds two such rows at least.
     package var largestRowBytes = 0
     package var setAlarm: AlarmSetter = { _, _ in }

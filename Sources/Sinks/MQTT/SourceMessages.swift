@@ -6,8 +6,7 @@ package import MQTTCodec
 /// `@unchecked Sendable`: the subscriber fills it, and does not touch it while its host has it.
 package final class SourceMessages: @unchecked Sendable {
     package let source: MQTTSource
-    /// Milliseconds since 1970, of the first.
-    package let receivedAt = WallClock.microseconds / 1000
+    private let createdAt = MonotonicClock.nanoseconds
     private let bodies = OutputBuffer(capacity: 4096)
     /// The identifier is 0 at QoS 0.
     private var packets: [(flags: UInt8, identifier: UInt16, body: Range<Int>)] = []
@@ -17,6 +16,8 @@ package final class SourceMessages: @unchecked Sendable {
     init(_ source: MQTTSource) { self.source = source }
 
     package var count: Int { packets.count - first }
+    /// Since the first was received.
+    package var ageNanoseconds: Int64 { MonotonicClock.nanoseconds - createdAt }
     var bytes: Int { bodies.count }
 
     func append(_ header: FrameHeader, body: Bytes) throws(ProtocolViolation) {

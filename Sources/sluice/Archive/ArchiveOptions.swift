@@ -33,7 +33,9 @@ struct TimeZoneOption: ParsableArguments {
     /// Sets the query's period. Times are read here, because the node may be in another zone; durations by the node's clock.
     func setPeriod(of query: inout ArchiveQuery, since: String?, until: String?) throws(ControlError) {
         let zone = try zone()
-        let period = try PastTime.period(since: since, until: until, in: zone, mayBeEmpty: query.cursor != nil)
+        let now = WallClock.microseconds / 1000
+        let period = try PastTime.period(
+            since: since, until: until, in: zone, mayBeEmpty: query.cursor != nil, now: now)
         func resolved(_ text: String?, _ time: Int64?) -> String? {
             guard let text, let time, Units.duration(text) == nil else { return text }
             if PastTime.isUTCDate(text), zone.offset(at: time) != 0 {
@@ -43,7 +45,7 @@ struct TimeZoneOption: ParsableArguments {
         }
         query.since = resolved(since, period.since)
         query.until = resolved(until, period.until)
-        query.timezone = String(zone.text(max(0, period.until ?? WallClock.microseconds / 1000)).suffix(6))
+        query.timezone = String(zone.text(max(0, period.until ?? now)).suffix(6))
     }
 }
 
@@ -94,13 +96,13 @@ struct ArchiveSource: ParsableArguments {
                 let client = try target.client()
                 return try body { try client.run(ArchiveOperations.query, $0) }
             }
-            try body { query in try query.run { try $0.run(in: store) } }
+            try body { query in try query.run(now: WallClock.microseconds / 1000) { try $0.run(in: store) } }
         }
     }
 
     func stats(_ request: ArchiveStatsRequest) throws -> ArchiveStats {
         guard let store = try folder() else { return try target.client().run(ArchiveStatsOperations.stats, request) }
-        return try request.run { count, _ in try count.run(in: store) }
+        return try request.run(now: WallClock.microseconds / 1000) { count, _ in try count.run(in: store) }
     }
 
     func files(_ request: ArchiveFiles.Request) throws -> ArchiveFiles.List {

@@ -212,13 +212,18 @@ struct BanCommands: ParsableCommand {
 
         func run(on node: NodeSession) throws {
             var ban = AccessOperations.BanRecord(kind: kind, who: who, reason: reason.joined(separator: " "))
+            var seconds: Int64?
             if duration != "infinity" {
                 guard let length = Units.duration(duration), length > .zero else {
                     throw ControlError(.invalid, "\"\(duration)\" is not a duration such as 10m or 2h, or infinity")
                 }
-                ban.until = Int64(time(nil)) + max(1, length.components.seconds)
+                seconds = max(1, length.components.seconds)
             }
-            try node.show(AccessOperations.addBan, .init(ban: ban, replace: true), json: { _ in ["result": "ok"] }) {
+            ban.until = seconds.map { Int64(time(nil)) + $0 }
+            try node.show(
+                AccessOperations.addBan, .init(ban: ban, replace: true, seconds: seconds),
+                json: { _ in ["result": "ok"] }
+            ) {
                 _ in "ok\n"
             }
         }

@@ -53,7 +53,7 @@ def test_who_was_away_while_the_clock_was_set_finds_the_session_after_a_restart(
 
 
 @pytest.mark.parametrize("years", [-20, 20])
-def test_retained_messages_are_the_same_once_a_clock_is_set_right(cluster, topic, tmp_path, library, years):
+def test_retained_messages_are_the_same_although_a_clock_is_wrong(cluster, topic, tmp_path, library, years):
     clock = tmp_path / "seconds"
     clock.write_bytes(struct.pack("l", years * YEAR))
     right = cluster("n1")
@@ -62,13 +62,13 @@ def test_retained_messages_are_the_same_once_a_clock_is_set_right(cluster, topic
     retain(wrong, (f"{topic}/wrong", b"1"))
     join(wrong, right)
     wait_for_nodes([right, wrong], 2)
-    wrong.wait_for_output("clocks of this node and another differ by more than a day")
-    with open(clock, "r+b") as file:
-        file.write(struct.pack("l", 0))
+    wrong.wait_for_output("The cluster time was set")
     expected = {"right": b"1", "wrong": b"1"}
     for node in (right, wrong):
         wait_for(lambda: retained(node, topic) == expected, 20, lambda: f"what both have: {retained(node, topic)}")
-    # The last one wins again, wherever it is written.
+    with open(clock, "r+b") as file:
+        file.write(struct.pack("l", 0))
+    # The last one wins, wherever it is written.
     for number, node in enumerate((wrong, right, wrong)):
         retain(node, (f"{topic}/right", b"%d" % number))
         for reader in (right, wrong):

@@ -35,15 +35,12 @@ enum Check: String, CaseIterable {
     case qos0Duplicated = "qos0-duplicated"
     case messageOrder = "message-order"
     case sessionLost = "session-lost"
-    case sessionLostAfterWrongClock = "session-lost-after-wrong-clock"
     case cleanMessageLost = "clean-message-lost"
     /// A message that another node got after the SUBACK did not reach a clean subscriber.
     case subackWithoutRoute = "suback-without-route"
     case retainedMissing = "retained-missing"
     case retainedWrong = "retained-wrong"
     case delayedLost = "delayed-lost"
-    /// A wrong clock gave it a due time beyond the end of the history.
-    case delayedByWrongClock = "delayed-by-wrong-clock"
     case delayedEarly = "delayed-early"
     case delayedDuplicated = "delayed-duplicated"
     case delayedDuplicatedAfterMove = "delayed-duplicated-after-move"
@@ -63,7 +60,6 @@ enum Check: String, CaseIterable {
     case rowTwoIDsAfterMove = "row-two-ids-after-move"
     case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
-    case inputLostAfterWrongClock = "input-lost-after-wrong-clock"
     case inputCountedTwice = "input-counted-twice"
     case inputCountedTwiceAfterMove = "input-counted-twice-after-move"
     case resultTwoIDs = "result-two-ids"

@@ -33,7 +33,7 @@ final class Account {
                 if world.isCalm(since: stream.messages[next.number].sentAt - 2000) { countableDrops += 1 }
             } else {
                 world.report(
-                    lossCheck(for: next, in: world), sentAt: stream.messages[next.number].sentAt,
+                    lossCheck, sentAt: stream.messages[next.number].sentAt,
                     "\(subscriber) lacks message \(next.number) of \(stream.topic), which \(next.node.name) acknowledged at \(next.at) ms"
                 )
             }
@@ -49,13 +49,10 @@ final class Account {
             where: (stream.messages[acknowledgement.number].sentAt...acknowledgement.at + stream.delay).overlaps)
     }
 
-    private func lossCheck(for acknowledgement: Stream.Acknowledgement, in world: World) -> Check {
+    private var lossCheck: Check {
         switch stream.path {
         case .direct: .messageLost
-        case .delayed:
-            world.faults.wasActive(
-                [.wrongClock], during: stream.messages[acknowledgement.number].sentAt...acknowledgement.at)
-                ? .delayedByWrongClock : .delayedLost
+        case .delayed: .delayedLost
         case .republished: .republishLost
         }
     }

@@ -224,10 +224,7 @@ class SimulatedClient {
         }
         world.trace(id, "is connected to \(name)")
         if !connack.sessionPresent, let onlineAt, world.runtime.read().wall - onlineAt < Int64(expiry) * 500 {
-            let hadWrongClock = world.faults.wasActive([.wrongClock], during: max(0, world.now - 30_000)...world.now)
-            world.report(
-                hadWrongClock && expiry != .max ? .sessionLostAfterWrongClock : .sessionLost,
-                "\(id) has lost its session, on \(name)")
+            world.report(.sessionLost, "\(id) has lost its session, on \(name)")
         }
         isConnected = true
         needsCleanStart = false

@@ -14,6 +14,7 @@ final class FaultInjector {
 
     private unowned let world: World
     private let disks: DiskFaults
+    private let clocks: ClockFaults
     private var pendingCount = 0
     /// By the thing that is broken, the number of active faults that break it.
     private var holds: [String: Int] = [:]
@@ -21,6 +22,7 @@ final class FaultInjector {
     init(in world: World) {
         self.world = world
         disks = DiskFaults(in: world)
+        clocks = ClockFaults(in: world)
     }
 
     /// No fault is scheduled or active.
@@ -90,6 +92,7 @@ final class FaultInjector {
     }
 
     func begin(_ fault: Fault, at node: SimulatedNode, for duration: Int64) {
+        guard fault != .wrongClock || clocks.allowsWrongClock(on: node) else { return }
         let others = world.nodes.filter { $0 !== node && $0.isSupervised }
         let peers: [SimulatedNode] =
             switch fault {
@@ -141,10 +144,7 @@ final class FaultInjector {
         case .closedPort:
             for peer in world.nodes where peer !== node { world.network.reset(node.host, peer.host) }
             hold("port \(node.name)") { world.network.setInboundClosed(node.host, $0) }
-        case .wrongClock:
-            hold("clock \(node.name)") {
-                node.clockOffset = $0 ? world.pick([-300_000, -5000, 5000, 300_000]) ?? 0 : 0
-            }
+        case .wrongClock: clocks.setWrong(node, for: duration)
         case .delay: hold("delay") { world.network.extraDelay = $0 ? world.draw(20...400) : 0 }
         case .readErrors: hold("reads \(diskName)") { disk.failsReads = $0 }
         case .fullDisk: hold("room \(diskName)") { disk.room = $0 ? world.draw(0...4000) : nil }

@@ -73,10 +73,8 @@ final class StateAudit {
             return missing.isEmpty
         }
         for input in missing {
-            let check: Check =
-                world.faults.wasActive([.wrongClock], during: 0...input.at) ? .inputLostAfterWrongClock : .inputLost
             world.report(
-                check, sentAt: input.at,
+                .inputLost, sentAt: input.at,
                 "\(input.topic) \(input.number), acknowledged at \(input.at) ms, is in no result")
         }
     }

@@ -6,6 +6,7 @@ import MQTTCodec
 ///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain]
 ///                                     a session with an expiry is resumed; the will's payload is the id
 ///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
+///     publish ID TOPIC PAYLOAD S      with a message expiry interval
 ///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
 ///     disconnect ID | drop ID         with and without DISCONNECT
 ///     client ID                       only has the result
@@ -34,6 +35,10 @@ final class ClientSteps {
         case ("ask", 2): try client(words[0]).beginSubscribing(to: words[1])
         case ("publish", 3), ("retain", 3):
             try client(words[0]).publish(words[2], to: words[1], isRetained: verb == "retain")
+            error = try client(words[0]).refusal
+        case ("publish", 4):
+            let expiry = try UInt32(clamping: world.number(words[3]))
+            try client(words[0]).publish(words[2], to: words[1], isRetained: false, expiry: expiry)
             error = try client(words[0]).refusal
         case ("disconnect", 1):
             let client = try client(words[0])

@@ -16,6 +16,7 @@ import JSONTree
 ///     skip-hours 25                   moves all clocks forward, for nodes that are down
 ///     delete a PATH                   a file or a directory in the data directory
 ///     move a HOST                     gives a stopped node another address
+///     clock a 300000                  sets by how many milliseconds the machine's wall clock is wrong
 ///     recover a [live]                `cluster recover --keep`
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
 struct MachineSteps {
@@ -57,6 +58,9 @@ struct MachineSteps {
         case ("skip-hours", 1): try world.setClocks(forward: Int64(world.number(words[0])) * 3_600_000)
         case ("delete", 2): try delete(words[1], from: world.node(labelled: words[0]).disk)
         case ("move", 2): try world.node(labelled: words[0]).host = words[1]
+        case ("clock", 2):
+            guard let offset = Int64(words[1]) else { throw world.scriptError("\(words[1]) is not a number") }
+            try world.node(labelled: words[0]).clockOffset = offset
         case ("recover", 1): return try recover(world.node(labelled: words[0]), mayBeAlive: false)
         case ("recover", 2) where words[1] == "live":
             return try recover(world.node(labelled: words[0]), mayBeAlive: true)

@@ -49,11 +49,12 @@ final class ScriptedClient: SimulatedClient {
         subscribe(to: [filter], qos: .atLeastOnce)
     }
 
-    func publish(_ payload: String, to topic: String, isRetained: Bool) throws(Violation) {
+    func publish(_ payload: String, to topic: String, isRetained: Bool, expiry: UInt32? = nil) throws(Violation) {
         packetIdentifier += 1
-        let packet = PublishPacket(
+        var packet = PublishPacket(
             topic: topic, payload: Array(payload.utf8), qos: .atLeastOnce, isRetained: isRetained,
             packetIdentifier: packetIdentifier)
+        packet.properties.messageExpiryInterval = expiry
         send(.publish(packet))
         try awaitAnswer()
     }

@@ -14,6 +14,7 @@ import NIOCore
 /// | request | method | of the call | body |
 /// | response | 0: success, 1: refused | of the call | body, or the reason |
 /// | goodbye | | | |
+/// | clock | | | a ``ClockReport`` |
 enum FrameType: UInt8 {
     case resume = 1
     case batch = 2
@@ -23,6 +24,7 @@ enum FrameType: UInt8 {
     case response = 6
     /// The process ends in good order: its peers need not wait.
     case goodbye = 7
+    case clock = 8
 }
 
 struct FrameHeader {

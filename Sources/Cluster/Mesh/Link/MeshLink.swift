@@ -47,6 +47,7 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
     private var ending: String?
     private var lastUsed: NIODeadline
     private var lastHeard: NIODeadline
+    private(set) var peerClock = PeerClock()
 
     init(core: MeshCore, connection: MeshConnection, hello: MeshHello, peer: PeerState?) {
         self.core = core
@@ -59,6 +60,8 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
             association: peer?.association ?? 0, proposal: core.runtime.random(),
             received: peer?.lanes.map(\.received) ?? [])
         if let peer {
+            // First, so that the answer arrives before any batch: a node has the cluster time before it gets data.
+            reportClock()
             control.writeFrame(.resume, body: mine.encoded)
             for lane in peer.lanes {
                 lane.sent = 0
@@ -137,6 +140,9 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         case .batch: return isEnding ? nil : takeBatch(header, payload)
         case .acknowledgement: return isEnding ? nil : takeAcknowledgement(header)
         case .keepAlive: return nil
+        case .clock:
+            takeClockReport(payload)
+            return nil
         case .request:
             takeRequest(header, payload)
             return nil
@@ -192,6 +198,22 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
         guard header.number <= lane.highest else { return "it acknowledged a batch that was never sent" }
         core.acknowledged(peer, lane, upTo: header.number)
         return nil
+    }
+
+    // MARK: Clocks
+
+    /// Sent with the next write.
+    func reportClock() {
+        guard let clock = core.clock, peer != nil, !isEnding, MeshClock.takesPart(hello) else { return }
+        control.writeFrame(.clock, body: clock.report(for: peerClock).encoded)
+    }
+
+    /// A clock beyond the range of a report is ignored; its link still works.
+    private func takeClockReport(_ payload: Bytes) {
+        guard let clock = core.clock, peer != nil, let report = ClockReport(decoding: payload) else { return }
+        let isFirst = !peerClock.hasReport
+        peerClock.receive(report, now: clock.now)
+        if isFirst { reportClock() } else { clock.update() }
     }
 
     // MARK: Calls
@@ -343,7 +365,8 @@ final class MeshLink: ConnectionUser, @unchecked Sendable {
 
     /// Every keep-alive time.
     func tick(_ now: NIODeadline) {
-        if !hasWritten { control.writeFrame(.keepAlive) }
+        reportClock()
+        if !hasWritten, control.readableBytes == 0 { control.writeFrame(.keepAlive) }
         hasWritten = false
         pump()
         hasWritten = false

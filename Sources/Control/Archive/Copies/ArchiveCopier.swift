@@ -40,7 +40,8 @@ final class ArchiveCopier: Sendable {
         self.cluster = cluster
         self.logger = logger
         reports = ReportBook(
-            folder: cluster.options.role == .core ? archive.store.copies.root + "/.reports" : nil, logger: logger)
+            folder: cluster.options.role == .core ? archive.store.copies.root + "/.reports" : nil,
+            time: cluster.runtime, logger: logger)
         link = CopyLink(cluster, reports: reports)
         rounds = Mutex(CopyRounds(archive, reports, link, alarms: alarms))
     }

@@ -29,12 +29,14 @@ final class ReportBook: Sendable {
 
     /// Nil on a replicant.
     private let folder: String?
+    private let time: any TimeSource
     private let logger: Logger
     private let state = Mutex(State())
     /// Held while files are written or deleted.
     private let disk = Monitor()
 
-    init(folder: String?, logger: Logger) {
+    init(folder: String?, time: any TimeSource, logger: Logger) {
+        self.time = time
         self.folder = folder
         self.logger = logger
         guard let folder else { return }
@@ -79,7 +81,7 @@ final class ReportBook: Sendable {
             guard report.finished != nil, !(1..<2000).contains(entry.report.time - report.time) else { return }
             for (instance, other) in state.entries where other.report.node == report.node && other.report.endedAt == nil
             {
-                state.entries[instance]?.report.endedAt = WallClock.microseconds / 1000
+                state.entries[instance]?.report.endedAt = time.read().wall
             }
             entry.report = report
             entry.isCurrent = true
@@ -101,7 +103,7 @@ final class ReportBook: Sendable {
                 entry.linkedAt = isLinked ? now : entry.linkedAt ?? now
                 entry.isCurrent = entry.isCurrent && isLinked
                 if !members.contains(entry.report.node), !isLinked {
-                    entry.report.endedAt = WallClock.microseconds / 1000
+                    entry.report.endedAt = time.read().wall
                 } else if entry.report.cluster == cluster, now - (entry.linkedAt ?? now) < Self.graceMilliseconds {
                     peers.append((entry.report, entry.isCurrent))
                 }

@@ -37,6 +37,8 @@ struct ArchiveInventory {
     private(set) var notes = ArchivePage()
     private let absent: [NodeReport]
     private let silent: [String]
+    /// Milliseconds since 1970.
+    private let now: Int64
     private let linked: Set<String>
     private let settings: [String: ArchiveSink.Settings]
     /// The archives whose buckets have answered.
@@ -49,6 +51,7 @@ struct ArchiveInventory {
         _ request: Request, _ plane: ControlPlane, _ caller: Caller, excluding excluded: Set<String>, listsObjects: Bool
     ) throws {
         filter = request.filter
+        now = plane.node.runtime.read().wall
         let members = plane.members
         let parts = try plane.gather(Self.here, request, as: caller, on: members.filter { !excluded.contains($0) })
             .requiringAnswer().values
@@ -104,7 +107,7 @@ struct ArchiveInventory {
         return time <= max(latest(\.deletedUntil, of: archive), latest(\.expiredUntil, of: archive, on: node))
             || listed.contains(archive) && time <= latest(\.offloadedUntil, of: archive)
             || settings[archive].map {
-                $0.upload == nil && $0.retention.isExpired(time, now: WallClock.microseconds / 1000)
+                $0.upload == nil && $0.retention.isExpired(time, now: now)
             } == true
     }
 

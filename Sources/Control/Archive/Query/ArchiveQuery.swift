@@ -29,14 +29,15 @@ package struct ArchiveQuery: ControlMessage {
 
     package init() {}
 
-    package func filter() throws(ControlError) -> ArchiveFilter {
+    /// - Parameter now: milliseconds since 1970, from which a period such as `2h` counts.
+    package func filter(now: Int64) throws(ControlError) -> ArchiveFilter {
         var filter = ArchiveFilter()
         (filter.archive, filter.client, filter.topic, filter.id, filter.condition, filter.selection) = (
             archive, client, topic, id, self.where, select
         )
         filter.text = text
         (filter.since, filter.until) = try PastTime.period(
-            since: since, until: until, in: zone(), mayBeEmpty: cursor != nil)
+            since: since, until: until, in: zone(), mayBeEmpty: cursor != nil, now: now)
         filter.events = try events?.map { name throws(ControlError) in
             guard !name.hasPrefix(RuleTopic.sourcePrefix) else { return name }
             let names = EventName.allCases.map { $0 == .bridgeMessage ? $0.declaration.selector : $0.rawValue }
@@ -59,12 +60,12 @@ package struct ArchiveQuery: ControlMessage {
     }
 
     /// Runs one page.
-    package func run(_ search: (ArchiveOperations.Search) throws -> ArchivePages) throws -> ArchiveResult {
+    package func run(now: Int64, _ search: (ArchiveOperations.Search) throws -> ArchivePages) throws -> ArchiveResult {
         guard (1...Window.maxLimit).contains(limit ?? 1) else {
             throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
         }
-        var request = ArchiveOperations.Search(filter: try filter(), limit: limit ?? 100)
-        if follow == true { request.filter.since = request.filter.since ?? WallClock.microseconds / 1000 }
+        var request = ArchiveOperations.Search(filter: try filter(now: now), limit: limit ?? 100)
+        if follow == true { request.filter.since = request.filter.since ?? now }
         var position =
             try cursor.map(Cursor.init)
             ?? Cursor(since: request.filter.since, until: request.filter.until, order: order)

@@ -41,6 +41,7 @@ package struct ArchiveStatsRequest: ControlMessage {
 
     /// - Parameter count: returns all groups of the nodes, and their problems.
     package func run(
+        now: Int64,
         _ count: (ArchiveStatsOperations.Count, _ deadline: ContinuousClock.Instant) throws -> (
             [ArchiveTally.Group], ArchivePages
         )
@@ -50,9 +51,9 @@ package struct ArchiveStatsRequest: ControlMessage {
             throw ControlError(
                 .invalid, "statistics accept only a query's filters, not select, follow, cursor, order or limit")
         }
-        var filter = try query.filter()
+        var filter = try query.filter(now: now)
         if by != .event, by != .reason { filter.events = filter.events ?? ["message.publish"] }
-        let offset = try query.zone().offset(at: filter.until ?? WallClock.microseconds / 1000)
+        let offset = try query.zone().offset(at: filter.until ?? now)
         let grouping = ArchiveTally.Grouping(
             by: by, every: try Self.duration(every, of: "every").map { Int64($0 / .milliseconds(1)) },
             offsets: offsets ?? [.init(since: 0, seconds: offset)])
@@ -117,7 +118,7 @@ package enum ArchiveStatsOperations {
 
     package static let stats = ControlOperation<ArchiveStatsRequest, ArchiveStats>.query("archive.stats") {
         plane, caller, request in
-        try request.run { count, deadline in
+        try request.run(now: plane.node.runtime.read().wall) { count, deadline in
             try ArchiveOperations.checkAccess(to: count.filter, caller)
             let (groups, found) = try ClusterSearch(plane: plane, caller: caller).run(
                 .init(filter: count.filter, settles: true)

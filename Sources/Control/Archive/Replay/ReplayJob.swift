@@ -28,7 +28,8 @@ final class ReplayJob: Sendable {
         else {
             throw ControlError(.invalid, "speed, rate and limit must be greater than 0")
         }
-        var filter = try request.query.filter()
+        let now = plane.node.runtime.read().wall
+        var filter = try request.query.filter(now: now)
         let cursor = try request.query.cursor.map { text throws(ControlError) in try ArchiveQuery.Cursor(text) }
         guard request.query.order != .newest, cursor?.order != .newest else {
             throw ControlError(.invalid, "a replay sends the oldest message first")
@@ -36,7 +37,7 @@ final class ReplayJob: Sendable {
         filter.events = ["message.publish"]
         // With an end, so that it does not chase the messages that arrive meanwhile.
         (filter.since, filter.until) =
-            cursor.map { ($0.since, $0.until) } ?? (filter.since, filter.until ?? WallClock.microseconds / 1000 + 1)
+            cursor.map { ($0.since, $0.until) } ?? (filter.since, filter.until ?? now + 1)
         (self.request, self.filter, start, target) = (request, filter, cursor?.after, try ReplayTarget(request, plane))
         search = ClusterSearch(plane: plane, caller: caller)
         state = Mutex(

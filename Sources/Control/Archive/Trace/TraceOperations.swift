@@ -98,7 +98,7 @@ package enum TraceOperations {
         var lines: [String] = []
         let deadline = ContinuousClock.now + .seconds(20)
         repeat {
-            let result = try query.run { request in
+            let result = try query.run(now: plane.node.runtime.read().wall) { request in
                 var request = request
                 request.filter.series = series
                 return try ClusterSearch(plane: plane, caller: .local("trace")).page(request)
@@ -152,7 +152,7 @@ package enum TraceOperations {
     // MARK: The queues
 
     private static func queues(_ plane: ControlPlane) -> [MessageTrace.QueueState] {
-        let now = WallClock.microseconds / 1000
+        let now = plane.node.runtime.read().wall
         let running = plane.rules.active.sinkStatuses.filter {
             $0.type != ArchiveSink.typeName && $0.counters.queuing + $0.counters.inflight > 0
         }.map { sink in

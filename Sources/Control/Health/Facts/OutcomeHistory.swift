@@ -44,7 +44,7 @@ final class OutcomeHistory: Sendable {
     func read() -> Reading {
         latest.withLock { latest in
             let previous = exchange(&latest, with: Reading())
-            let (wall, now) = (Int(WallClock.microseconds / 1000), Int(MonotonicClock.milliseconds))
+            let (wall, now) = (Int(node.runtime.read().wall), Int(MonotonicClock.milliseconds))
             func note(_ key: Key, _ version: String, successes: Int = 0, failures: Int) {
                 var entry = previous.entries[key] ?? Entry(version: version)
                 var quietPeriod = Self.quietPeriod

@@ -1,0 +1,64 @@
+import Buffers
+import Logging
+
+/// Sets a ``ClusterClock`` from the reports that the links exchange. Confined to the mesh's thread.
+final class MeshClock {
+    private unowned let core: MeshCore
+    private let clock: ClusterClock
+    private let isJoining: @Sendable () -> Bool
+    private var selection = ClockSelection()
+
+    init(_ clock: ClusterClock, core: MeshCore, isJoining: @escaping @Sendable () -> Bool) {
+        self.core = core
+        self.clock = clock
+        self.isJoining = isJoining
+    }
+
+    /// Monotonic microseconds.
+    var now: Int64 { clock.system.read().uptimeMicroseconds }
+
+    /// Nothing of it is stored, so a node takes part even if `cluster.feature_level` is lower.
+    static func takesPart(_ hello: MeshHello) -> Bool { hello.maxFeatureLevel >= ClusterFeatures.clusterTime }
+
+    func report(for peer: PeerClock) -> ClockReport {
+        let reading = clock.system.read()
+        let sentAt = reading.uptimeMicroseconds
+        var report = ClockReport(
+            sentAt: sentAt, systemTime: sentAt + reading.wallOffset,
+            clusterTime: sentAt + (selection.offset ?? reading.wallOffset), round: hasCluster ? selection.round : 0)
+        peer.addEcho(to: &report)
+        return report
+    }
+
+    /// Call it with each report and each tick, and around a change of the members.
+    func update() {
+        guard core.hasStarted else { return }
+        let reading = clock.system.read()
+        let links = core.slots.compactMap { $0?.link }
+        let previous = selection.offset ?? reading.wallOffset
+        selection.update(
+            system: reading.wallOffset,
+            peers: links.compactMap { $0.peerClock.sample(of: $0.hello.name, now: reading.uptimeMicroseconds) },
+            in: membership)
+        clock.set(offset: selection.offset, isSynchronized: selection.round > 0)
+        let step = (selection.offset ?? reading.wallOffset) - previous
+        guard abs(step) > ClockSelection.tolerance else { return }
+        core.logger.notice(
+            "The cluster time was set from the members' clocks.", metadata: ["clock.seconds": "\(step / 1_000_000)"])
+        // Until they hear of it, the others have another time.
+        for link in links {
+            link.reportClock()
+            link.pump()
+        }
+    }
+
+    private var hasCluster: Bool { core.options.clusterID != 0 && !isJoining() }
+
+    /// Without the members of 0.3, which use their system clocks and do not report them.
+    private var membership: ClockSelection.Membership {
+        let name = core.options.name
+        let others = core.members.values.filter { core.peers[$0.name]?.lastHello.map(Self.takesPart) ?? true }
+        let cores = others.filter { $0.role == .core }.map(\.name) + (core.options.role == .core ? [name] : [])
+        return .init(name: name, cores: Set(cores), hasOthers: !others.isEmpty, isJoining: !hasCluster)
+    }
+}
