@@ -17,6 +17,11 @@ package final class AuthorizationChain: Sendable {
         self.settings = settings
     }
 
+    /// The smallest `pool_size` of the sources that have to be asked; nil without such a source.
+    package var poolSize: Int? {
+        links.compactMap { if case .remote(let authorizer) = $0.instance { authorizer.poolSize } else { nil } }.min()
+    }
+
     /// Rules that came with the client are asked first. [EMQX authz: client_info]
     /// - Parameter isCounted: false for an operator's question, like that of ``ask(_:_:_:isCounted:_:)``.
     package func decide(_ client: ClientAccess, _ request: AccessRequest, isCounted: Bool = true) -> Step {

@@ -15,6 +15,8 @@ enum RemoteOpinion: Sendable {
 
 protocol RemoteAuthorizer: ChainMember {
     var source: AccessSource { get }
+    /// The questions that it handles at once. Others are queued, and their timeouts run meanwhile.
+    var poolSize: Int { get }
     /// - Parameter done: called once, on any thread, within the source's timeout.
     func authorize(
         _ client: ClientAccess, _ question: AccessQuestion, _ done: @escaping @Sendable (RemoteOpinion) -> Void)

@@ -24,9 +24,11 @@ final class HTTPAuthorizer: RemoteAuthorizer {
     }
 
     let source = AccessSource.http
+    let poolSize: Int
     private let service: HTTPAccessService
 
     private init(_ settings: HTTPAccessSettings, _ resources: AccessResources) throws(AccessFailure) {
+        poolSize = settings.poolSize
         service = try HTTPAccessService(
             settings, name: "authorization", allowed: Template.request,
             failure: "The HTTP authorizer did not respond; access is denied.", resources)

@@ -32,6 +32,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
     }
 
     let source = AccessSource.postgresql
+    let poolSize: Int
     private let pool: QueryPool
     private let lines: LogThrottle
     private let allowsDollar: Bool
@@ -41,6 +42,7 @@ final class PostgreSQLAuthorizer: RemoteAuthorizer {
             options.query, allowed: Template.client, columns: [["permission"], ["action"], ["topic"]],
             failure: "The PostgreSQL authorizer failed; access is denied.",
             resources)
+        poolSize = options.query.poolSize
         lines = resources.lines
         allowsDollar = options.allowsDollar
     }

@@ -53,6 +53,7 @@ extension ChainLink where Instance == AuthorizationSource {
 struct BrokenEntry: Authenticator, RemoteAuthorizer {
     let problem: String?
     let source = AccessSource.byDefault
+    let poolSize = 1
 
     func authenticate(_ request: AuthenticationRequest, _ done: @escaping @Sendable (AuthenticationStep) -> Void) {
         done(.deny(.unavailable))

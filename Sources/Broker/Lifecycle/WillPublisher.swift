@@ -4,8 +4,7 @@ import MQTTCodec
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.
 final class WillPublisher {
-    /// The wills that wait for an authorizer's answer.
-    private(set) var waitingCount = 0
+    let questions: WillQuestions
     /// The wills on which an authorizer has failed since the stop began.
     private(set) var undecidedCount = 0
     private let context: ShardContext
@@ -13,7 +12,6 @@ final class WillPublisher {
     private let topics: SpecialTopics
     private let pipeline: PublishPipeline
     private let admission: PublishAdmission
-    private let scheduler: TaskScheduler
     private let persistence: (any SessionPersistence)?
 
     init(
@@ -25,7 +23,7 @@ final class WillPublisher {
         self.topics = topics
         self.pipeline = pipeline
         self.admission = admission
-        self.scheduler = scheduler
+        questions = WillQuestions(scheduler: scheduler, context: context)
         self.persistence = persistence
     }
 
@@ -105,14 +103,11 @@ final class WillPublisher {
         switch chain.decide(client, request) {
         case .decided(let decision): finish(isAllowed: decision.isAllowed)
         case .asks(let source):
-            waitingCount += 1
-            let answered = scheduler.callback { [self] (decision: AccessDecision) in
-                waitingCount -= 1
-                guard decision.isFailure, context.isDraining else { return finish(isAllowed: decision.isAllowed) }
+            questions.ask(source, of: chain, client, AccessQuestion(request)) { [self] isAllowed in
+                guard isAllowed == nil, context.isDraining else { return finish(isAllowed: isAllowed == true) }
                 // A persistent session keeps it, for the next start or another node.
                 undecidedCount += 1
             }
-            chain.ask(source, client, AccessQuestion(request)) { answered($0) }
         }
     }
 

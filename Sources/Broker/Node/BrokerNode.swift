@@ -213,7 +213,7 @@ package final class BrokerNode: @unchecked Sendable {
         sessionLog?.handOver()
     }
 
-    /// Waits for the authorizers' decisions on wills, once.
+    /// Waits for the authorizers' decisions on wills, once: for 30 seconds, or until none has come for 10.
     private func awaitWills() {
         guard access?.authorizes == true, !hasAwaitedWills.exchange(true, ordering: .relaxed) else { return }
         func total(_ count: @escaping @Sendable (WillPublisher) -> Int) -> Int {
@@ -221,8 +221,14 @@ package final class BrokerNode: @unchecked Sendable {
             forEachShard { sum.add(count($0.wills), ordering: .relaxed) }
             return sum.load(ordering: .relaxed)
         }
-        _ = runtime.wait(until: runtime.now + 10_000, every: 10) { total { $0.waitingCount } == 0 }
-        guard case let count = total({ $0.waitingCount + $0.undecidedCount }), count > 0 else { return }
+        var progress = (decided: 0, at: runtime.now)
+        _ = runtime.wait(until: runtime.now + 30_000, every: 10) {
+            if case let decided = total({ $0.questions.decidedCount }), decided > progress.decided {
+                progress = (decided, runtime.now)
+            }
+            return total { $0.questions.waitingCount } == 0 || runtime.now - progress.at >= 10_000
+        }
+        guard case let count = total({ $0.questions.waitingCount + $0.undecidedCount }), count > 0 else { return }
         logger.warning(
             "Wills were not published, because their authorization failed or timed out. Persistent sessions keep theirs.",
             metadata: ["count": "\(count)"])

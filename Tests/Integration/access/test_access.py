@@ -545,6 +545,24 @@ def test_a_stop_waits_for_the_http_authorizer_of_a_will(sluice, client, service,
     assert watcher.message().payload == b"offline"
 
 
+def test_wills_at_a_stop_do_not_time_out_in_the_queue_of_the_authorizer(sluice, client, service, topic):
+    def answer(request):
+        time.sleep(0.05)  # All wills together take longer than the timeout.
+        return 204
+
+    source = {"type": "http", "url": service(answer).url + "/acl", "pool_size": 2, "request_timeout": "1s"}
+    broker = sluice({"authorization": {"no_match": "deny", "sources": [source]}})
+    topics = {f"{topic}/{number}" for number in range(60)}
+    for name in topics:
+        client(broker, version=5, will=Will(name, b"offline", qos=1, retain=True))
+    broker.terminate()
+    assert "Wills were not published" not in broker.output
+    broker.start()
+    watcher = client(broker, version=5)
+    watcher.subscribe(topic + "/#")
+    assert {watcher.message().topic for _ in topics} == topics
+
+
 def test_a_session_keeps_its_will_if_the_authorizer_fails_at_a_stop(sluice, client, service, topic):
     answers = [(200, {"result": "allow"}), (500, {})]
     source = {"type": "http", "url": service(lambda request: answers[-1]).url + "/acl", "body": {"topic": "${topic}"}}
