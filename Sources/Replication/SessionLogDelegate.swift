@@ -26,7 +26,7 @@ package protocol SessionLogDelegate: AnyObject, Sendable {
     /// ``SessionLogClient/state`` has changed. Must not call the client, like the next.
     func stateChanged(to state: SessionLogState)
     /// The node is joining another cluster, or has left one.
-    func clusterChanged()
+    func clusterChanged(hasLeft: Bool)
 
     /// Applies a committed change of the retained messages. On every core, on the log's thread.
     func mergeRetained(_ change: Bytes)

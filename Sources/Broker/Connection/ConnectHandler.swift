@@ -45,10 +45,7 @@ final class ConnectHandler {
     }
 
     private func admit(_ packet: ConnectPacket, from connection: Connection, deadline: Int64) {
-        if let redirection = redirector.current {
-            let reference = redirector.reference(of: redirection, for: connection)
-            return admission.refuse(connection, redirection.reason, packet, reference: reference)
-        }
+        if let redirection = redirector.current { return refuse(packet, from: connection, with: redirection) }
         switch conditions.state.admission {
         case .accept: break
         case .wait where context.now < deadline: return postpone(packet, from: connection, deadline: deadline)
@@ -67,6 +64,26 @@ final class ConnectHandler {
         } else {
             authenticator.authenticate(packet, for: connection)
         }
+    }
+
+    /// Refuses the CONNECTs that are not answered yet, because the node that has admitted them takes no more clients, or is
+    /// in another cluster, which does not have their sessions.
+    func refuseWaiting(among connections: Set<Connection>) {
+        let redirection = redirector.current
+        for connection in connections.filter(\.state.awaitsConnack).sorted(by: {
+            $0.endpoints.number < $1.endpoints.number
+        }) {
+            if let redirection {
+                refuse(connection.terms.connect, from: connection, with: redirection)
+            } else {
+                connection.refuse(.serverUnavailable, connection.terms.connect)
+            }
+        }
+    }
+
+    private func refuse(_ packet: ConnectPacket?, from connection: Connection, with redirection: Redirection) {
+        let reference = redirector.reference(of: redirection, for: connection)
+        admission.refuse(connection, redirection.reason, packet, reference: reference)
     }
 
     /// Before authentication, because the node may not have its cluster's users yet. Nothing is read meanwhile.

@@ -21,6 +21,9 @@ enum ConnectionState: UInt8 {
     @inline(__always)
     var readsPackets: Bool { self == .connected || self == .awaitingConnect || self == .awaitingAuth }
 
+    /// Its CONNECT has been read, and not answered.
+    var awaitsConnack: Bool { self == .authenticating || self == .awaitingAuth || self == .awaitingSession }
+
     func canBecome(_ next: ConnectionState) -> Bool {
         switch next {
         case .awaitingConnect, .authenticating, .awaitingAuth: rawValue <= Self.awaitingAuth.rawValue

@@ -4,10 +4,13 @@ import MQTTCodec
 package import NodeConfig
 
 extension BrokerNode {
-    /// While it is set, who connects is sent there. From any thread.
+    /// While it is set, every CONNECT is sent there, including those that were waiting. From any thread.
     package var redirection: Redirection? {
         get { services.redirector.current }
-        set { services.redirector.current = newValue }
+        set {
+            let isNew = exchange(&services.redirector.current, with: newValue) == nil && newValue != nil
+            if isNew { for shard in shards { shard.refuseWaitingConnects() } }
+        }
     }
 
     /// Sends up to `count` connected clients elsewhere; their sessions stay for their time. Blocks; not for a shard's

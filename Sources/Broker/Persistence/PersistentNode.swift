@@ -161,7 +161,11 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         for mailbox in mailboxes { mailbox.wake() }
     }
 
-    func clusterChanged() { retainedSync?.requireSync() }
+    func clusterChanged(hasLeft: Bool) {
+        retainedSync?.requireSync()
+        // The node's own log would give them empty sessions.
+        if hasLeft { for shard in shards { shard.core.refuseWaitingConnects() } }
+    }
 
     func mergeRetained(_ change: Bytes) {
         let tables = store.map { RetainedTables(batch: $0.makeBatch()) }

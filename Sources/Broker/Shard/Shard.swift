@@ -164,6 +164,9 @@ final class Shard: @unchecked Sendable {
     /// Runs a task in the shard's next tick. Callable from any thread.
     func execute(_ task: @escaping @Sendable (Shard) -> Void) { scheduler.execute { [unowned self] in task(self) } }
 
+    /// See ``ConnectHandler/refuseWaiting(among:)``. Callable from any thread.
+    func refuseWaitingConnects() { execute { $0.handlers.connects.refuseWaiting(among: $0.connections) } }
+
     /// Begins to serve a transport. Call it in a tick.
     /// - Parameter acceptedAt: monotonic milliseconds from which the CONNECT timeout runs; nil for the current tick.
     func accept(

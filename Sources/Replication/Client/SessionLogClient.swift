@@ -209,7 +209,7 @@ package final class SessionLogClient: @unchecked Sendable {
                 leader = nil
                 // They are those of another cluster's sessions.
                 filters.invalidate()
-                delegate.clusterChanged()
+                delegate.clusterChanged(hasLeft: clusterID != 0 && !membership.contains(.joining))
             }
             clusterID = id
             members = memberCount

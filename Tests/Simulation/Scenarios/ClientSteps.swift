@@ -5,6 +5,7 @@ import MQTTCodec
 ///
 ///     connect ID a [expiry=S] [will=TOPIC] [delay=S] [retain]
 ///                                     a session with an expiry is resumed; the will's payload is the id
+///     begin-connect ID a [OPTION…]    the same without waiting for CONNACK
 ///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
 ///     publish ID TOPIC PAYLOAD S      with a message expiry interval
 ///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
@@ -28,7 +29,10 @@ final class ClientSteps {
             return .null
         case ("connect", 2...):
             let client = try connect(words[0], to: world.node(labelled: words[1]), options: words.dropFirst(2))
+            try client.awaitConnack()
             if !client.isConnected { error = "refused" }
+        case ("begin-connect", 2...):
+            _ = try connect(words[0], to: world.node(labelled: words[1]), options: words.dropFirst(2))
         case ("subscribe", 2):
             try client(words[0]).subscribe(to: words[1])
             error = try client(words[0]).refusal
@@ -76,7 +80,6 @@ final class ClientSteps {
         node.isBalanced = true
         let client = ScriptedClient(id, expiry: expiry, will: will, on: node)
         clients[id] = client
-        try client.awaitConnack()
         return client
     }
 }
