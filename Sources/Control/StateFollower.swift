@@ -89,6 +89,7 @@ final class StateFollower: Sendable {
         guard let store else { return }
         let deadline = runtime.now + 8000
         while case let state = store.state, state.featureLevel < level {
+            if let refusal = store.refusal { throw ControlError(refusal) }
             if let old = state.members.values.filter({ $0.featureLevel < level }).map(\.name).min() {
                 throw ControlError(
                     .conflict, "\(old) runs an older version, which cannot store this\nNext: upgrade all nodes")

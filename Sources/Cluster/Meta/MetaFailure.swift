@@ -16,6 +16,10 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
         }
     }
 
+    /// A replicant stores no changes itself.
+    static let notJoined = refused(
+        reason: "this replicant has not joined a cluster", next: "sluice ctl cluster join <Node>")
+
     package static func of(_ answer: MetaAnswer) -> MetaFailure? {
         switch answer {
         case .done, .unchanged: nil

@@ -50,6 +50,9 @@ package final class MetaStore: Sendable {
     /// Refuses all changes for this reason from now on; nil takes them again.
     package func refuse(_ reason: MetaFailure?) { ways.withLock { $0.refusal = reason } }
 
+    /// Why the node may make no change; nil if it may.
+    package var refusal: MetaFailure? { ways.withLock { $0.refusal } }
+
     /// Forwards by these links from now on, and takes what other nodes forward. Once.
     package func attach(_ links: any MeshLinks) {
         ways.withLock { $0.links = links }

@@ -37,7 +37,6 @@ final class Participation: Sendable {
     func begin(_ identity: ClusterIdentity, bootstraps: Bool) throws(ClusterStorageError) {
         let copy = role == .replicant ? storage.readCopy() : nil
         assume(identity, hasCopy: copy != nil)
-        context.store.refuse(nil)
         members.restore()
         if role == .replicant {
             do { try copy.map(context.machine.restore) } catch {
@@ -58,6 +57,8 @@ final class Participation: Sendable {
         phase.assume(identity, markers: storage.markers, hasCopy: hasCopy)
         members.resetSequence()
         exclusions.reset()
+        let hasNoCores = role == .replicant && identity.clusterID == 0 && identity.joining.isEmpty
+        context.store.refuse(hasNoCores ? .notJoined : nil)
         context.mesh.introduce(identity, role: role)
     }
 
