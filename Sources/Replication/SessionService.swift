@@ -156,6 +156,7 @@ package final class SessionService: @unchecked Sendable {
         var membership = store
         if view.isDiscovering { membership.insert(.discovering) }
         if view.isJoining { membership.insert(.joining) }
+        if view.featureLevel < ClusterFeatures.flowCommands { membership.insert(.lacksFlowCommands) }
         if view.memberCount > 1 { membership.insert(.hasPeers) }
         if view.cores.count > 1 { membership.insert(.replicated) }
         client.setCluster(id: view.clusterID, memberCount: view.memberCount, membership)

@@ -14,6 +14,7 @@ package final class InputWriter {
     private let queue: [UInt8]
     private let block = OutputBuffer()
     private var isBlockExactlyOnce = false
+    private var blockEpoch: UInt64 = 0
     private let commands = OutputBuffer()
     private var definitionDue = Int64.min
 
@@ -25,13 +26,19 @@ package final class InputWriter {
     package var isEmpty: Bool { block.isEmpty && commands.isEmpty }
 
     /// Adds the inputs of one event; none if it throws.
-    /// - Parameter isExactlyOnce: the message is sent again if the node is fenced before the log has them.
+    /// - Parameters:
+    ///   - isExactlyOnce: the message is sent again if the node is fenced before the log has them.
+    ///   - requiredEpoch: unless 0, the log takes them only from the holder of this session.
     package func append(
         _ values: RowList, of event: any EventColumns, from source: InputSource, isExactlyOnce: Bool,
+        requiredEpoch: UInt64,
         in context: EvaluationContext, templates: TemplateContext
     ) throws(EvaluationError) {
-        if isExactlyOnce != isBlockExactlyOnce || block.count >= Self.blockBytes { endBlock() }
+        if isExactlyOnce != isBlockExactlyOnce || requiredEpoch != blockEpoch || block.count >= Self.blockBytes {
+            endBlock()
+        }
         isBlockExactlyOnce = isExactlyOnce
+        blockEpoch = requiredEpoch
         if block.isEmpty { block.append(Self.format) }
         try channel.rule.appendInputs(values, of: event, from: source, in: context, templates: templates, to: block)
     }
@@ -62,6 +69,7 @@ package final class InputWriter {
         defer { block.removeAll() }
         guard block.count > 1 else { return }
         let note = isBlockExactlyOnce ? StateName.exactlyOnceNote : 0
+        if blockEpoch != 0 { HolderCondition.append(epoch: blockEpoch, to: commands) }
         queue.withUnsafeBytes { RowCommand.append(queue: $0, note: note, body: block.bytes).append(to: commands) }
     }
 }

@@ -57,6 +57,47 @@ import Testing
         }
     }
 
+    @Test func `a flow's number survives a restart, and a former holder's conditional command is skipped`() throws {
+        let target = try TestMachine()
+        var numbers: [UInt64: UInt64] = [:]
+        func apply(_ commands: [Command], from run: UInt64) throws {
+            numbers[run, default: 0] += 1
+            let bytes = commands.flatMap { OutputBuffer.encode($0.append) }
+            try target.apply(encodeBatch(run: run, number: numbers[run, default: 0], bytes))
+        }
+        func delay(_ key: UInt8, flow: UInt64, epoch: UInt64) throws {
+            try [key].withUnsafeBytes { bytes in
+                try apply(
+                    [
+                        .ifHeld(epoch: epoch), .delay(key: bytes, value: bytes),
+                        .beginNumberedFlow(epoch: epoch, number: flow),
+                    ],
+                    from: 1)
+            }
+        }
+        for run: UInt64 in [1, 2] {
+            try target.apply(LogEntry.register(Registration(run: run, name: "\(run)")).encoded)
+        }
+        var attach = Attach(client: [1], owner: nil, shard: 0)
+        try apply([.attach(attach)], from: 1)
+        attach.epoch = target.machine.lastEpoch
+        attach.isForced = true
+        try delay(1, flow: 0x1_0007, epoch: attach.epoch)
+        try apply([.attach(attach)], from: 2)
+        try delay(2, flow: 0x1_0008, epoch: attach.epoch)
+        try target.machine.commit()
+        try target.reopen()
+
+        #expect(Array(target.machine.delayed.keys) == [[1]])
+        let encoded = OutputBuffer.encode(try #require(sessions(of: target).first).image.append)
+        let image = encoded.withUnsafeBytes { bytes in
+            var input = StoredReader(bytes)
+            return SessionImage(&input)
+        }
+        #expect(image.flows == [7])
+        #expect(image.lastFlowNumber == 0x1_0007)
+    }
+
     @Test func `an entry or a command of a later version is not skipped`() throws {
         let target = try TestMachine()
         try target.apply(LogEntry.register(Registration(run: 1, name: "n")).encoded)

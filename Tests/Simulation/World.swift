@@ -27,6 +27,8 @@ final class World {
     private(set) lazy var console = Console(in: self)
     private(set) lazy var deployer = RuleDeployer(in: self)
     var clients: [SimulatedClient] = []
+    /// The rows that the webhooks of a scenario have received; nil in a history, whose audits get them.
+    var scriptedRows: [(id: String, body: String)]?
     /// Of all that was traced. Equal in two runs of a seed.
     private(set) var digest: UInt64 = 0
     /// The first of each check, in order.

@@ -1,6 +1,7 @@
 import Access
 import Buffers
 
+import Cluster
 import Listeners
 import Logging
 import MQTTCodec
@@ -187,7 +188,9 @@ final class Admission {
         session.publisher = Publisher(
             clientID: session.clientID, username: packet.username, peerHost: endpoints.peerHost,
             peerName: endpoints.peerName, access: client,
-            presentSince: min(session.publisher.presentSince, rules.context.uptimeNanoseconds))
+            presentSince: min(session.publisher.presentSince, rules.context.uptimeNanoseconds),
+            writer: withBytes(session.clientID) { RetainedWriter(client: $0, connectedAt: context.wall, isWill: false) }
+        )
         session.access = client
         // [MQTT-3.1.2-7]
         session.will = packet.will.flatMap { wills.makeWill($0, session: session) }

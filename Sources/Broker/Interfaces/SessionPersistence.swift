@@ -64,6 +64,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
     func forget(_ subscription: Subscription, of session: Session)
     /// Deletes an ending session.
     func delete(_ session: Session)
+    /// Runs a task at once, or if other nodes may have taken the session over, when it is known that they have not.
+    func ifStillHeld(_ session: Session, run task: @escaping () -> Void)
     func willLeaveShard(_ session: Session)
     func didEnterShard(_ session: Session)
 
@@ -98,13 +100,16 @@ protocol SessionPersistence: OutputHolder, RowStore {
     /// - Returns: false if the message was not stored and must be refused.
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
         -> Bool
+    /// The epoch of the session whose QoS 2 message is being published, if another node can take that session over and get
+    /// the message again; otherwise 0. The session log applies the message's effects only under that epoch.
+    var requiredEpoch: UInt64 { get }
     /// PUBREL, its timeout, or the message was refused.
     func endInboundFlow(_ identifier: UInt16, of session: Session)
 
     // MARK: Retained and delayed messages
 
     /// Called under the lock of the ``RetainedStore``, like the next two, so that the WAL has the same order.
-    func save(retained message: Message) -> StorageEffect
+    func save(retained message: Message, origin: UInt64) -> StorageEffect
     func deleteRetained(_ topic: Bytes, stamp: RetainedStamp?, existed: Bool) -> StorageEffect
     func deleteTombstone(_ topic: Bytes) -> StorageEffect
     /// Has the cores store a retained message, or the deletion if there is none.

@@ -1,6 +1,8 @@
 import Access
 import Buffers
+import Cluster
 import MQTTCodec
+import Topics
 
 /// Builds, authorizes and publishes will messages. Confined to its shard.
 final class WillPublisher {
@@ -11,17 +13,20 @@ final class WillPublisher {
     private let access: AccessControl?
     private let topics: SpecialTopics
     private let pipeline: PublishPipeline
+    private let retained: RetainedPublisher
     private let admission: PublishAdmission
     private let persistence: (any SessionPersistence)?
 
     init(
-        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, admission: PublishAdmission,
+        access: AccessControl?, topics: SpecialTopics, pipeline: PublishPipeline, retained: RetainedPublisher,
+        admission: PublishAdmission,
         scheduler: TaskScheduler, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.context = context
         self.access = access
         self.topics = topics
         self.pipeline = pipeline
+        self.retained = retained
         self.admission = admission
         questions = WillQuestions(scheduler: scheduler, context: context)
         self.persistence = persistence
@@ -57,9 +62,15 @@ final class WillPublisher {
     func publishWill(of session: Session) {
         guard let will = session.will else { return }
         session.will = nil
-        guard let persistence, session.isPersistent else { return authorizeAndPublish(will, of: session) { _ in } }
-        session.leavingWill = will
-        publishStored(will, of: session, connectedAt: session.connectedAt, persistence)
+        guard let persistence else { return authorizeAndPublish(will, of: session) { _ in } }
+        if session.isPersistent { session.leavingWill = will }
+        let publish = { [self, isPersistent = session.isPersistent, connectedAt = session.connectedAt] in
+            // Its client has resumed it on another shard meanwhile.
+            guard session.attachedShard == context.index else { return }
+            guard isPersistent else { return authorizeAndPublish(will, of: session) { _ in } }
+            publishStored(will, of: session, connectedAt: connectedAt, persistence)
+        }
+        if will.message.traits.isRetained { persistence.ifStillHeld(session, run: publish) } else { publish() }
     }
 
     /// A will that the storage has no room for is published again when it has, unless the client has come back.
@@ -112,9 +123,25 @@ final class WillPublisher {
     }
 
     /// The will's time of receipt and its expiry count from its publication. [MQTT-3.1.3.2.4]
+    /// A retained will that comes after a retained message of its client's next connection is dropped, because subscribers
+    /// would take it for the newer one. [!MQTT-3.1.2-8]
     private func publish(_ will: Will, of session: Session) -> StorageEffect {
-        withExtendedLifetime(will.message) {
+        let publisher = will.message.header.publisher.map { client in
+            // The will was received with its connection's CONNECT.
+            let connectedAt = will.message.traits.receivedAt
+            return Publisher(
+                client,
+                writer: RetainedWriter(client: client.clientIDValue.bytes, connectedAt: connectedAt, isWill: true))
+        }
+        return withExtendedLifetime((will.message, publisher)) {
             var view = will.message.view
+            view.publisher = publisher
+            if view.traits.isRetained, retained.isSuperseded(view) {
+                context.lines.debug(
+                    "A will is dropped: its client has retained a newer message.",
+                    metadata: ["client.id": "\(session.clientID.escaped)"])
+                return []
+            }
             view.id = context.nextMessageID()
             view.traits.receivedAt = context.wall
             view.traits.isUnacknowledged = true

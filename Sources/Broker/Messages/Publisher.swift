@@ -1,5 +1,6 @@
 import Access
 import Buffers
+import Cluster
 import RuleEngine
 
 /// Who published: shared by all messages of one connection, for the columns of message events.
@@ -18,6 +19,8 @@ final class Publisher: @unchecked Sendable {
     let claim: [UInt8]?
     /// Uptime in nanoseconds since when its client has not been connected to another node; `max` if that is unknown.
     let presentSince: Int64
+    /// The connection, for the order of retained messages; nil if the message came from none on this node.
+    let writer: RetainedWriter?
     let clientIDValue: Value
     let usernameValue: Value
     let peerHostValue: Value
@@ -30,8 +33,9 @@ final class Publisher: @unchecked Sendable {
 
     init(
         clientID: String, username: String?, peerHost: String, peerName: String, access: ClientAccess? = nil,
-        claim: [UInt8]? = nil, ruleID: String? = nil, presentSince: Int64 = .max
+        claim: [UInt8]? = nil, ruleID: String? = nil, presentSince: Int64 = .max, writer: RetainedWriter? = nil
     ) {
+        self.writer = writer
         self.presentSince = presentSince
         self.access = access
         self.claim = claim
@@ -67,7 +71,15 @@ final class Publisher: @unchecked Sendable {
         self.init(
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
             peerName: publisher.peerName, access: publisher.access, claim: Array(claim), ruleID: publisher.ruleID,
-            presentSince: publisher.presentSince)
+            presentSince: publisher.presentSince, writer: publisher.writer)
+    }
+
+    /// The same client, for its will.
+    convenience init(_ publisher: Publisher, writer: RetainedWriter) {
+        self.init(
+            clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
+            peerName: publisher.peerName, access: publisher.access, claim: publisher.claim, ruleID: publisher.ruleID,
+            presentSince: publisher.presentSince, writer: writer)
     }
 
     deinit {

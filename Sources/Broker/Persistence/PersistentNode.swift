@@ -186,7 +186,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
                 guard received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
                 let outcome = retained.store(message, stamp: stamp, wall: wall) {
-                    persist { tables throws(StorageError) in try tables.save(message) }
+                    persist { tables throws(StorageError) in try tables.save(message, origin: stamp.origin) }
                 }
                 if case .refused = outcome { missesRetained.store(true, ordering: .relaxed) }
             case .deleted(let topic, let stamp):

@@ -38,7 +38,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     /// This tick ends by applying its batches itself. [ADR-0020]
     private var hasInlineTurn = false
     /// The message of the QoS 2 flow that is being published, which borrows from its packet.
-    private var flow: (message: MessageView, earlier: RowJournal.Entry?)?
+    private var flow: (message: MessageView, earlier: RowJournal.Entry?, number: UInt64?)?
 
     init(context: ShardContext, node: PersistentNode, client: SessionLogClient) {
         self.context = context
@@ -155,6 +155,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     func timerTick() {
         unroutedRouter?.timerTick()
+        holder.unverified.runIfVerified()
         holder.registerSessions()
         leaderLoss.timerTick(state)
         drain.timerTick()
@@ -208,7 +209,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     }
 
     func holdBack(_ writer: PacketWriter) -> Bool {
-        if writer.isHeld, hasUncommittedWrites { commitTick() }
+        if writer.isHeld, hasUncommittedWrites {
+            // A connection may close in the middle of a tick. A flow must not be recorded in an earlier batch than its rows.
+            if core.rules.pending.storesRows { core.rules.storeRows() }
+            commitTick()
+        }
         return holds.holdBack(
             writer, wal: (local?.sequence ?? 0, local?.store.acknowledgeable ?? 0), batch: self.writer.lastBatch)
     }
@@ -311,6 +316,13 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func willLeaveShard(_ session: Session) { holder.willLeaveShard(session) }
     func didEnterShard(_ session: Session) { holder.didEnterShard(session) }
 
+    func ifStillHeld(_ session: Session, run task: @escaping () -> Void) {
+        guard let held = HeldSession.of(session), holder.unverified.isUnverified, !context.isDraining else {
+            return task()
+        }
+        holder.unverified.add(epoch: held.epoch, task)
+    }
+
     func save(_ subscription: Subscription, of session: Session) -> Bool {
         guard session.isPersistent else { return true }
         guard !state.refusesWrites else {
@@ -376,8 +388,19 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
             message.id = earlier.id
             core.rules.repeats.note(earlier.id, storedIn: earlier.sinks)
         }
-        flow = (message, earlier)
-        core.rules.noteExactlyOnce(message.id)
+        flow = (message, earlier, nil)
+        guard core.rules.hasRules else { return }
+        var repeated = RepeatedMessages.ExactlyOnce(requiredEpoch: requiredEpoch)
+        if let held, !state.contains(.lacksFlowCommands) {
+            let number = held.nextFlowNumber(identifier)
+            flow?.number = number
+            repeated.key = held.key(of: message, flow: number, of: session, cluster: writer.client.cluster)
+        }
+        core.rules.repeats.note(message.id, as: repeated)
+    }
+
+    var requiredEpoch: UInt64 {
+        state.intersection([.hasPeers, .lacksFlowCommands]) == .hasPeers ? writer.flowEpoch : 0
     }
 
     func finishPublish(_ packet: PublishView, _ storage: StorageEffect, of session: Session, writer: PacketWriter)
@@ -388,11 +411,11 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         guard packet.qos != .atMostOnce else { return true }
         guard !storage.contains(.refused) else { return false }
         if packet.qos == .exactlyOnce, session.isPersistent {
+            if let number = flow?.number { HeldSession.of(session)?.lastFlowNumber = number }
             if storage.contains(.queued) {
-                recordFlowLater(packet.packetIdentifier, of: session)
-            } else {
-                append(for: session) { .beginFlow(epoch: $0, identifier: packet.packetIdentifier) }
-                self.writer.followsWAL = true
+                recordFlowLater(packet.packetIdentifier, number: flow?.number, of: session)
+            } else if let held = HeldSession.of(session) {
+                recordFlow(packet.packetIdentifier, number: flow?.number, epoch: held.epoch)
             }
             if let flow {
                 journal?.add(flow.message, earlier: flow.earlier, identifier: packet.packetIdentifier, of: session)
@@ -402,8 +425,17 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         return true
     }
 
+    private func recordFlow(_ identifier: UInt16, number: UInt64?, epoch: UInt64) {
+        if let number, !state.contains(.lacksFlowCommands) {
+            writer.append(.beginNumberedFlow(epoch: epoch, number: number))
+        } else {
+            writer.append(.beginFlow(epoch: epoch, identifier: identifier))
+        }
+        writer.followsWAL = true
+    }
+
     /// A recorded flow makes a resent message a duplicate, so the record follows the message's queued broadcasts.
-    private func recordFlowLater(_ identifier: UInt16, of session: Session) {
+    private func recordFlowLater(_ identifier: UInt16, number: UInt64?, of session: Session) {
         guard let epoch = HeldSession.of(session)?.epoch else { return }
         let pending = Guarded<Int?>(context.index)
         session.pendingFlow = pending
@@ -411,8 +443,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
             { [unowned self] in
                 // The flow may have timed out. A session that has moved to another shard cannot be asked.
                 if session.attachedShard != context.index || session.awaitingRelease.contains(identifier) {
-                    writer.append(.beginFlow(epoch: epoch, identifier: identifier))
-                    writer.followsWAL = true
+                    recordFlow(identifier, number: number, epoch: epoch)
                 }
                 whenCommitted { _ in pending.withLock { $0 = nil } }
             }, ifLost: nil)
@@ -425,8 +456,10 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     // MARK: Retained and delayed messages
 
-    func save(retained message: Message) -> StorageEffect {
-        local?.changeRetained(message.view.topic) { tables throws(StorageError) in try tables.save(message) } ?? []
+    func save(retained message: Message, origin: UInt64) -> StorageEffect {
+        local?.changeRetained(message.view.topic) { tables throws(StorageError) in
+            try tables.save(message, origin: origin)
+        } ?? []
     }
 
     func deleteRetained(_ topic: Bytes, stamp: RetainedStamp?, existed: Bool) -> StorageEffect {
@@ -457,8 +490,12 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func save(delayed: DelayedMessage) -> StorageEffect {
         guard CommandWriter.fits(delayed.message.view) else { return writer.refuse(isTemporary: false) }
         guard !state.refusesWrites else { return writer.refuse(isTemporary: true) }
+        let needsGrant = delayed.requiredEpoch != 0
+        if needsGrant { writer.append(.ifHeld(epoch: delayed.requiredEpoch)) }
         StoredMessageCodec.key(delayed.message.header.id).withUnsafeBytes { key in
-            writer.append(encoding: { DelayedRecord.append(delayed, to: $0) }, { .delay(key: key, value: $0) })
+            writer.append(
+                encoding: { DelayedRecord.append(delayed, to: $0) },
+                { needsGrant ? .importDelayed(key: key, value: $0) : .delay(key: key, value: $0) })
         }
         return [.written, .logged]
     }
@@ -470,7 +507,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func takeDelayed(_ id: MessageID, publish: () -> StorageEffect?) -> Bool {
         let earlier = node.journaled.delayed[id]
         core.rules.repeats.note(id, storedIn: earlier?.sinks)
-        core.rules.noteExactlyOnce(id)
+        if core.rules.hasRules { core.rules.repeats.note(id, as: .init(key: DeliveryID(high: id.high, low: id.low))) }
         let effects = publish()
         guard effects?.contains(.noRoom) != true else { return false }
         let delete = { [unowned self] in

@@ -1,4 +1,5 @@
 import Buffers
+import Cluster
 
 /// Applies one shard's changes to the node's retained messages, and passes them to the WAL and the other nodes. Confined
 /// to its shard. [MQTT-3.3.1-5] [MQTT3-3.3.1-5] [MQTT3-3.3.1-7]
@@ -27,7 +28,7 @@ final class RetainedPublisher {
     func retain(_ message: MessageView) -> StorageEffect {
         guard context.settings.retainerEnabled else { return [] }
         // [MQTT-3.3.1-6] [MQTT-3.3.1-7] [MQTT3-3.3.1-10] [MQTT3-3.3.1-11]
-        if message.payload.count == 0 { return delete(message.topic, qos: message.traits.qos) }
+        if message.payload.count == 0 { return delete(by: message) }
         guard message.payload.count <= context.settings.retainedPayloadLimit else {
             context.counters.retainedTooLarge.add(1)
             return deletePrevious(message)
@@ -40,11 +41,20 @@ final class RetainedPublisher {
         return insert(Message.make(copying: message))
     }
 
+    /// Whether the message is a will whose client has since published on the topic over a later connection.
+    func isSuperseded(_ message: MessageView) -> Bool {
+        message.publisher?.writer.flatMap { store.successor(of: $0, on: message.topic) }?.isWill == false
+    }
+
+    private func delete(by message: MessageView) -> StorageEffect {
+        delete(message.topic, qos: message.traits.qos, by: message.publisher?.writer)
+    }
+
     /// - Parameter qos: of the message that deletes it.
     @discardableResult
-    func delete(_ topic: Bytes, qos: UInt8 = 0) -> StorageEffect {
+    func delete(_ topic: Bytes, qos: UInt8 = 0, by writer: RetainedWriter? = nil) -> StorageEffect {
         var effect: StorageEffect = []
-        let stamp = store.remove(topic, wall: context.wall) { stamp, existed in
+        let stamp = store.remove(topic, wall: context.wall, by: writer) { stamp, existed in
             effect = persistence?.deleteRetained(topic, stamp: stamp, existed: existed) ?? []
         }
         if let stamp {
@@ -79,9 +89,14 @@ final class RetainedPublisher {
     private func insert(_ message: Message) -> StorageEffect {
         defer { withExtendedLifetime(message) {} }
         var effect: StorageEffect = []
+        let writer = message.header.publisher?.writer
         let outcome = store.store(message, wall: context.wall) {
-            effect = persistence?.save(retained: message) ?? []
-            return !effect.contains(.refused)
+            effect = persistence?.save(retained: message, origin: writer?.origin ?? 0) ?? []
+            guard effect.contains(.refused) else { return true }
+            guard writer?.isWill == true else { return false }
+            // No client sends a will again. It is retained in memory, and the message that it replaces leaves the disk.
+            effect.formUnion(persistence?.deleteRetained(message.view.topic, stamp: nil, existed: true) ?? [])
+            return true
         }
         switch outcome {
         case .stored(let stamp):
@@ -105,6 +120,6 @@ final class RetainedPublisher {
     /// A message that cannot be retained still replaces the previous one, which is no longer the latest.
     /// [MQTT-3.3.1-5] [MQTT3-3.3.1-7]
     private func deletePrevious(_ message: MessageView) -> StorageEffect {
-        store.hasMessage(on: message.topic) ? delete(message.topic, qos: message.traits.qos) : []
+        store.hasMessage(on: message.topic) ? delete(by: message) : []
     }
 }

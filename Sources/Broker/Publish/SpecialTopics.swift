@@ -200,7 +200,8 @@ final class SpecialTopics: TopicCheck {
     /// - Returns: nil if the store of delayed messages is full, which is counted.
     @inline(never)
     func delay(_ message: MessageView, until dueAt: Int64) -> StorageEffect? {
-        let entry = DelayedMessage(message: Message.make(copying: message), dueAt: dueAt)
+        let entry = DelayedMessage(
+            message: Message.make(copying: message), dueAt: dueAt, requiredEpoch: persistence?.requiredEpoch ?? 0)
         guard delayed.add(entry) else {
             reportDelayedFull(message)
             return nil

@@ -46,7 +46,9 @@ final class ActionRunner {
     ) {
         switch action {
         case .sink(let appender, let use):
-            if repeats.hasJournaled, hasRowAlready(appender, of: message) { return }
+            if repeats.hasJournaled, hasRowAlready(appender, of: message) {
+                return writer.skipRow(for: appender, of: runner.rule)
+            }
             writer.append(row, to: appender, use, of: runner.rule)
             if context.actionFailure != nil { templateFailed(at: place, runner, event: event) }
         case .republish(let action):

@@ -42,6 +42,8 @@ final class InstalledRule: Sendable {
     let isEnabled: Bool
     /// What the rule's text, actions and sinks hash to: equal for a rule that a reload leaves as it is.
     let contentHash: String
+    /// Equal on all nodes.
+    let sqlHash: UInt64
     /// Tells a trace whether the SQL has changed since its record.
     let sqlVersion: String
     /// Whether all its actions are archives.
@@ -77,7 +79,8 @@ final class InstalledRule: Sendable {
         writtenSQL = definition.writtenSQL
         isEnabled = definition.isEnabled
         self.contentHash = contentHash
-        sqlVersion = String(stableHash(text: definition.writtenSQL ?? definition.sql) >> 32, radix: 16)
+        sqlHash = stableHash(text: definition.writtenSQL ?? definition.sql)
+        sqlVersion = String(sqlHash >> 32, radix: 16)
         onlyArchives = state == nil && !actions.isEmpty && actions.allSatisfy { $0.archiveKey != 0 }
         isArchiveEntry = onlyArchives && RuleObjectDocument.isArchiveEntry(ruleID: definition.id)
     }

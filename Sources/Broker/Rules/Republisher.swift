@@ -1,6 +1,7 @@
 import Buffers
 import Dispatcher
 import Logging
+import RowQueue
 import RuleEngine
 
 /// Turns rows into messages, and logs those that it could not. Confined to its shard. [EMQX rule-sql: republish]
@@ -111,7 +112,11 @@ final class Republisher {
         }
         let id = child.header.id
         if repeats.hasJournaled, writer.kind != .delivery { repeats.note(id, storedIn: repeats.sinks(having: parent)) }
-        if writer.record.isExactlyOnce { repeats.noteExactlyOnce(id) }
+        if writer.record.isExactlyOnce {
+            let topic = withExtendedLifetime(child) { stableHash(child.view.topic) }
+            let key = writer.derivedIDs.next(of: rule, target: topic)
+            repeats.note(id, as: .init(key: key, requiredEpoch: writer.record.requiredEpoch))
+        }
         presence.note(republished: id, of: parent, clientID: writer.record.clientID)
         withExtendedLifetime(child) { writer.tracer.note(rule, republished: child.view, of: parent?.id) }
         deferred.append(child, from: republish, isChained: isChained)

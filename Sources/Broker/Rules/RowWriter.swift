@@ -1,4 +1,5 @@
 import Dispatcher
+import RowQueue
 import RuleEngine
 
 /// What an event is to the broker.
@@ -18,6 +19,7 @@ final class RowWriter {
     /// What sinks are told of the event.
     private(set) var record = RowEvent(timestamp: 0)
     private(set) var kind = EventKind.notice
+    var derivedIDs = DerivedIDs()
     let tracer: MessageTracer
     let context: EvaluationContext
 
@@ -37,8 +39,10 @@ final class RowWriter {
     @inline(__always)
     var archives: UInt64 { tracer.archives | replayArchives }
 
+    /// - Parameter key: see ``RepeatedMessages/ExactlyOnce/key``.
     @inline(__always)
-    func begin(_ record: RowEvent, kind: EventKind) {
+    func begin(_ record: RowEvent, kind: EventKind, key: DeliveryID? = nil) {
+        derivedIDs.begin(key)
         self.record = record
         self.kind = kind
         context.arena.reset()
@@ -60,8 +64,17 @@ final class RowWriter {
 
     @inline(__always)
     func append(_ row: Value, to appender: SinkAppender, _ use: RuleUse, of rule: InstalledRule, detail: String = "") {
+        if derivedIDs.key != nil { record.deliveryID = derivedID(for: appender, of: rule) }
         append(row, to: appender, use)
         tracer.note(rule, appended: appender, id: record.deliveryID, failure: context.actionFailure, detail: detail)
+    }
+
+    /// Leaves out a row that an earlier run has stored. The message's later rows keep their ids.
+    func skipRow(for appender: SinkAppender, of rule: InstalledRule) { _ = derivedID(for: appender, of: rule) }
+
+    /// Nil for an archive, which needs each appender's ids to rise.
+    private func derivedID(for appender: SinkAppender, of rule: InstalledRule) -> DeliveryID? {
+        appender.archiveKey == 0 ? derivedIDs.next(of: rule, target: appender.targetHash) : nil
     }
 
     func templates(for rule: InstalledRule) -> TemplateContext {

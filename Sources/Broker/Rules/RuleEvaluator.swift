@@ -56,14 +56,20 @@ final class RuleEvaluator {
     ) {
         var record = RowEvent(timestamp: context.nowNanoseconds / 1_000_000, clientID: clientID, topic: topic)
         record.isExpendable = true
+        var key: DeliveryID?
         if let message {
             record.messageID = SourceMessageID(message.id)
             record.isDeadLetter = message.traits.hops == MessageTraits.deadLetterHops
-            record.isExactlyOnce = kind != .delivery && repeats.isExactlyOnce(message.id)
+            if kind != .delivery, let repeated = repeats.exactlyOnce(message.id) {
+                record.isExactlyOnce = true
+                record.requiredEpoch = repeated.requiredEpoch
+                // The events about a message depend on the node, and must not share the ids of its rows.
+                if kind == .message { key = repeated.key }
+            }
             record.isExpendable =
                 kind != .message || message.traits.qos == 0 || message.traits.isUnacknowledged
         }
-        writer.begin(record, kind: kind)
+        writer.begin(record, kind: kind, key: key)
         let tracedID = set.archives && kind == .message ? message?.id : nil
         if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
         var position = 0

@@ -191,7 +191,8 @@ final class RuleFailures {
         }
         var record = writer.record
         record.archives = writer.archives
-        let id = Self.letterID(of: message, rule, rows)
+        let id = Self.letterID(
+            of: writer.derivedIDs.key ?? DeliveryID(high: message.id.high, low: message.id.low), rule, rows)
         do throws(EvaluationError) {
             var letter = try encoder.letter(
                 id, of: event, writer.kind, record, message, rows, rule: rule, cause: error.name)
@@ -204,13 +205,13 @@ final class RuleFailures {
         }
     }
 
-    /// The same for a QoS 2 message that is published again after a crash, so that the rows of both replays have the same ids.
-    private static func letterID(of message: MessageView, _ rule: InstalledRule, _ rows: FailedEvent.Rows?)
+    /// The same for a QoS 2 message that is published again, so that the rows of both replays have the same ids.
+    private static func letterID(of message: DeliveryID, _ rule: InstalledRule, _ rows: FailedEvent.Rows?)
         -> DeliveryID
     {
         let parts = OutputBuffer(capacity: 128)
-        parts.append(littleEndian: message.id.high)
-        parts.append(littleEndian: message.id.low)
+        parts.append(littleEndian: message.high)
+        parts.append(littleEndian: message.low)
         parts.append(counted: rule.id)
         for number in rows.map({ [$0.action] + $0.numbers }) ?? [] { parts.append(littleEndian: number) }
         return withExtendedLifetime(parts) { DeliveryID(high: stableHash(parts.bytes), low: 0) }

@@ -26,6 +26,7 @@ final class RuleStage {
     var authorizes = false { didSet { watchesAccess = authorizes || events.wantsAuthorization } }
     /// The one test of the message path: something may be denied, or a rule wants to hear of each decision.
     private(set) var watchesAccess = false
+    private(set) var hasRules = false
 
     init(context: EvaluationContext, ignoresSystemTopics: Bool, rowStore: (any RowStore)?, shard: ShardContext) {
         self.context = context
@@ -49,6 +50,7 @@ final class RuleStage {
     /// Takes over a set of rules, once no route retains a previous ``RuleSetRunner``.
     func install(_ snapshot: RuleSnapshot) {
         handOver()
+        hasRules = !snapshot.rules.isEmpty
         sets.install(snapshot)
         pending.install(snapshot)
         events.install(snapshot, from: sets)
@@ -68,8 +70,6 @@ final class RuleStage {
         window.evaluate(message, for: set)
         return isStored || message.traits.qos > 0 && pending.awaitDeadLetters() ? .written : []
     }
-
-    func noteExactlyOnce(_ id: MessageID) { if pending.storesRows { repeats.noteExactlyOnce(id) } }
 
     /// Whether a sink of these rules asks its publishers to wait.
     @inline(__always)
@@ -109,8 +109,8 @@ final class RuleStage {
     /// Evaluates the backlog, and gives all rows to the sinks' workers.
     func handOver() {
         window.close()
-        repeats.removeAll()
         if deferred.isEmpty {
+            repeats.removeAll()
             tracer.forgetParents()
             presence.forget()
         }

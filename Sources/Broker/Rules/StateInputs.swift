@@ -42,7 +42,8 @@ final class StateInputs {
         if writer.isEmpty { writers.append(writer) }
         if isAwaited { areAwaited = true }
         try writer.append(
-            values, of: event, from: source, isExactlyOnce: record.isExactlyOnce, in: context, templates: templates)
+            values, of: event, from: source, isExactlyOnce: record.isExactlyOnce, requiredEpoch: record.requiredEpoch,
+            in: context, templates: templates)
     }
 
     func store(now: Int64) {

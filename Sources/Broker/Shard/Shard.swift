@@ -98,7 +98,8 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, persistence: persistence, context: context)
 
         wills = WillPublisher(
-            access: access, topics: topics, pipeline: pipeline, admission: admission, scheduler: scheduler,
+            access: access, topics: topics, pipeline: pipeline, retained: retained, admission: admission,
+            scheduler: scheduler,
             persistence: persistence, context: context)
         sessions = SessionTable(
             registry: registry, router: router, rules: rules, wills: wills, groups: groups, drops: drops, moves: moves,

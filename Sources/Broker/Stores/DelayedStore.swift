@@ -5,6 +5,9 @@ struct DelayedMessage {
     let message: Message
     /// Milliseconds since 1970.
     let dueAt: Int64
+    /// Unless 0, it belongs to a QoS 2 flow of the session with this epoch. It is not due before the session log has granted it,
+    /// because the log skips it if the session has gone to another node.
+    var requiredEpoch: UInt64 = 0
 }
 
 /// The node's delayed messages by their time, in memory, bounded in number and bytes; ``SessionPersistence`` keeps them
@@ -23,6 +26,8 @@ final class DelayedStore: Sendable {
     private struct State {
         var order = Heap<Due>()
         var messages: [MessageID: DelayedMessage] = [:]
+        /// Those that wait for their grants, with their ``DelayedMessage/requiredEpoch``.
+        var ungranted: [MessageID: UInt64] = [:]
         var bytes = 0
         var lastNumber: UInt64 = 0
         /// The messages that are about to be added, and count towards the bounds.
@@ -32,7 +37,13 @@ final class DelayedStore: Sendable {
         mutating func take(_ id: MessageID) -> DelayedMessage? {
             guard let delayed = messages.removeValue(forKey: id) else { return nil }
             bytes -= delayed.message.byteCount
+            ungranted[id] = nil
             return delayed
+        }
+
+        mutating func schedule(_ id: MessageID, at dueAt: Int64) {
+            lastNumber += 1
+            order.insert(Due(at: dueAt, number: lastNumber, id: id))
         }
     }
 
@@ -82,6 +93,13 @@ final class DelayedStore: Sendable {
 
     func removeAll() { state.withLock { $0 = State() } }
 
+    /// The node has lost that session. A message that the log has taken nevertheless returns with its grant.
+    func removeUngranted(of epoch: UInt64) {
+        state.withLock { state in
+            for (id, required) in state.ungranted where required == epoch { _ = state.take(id) }
+        }
+    }
+
     /// Takes what the session log has granted, whatever the bounds say now.
     func restore(_ messages: [DelayedMessage]) {
         for delayed in messages { _ = insert(delayed, isBounded: false) }
@@ -92,10 +110,17 @@ final class DelayedStore: Sendable {
         return state.withLock { state in
             let id = delayed.message.header.id
             guard !isBounded || state.reserved.contains(id) || hasRoom(for: size, in: state) else { return false }
+            if state.ungranted.removeValue(forKey: id) != nil {
+                state.schedule(id, at: delayed.dueAt)
+                return true
+            }
             guard state.messages.updateValue(delayed, forKey: id) == nil else { return true }
             state.bytes += size
-            state.lastNumber += 1
-            state.order.insert(Due(at: delayed.dueAt, number: state.lastNumber, id: id))
+            if delayed.requiredEpoch == 0 {
+                state.schedule(id, at: delayed.dueAt)
+            } else {
+                state.ungranted[id] = delayed.requiredEpoch
+            }
             return true
         }
     }

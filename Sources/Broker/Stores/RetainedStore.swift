@@ -40,6 +40,17 @@ final class RetainedStore: Sendable {
 
     func hasMessage(on topic: Bytes) -> Bool { state.withLock { Self.find(topic, in: $0.root) != nil } }
 
+    /// The later connection of the same client that has last changed the topic, if `writer` is a will and there is one.
+    func successor(of writer: RetainedWriter, on topic: Bytes) -> RetainedWriter? {
+        state.withLock { Self.successor(of: writer, on: topic, in: $0) }
+    }
+
+    private static func successor(of writer: RetainedWriter?, on topic: Bytes, in state: State) -> RetainedWriter? {
+        guard let writer, writer.isWill else { return nil }
+        let last = state.replica?[topic]?.stamp.writer ?? find(topic, in: state.root)?.header.publisher?.writer
+        return last?.supersedes(writer) == true ? last : nil
+    }
+
     /// What a level of a topic takes, about: a hundred of them are more than most messages.
     private static let levelSize = 256
 
@@ -59,9 +70,11 @@ final class RetainedStore: Sendable {
         return state.withLock { state in
             withExtendedLifetime(message) {
                 guard let stamp else {
+                    let writer = message.header.publisher?.writer
+                    guard Self.successor(of: writer, on: message.view.topic, in: state) == nil else { return .older }
                     let outcome = place(message, levels, &state, persist)
                     guard case .stored = outcome, !Self.isLocal(message.view.topic) else { return outcome }
-                    return .stored(state.replica?.write(message.view.topic, isDeleted: false, wall: wall))
+                    return .stored(state.replica?.write(message.view.topic, isDeleted: false, wall: wall, by: writer))
                 }
                 let before = state.replica?[message.view.topic]
                 guard state.replica?.admit(message.view.topic, stamp: stamp, isDeleted: false, wall: wall) == .admitted
@@ -75,7 +88,8 @@ final class RetainedStore: Sendable {
     }
 
     /// A message from an earlier life of the node: as old as it is, and there whatever the limits are now.
-    func restore(_ message: Message) -> Outcome {
+    /// - Parameter origin: of its stamp; 0 if that is unknown.
+    func restore(_ message: Message, origin: UInt64 = 0) -> Outcome {
         let topic = message.view.topic
         let levels = Self.levels(of: topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
@@ -83,7 +97,7 @@ final class RetainedStore: Sendable {
             let outcome = place(message, levels, &state, isBounded: false) { true }
             if case .stored = outcome, !Self.isLocal(topic) {
                 let time = HybridClock.reading(wall: message.traits.receivedAt)
-                state.replica?.restore(topic, stamp: RetainedStamp(time: time, origin: 0), isDeleted: false)
+                state.replica?.restore(topic, stamp: RetainedStamp(time: time, origin: origin), isDeleted: false)
             }
             return outcome
         }
@@ -128,11 +142,12 @@ final class RetainedStore: Sendable {
     /// - Parameters:
     ///   - stamp: of another node's client that deleted it; nil for one of this node.
     ///   - wall: milliseconds since 1970.
+    ///   - writer: the connection on this node that deletes it.
     ///   - persist: removes it from the disk, under the lock, if there was one, and keeps the stamp there, if it has one.
     /// - Returns: the stamp that other nodes are told: they may have a message that this one has not.
     @discardableResult
     func remove(
-        _ topic: Bytes, stamp: RetainedStamp? = nil, wall: Int64,
+        _ topic: Bytes, stamp: RetainedStamp? = nil, wall: Int64, by writer: RetainedWriter? = nil,
         persist: (_ stamp: RetainedStamp?, _ wasThere: Bool) -> Void = { _, _ in }
     ) -> RetainedStamp? {
         let levels = Self.levels(of: topic)
@@ -143,8 +158,9 @@ final class RetainedStore: Sendable {
                     return nil
                 }
             }
+            guard Self.successor(of: writer, on: topic, in: state) == nil else { return nil }
             let isOwn = stamp == nil && !Self.isLocal(topic)
-            let own = isOwn ? state.replica?.write(topic, isDeleted: true, wall: wall) : nil
+            let own = isOwn ? state.replica?.write(topic, isDeleted: true, wall: wall, by: writer) : nil
             let wasThere = Self.remove(levels[...], below: state.root, only: nil, &state)
             if wasThere || stamp != nil || own != nil { persist(stamp ?? own, wasThere) }
             return own

@@ -209,6 +209,7 @@ package final class ClusterNode: Sendable {
             }
         view.memberCount = max(state.members.count, linked.count + 1)
         view.isDiscovering = view.memberCount == 1 && (before.isPending || before.isClaimed(now: runtime.now))
+        view.featureLevel = identity.joining.isEmpty && !before.isSwitching ? state.featureLevel : 0
         view.founder = state.sessionFounder
         return view
     }

@@ -59,10 +59,15 @@ package struct RetainedReplica {
     // MARK: What happens here
 
     /// A client of this node has set or deleted the topic's message.
-    /// - Parameter wall: milliseconds since 1970.
-    package mutating func write(_ topic: Bytes, isDeleted: Bool, wall: Int64) -> RetainedStamp {
+    /// - Parameters:
+    ///   - wall: milliseconds since 1970.
+    ///   - writer: nil for the broker itself.
+    package mutating func write(_ topic: Bytes, isDeleted: Bool, wall: Int64, by writer: RetainedWriter? = nil)
+        -> RetainedStamp
+    {
         let stamp = RetainedStamp(
-            time: clock.now(wall: wall, lead: isClockConfirmed ? Self.largestLead : .max), origin: origin)
+            time: clock.now(wall: wall, lead: isClockConfirmed ? Self.largestLead : .max),
+            origin: writer?.origin ?? origin)
         put(topic, Entry(stamp: stamp, isDeleted: isDeleted))
         return stamp
     }
@@ -121,7 +126,7 @@ package struct RetainedReplica {
     package mutating func admit(_ topic: Bytes, stamp: RetainedStamp, isDeleted: Bool, wall: Int64) -> Admission {
         let time = HybridClock.wall(of: stamp.time)
         guard time <= wall + Self.largestLead else { return .refused }
-        if let entry = self[topic], entry.stamp >= stamp, !isAhead(entry.stamp, wall) { return .older }
+        if let entry = self[topic], !stamp.replaces(entry.stamp), !isAhead(entry.stamp, wall) { return .older }
         clock.observe(stamp.time)
         put(topic, Entry(stamp: stamp, isDeleted: isDeleted))
         return .admitted

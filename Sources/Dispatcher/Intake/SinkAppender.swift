@@ -12,6 +12,8 @@ package final class SinkAppender {
     package let requiresReplication: Bool
     /// See ``ActionQueue/storedNames``.
     package private(set) lazy var storedNames = queue.storedNames
+    /// A hash of the action's name and destination: equal on all nodes, wherever the action stands in its rule.
+    package private(set) lazy var targetHash = stableHash(text: queue.action.name ?? "", seed: queue.action.destination)
     package let sinkID: String
     /// See ``SinkDefinition/archiveKey``.
     package let archiveKey: UInt64
@@ -31,6 +33,8 @@ package final class SinkAppender {
     private var isDirty = false
     /// The beginning of the chunk that has been written to the local log.
     private var storedBytes = 0
+    /// The frames after these that have a ``RowEvent/requiredEpoch``, by where they begin in the chunk.
+    private var conditions: [(offset: Int, epoch: UInt64)] = []
     /// Where the last frame begins in the chunk; nil if it was dropped.
     private var lastFrame: Int?
     /// The last value of ``lastID`` whose row has failed without an outcome to come.
@@ -74,13 +78,16 @@ package final class SinkAppender {
         if archiveKey != 0 { event.archives = 0 }
         let isDropped = blocks && event.isExpendable && isOverfull
         let output = isDropped ? overflow : chunk.buffer
+        let mark = output.count
         do throws(EvaluationError) {
-            let mark = output.count
             try encoder.append(row, use, event, id: event.deliveryID ?? lastID, in: context.arena, to: output)
             lastFrame = isDropped ? nil : mark
         } catch {
             append(unrendered: row, use, event, error, to: output)
             context.actionFailure = error
+        }
+        if event.requiredEpoch != 0, isStored, !isDropped, output.count > mark {
+            conditions.append((mark, event.requiredEpoch))
         }
         return !exchange(&isDirty, with: true)
     }
@@ -156,10 +163,19 @@ package final class SinkAppender {
         guard let writer, chunk.buffer.count > storedBytes, writer.usesSharedLog(isAwaited: isAwaited) else {
             return false
         }
+        var offset = storedBytes
+        var next = 0
         chunk.buffer.forEachFrame(from: storedBytes) { frame in
+            if next < conditions.count, conditions[next].offset == offset {
+                HolderCondition.append(epoch: conditions[next].epoch, to: commands)
+                next += 1
+            }
+            offset += frame.length
             writer.encode(frame, to: commands)
             tally.transfer(frame.use)
         }
+        assert(next == conditions.count, "Each condition has its frame.")
+        conditions.removeAll(keepingCapacity: true)
         chunk.buffer.truncate(to: storedBytes)
         return true
     }
@@ -171,6 +187,7 @@ package final class SinkAppender {
         throws(StorageError)
     {
         guard let writer else { return }
+        conditions.removeAll(keepingCapacity: true)
         try chunk.buffer.forEachFrame(from: exchange(&storedBytes, with: chunk.buffer.count)) {
             frame throws(StorageError) in
             try writer.store(frame, into: batch, begin: begin)
@@ -186,6 +203,7 @@ package final class SinkAppender {
         overflow.removeAll()
         writer?.didCommit()
         tally.removeAll()
+        conditions.removeAll(keepingCapacity: true)
         storedBytes = 0
         return isAccepted
     }

@@ -17,6 +17,8 @@ package struct RowEvent {
     package var isExactlyOnce = false
     /// No acknowledgement depends on its rows, so an overfull buffer with `on_full: block` drops them.
     package var isExpendable = false
+    /// Unless 0, the shared log takes the row only from the holder of this session; see ``HolderCondition``.
+    package var requiredEpoch: UInt64 = 0
     /// See ``RowTrace/archives``; 0 if the row's outcome is not recorded.
     package var archives: UInt64 = 0
     /// For a row that may be made again and is to keep its id; nil for a new id.

@@ -83,7 +83,8 @@ struct BatchStream {
     }
 
     /// The node was fenced, so the log ignores the QoS 2 flows and delayed messages in these batches, and their messages are
-    /// published again. Their rows would arrive twice, with different ids.
+    /// published again. Their rows would arrive twice, with different ids. The commands of feature level 8 go too: they are
+    /// void, and the node may have joined a cluster that cannot read them.
     mutating func removeExactlyOnceRows() {
         rewind()
         for index in batches.indices {
@@ -92,8 +93,12 @@ struct BatchStream {
             commands.withUnsafeBytes { all in
                 var input = StoredReader(all)
                 while !input.isAtEnd, case let rest = input.rest, let command = Command(&input) {
-                    if case .sink(let row) = command, row.isExactlyOnce { continue }
-                    kept += rest.dropLast(input.rest.count)
+                    switch command {
+                    case .ifHeld: _ = Command(&input)
+                    case .beginNumberedFlow: break
+                    case .sink(let row) where row.isExactlyOnce: break
+                    default: kept += rest.dropLast(input.rest.count)
+                    }
                 }
             }
             bytes -= commands.count - kept.count

@@ -93,6 +93,8 @@ package final class SessionLogClient: @unchecked Sendable {
         lock.withLock { leader.flatMap { $0.isServing ? ($0.endpoint, $0.announcement) : nil } }
     }
 
+    /// The id of the node's cluster; 0 without one.
+    package var cluster: UInt64 { lock.withLock { clusterID ?? 0 } }
     /// The nodes in the cluster, with this one.
     package var memberCount: Int { lock.withLock { members } }
     /// As the leader has last announced them; nil without one.

@@ -38,6 +38,8 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let lagging = SessionLogState(rawValue: 1 << 15)
     /// The log is unavailable here, and no node in reach has a leader. One may serve others, and add filters.
     package static let unverifiable = SessionLogState(rawValue: 1 << 24)
+    /// The cluster may be below ``ClusterFeatures/flowCommands``.
+    package static let lacksFlowCommands = SessionLogState(rawValue: 1 << 25)
 
     package var refusesWrites: Bool { !isDisjoint(with: [.unavailable, .diskFull]) }
     /// Publishers of stored messages should wait. In another module, the set's literal would allocate.

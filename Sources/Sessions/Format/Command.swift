@@ -18,7 +18,12 @@ package enum Command {
     case unsubscribe(epoch: UInt64, filter: [UInt8])
     /// The client's QoS 2 message was accepted, and awaits its PUBREL.
     case beginFlow(epoch: UInt64, identifier: UInt16)
+    /// The same, and sets ``SessionImage/lastFlowNumber``, whose low 16 bits are the identifier. From feature level 8 on.
+    case beginNumberedFlow(epoch: UInt64, number: UInt64)
     case endFlow(epoch: UInt64, identifier: UInt16)
+    /// The next command is skipped unless the node holds the session. It ties a row, an input or a delayed message to the
+    /// flow of its QoS 2 message, which the client sends again to the next holder. From feature level 8 on.
+    case ifHeld(epoch: UInt64)
     case acknowledge(epoch: UInt64, Range<UInt64>)
     /// PUBREC, and then PUBCOMP.
     case received(epoch: UInt64, identifier: UInt16, position: UInt64)
@@ -39,6 +44,7 @@ package enum Command {
     case importSession(SessionImage, origin: UInt64)
     /// A message of the session that was imported last.
     case importMessage(position: UInt64, QueueNote, body: Bytes)
+    /// Like ``delay(key:value:)``, but the node is granted the message, and so learns that the command was applied.
     case importDelayed(key: Bytes, value: Bytes)
 
     package func append(to buffer: OutputBuffer) {
@@ -77,6 +83,10 @@ package enum Command {
         case .beginFlow(let epoch, let identifier):
             begin(8, epoch)
             buffer.append(littleEndian: identifier)
+        case .beginNumberedFlow(let epoch, let number):
+            begin(25, epoch)
+            buffer.append(littleEndian: number)
+        case .ifHeld(let epoch): HolderCondition.append(epoch: epoch, to: buffer)
         case .endFlow(let epoch, let identifier):
             begin(9, epoch)
             buffer.append(littleEndian: identifier)
@@ -156,6 +166,8 @@ package enum Command {
             self = .importMessage(
                 position: input.integer(), QueueNote(rawValue: input.integer()), body: input.counted())
         case 23: self = .importDelayed(key: input.counted(), value: input.counted())
+        case HolderCondition.kind: self = .ifHeld(epoch: input.integer())
+        case 25: self = .beginNumberedFlow(epoch: input.integer(), number: input.integer())
         default: return nil
         }
         if input.hasFailed { return nil }

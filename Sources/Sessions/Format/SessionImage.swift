@@ -75,6 +75,12 @@ package struct StoredSubscription: Equatable, Sendable {
 
 /// A session without its messages, as it is granted to a holder or imported.
 package struct SessionImage: Sendable {
+    private enum Flag {
+        static let endReason: UInt8 = 1
+        /// Never set below feature level 8.
+        static let flowNumber: UInt8 = 2
+    }
+
     package var client: [UInt8]
     package var status = SessionStatus()
     /// The holder's own state: will, expiry, access. Empty for a new session.
@@ -86,6 +92,8 @@ package struct SessionImage: Sendable {
     package var released: [UInt16] = []
     /// Inbound QoS 2 flows that await PUBREL.
     package var flows: [UInt16] = []
+    /// Of the last ``Command/beginNumberedFlow(epoch:number:)``; 0 if there was none.
+    package var lastFlowNumber: UInt64 = 0
     /// The queued messages below ``SessionStatus/sentBelow``.
     package var sent: [QueueEntry] = []
 
@@ -95,7 +103,9 @@ package struct SessionImage: Sendable {
         client = Array(input.counted())
         status = SessionStatus(&input)
         record = Array(input.counted())
-        endReason = input.flag() ? input.byte() : nil
+        let flags = input.byte()
+        endReason = flags & Flag.endReason != 0 ? input.byte() : nil
+        lastFlowNumber = flags & Flag.flowNumber != 0 ? input.integer() : 0
         subscriptions = input.list { StoredSubscription(&$0) }
         released = input.list { $0.integer() }
         flows = input.list { $0.integer() }
@@ -106,8 +116,9 @@ package struct SessionImage: Sendable {
         buffer.append(counted: client)
         status.append(to: buffer)
         buffer.append(counted: record)
-        buffer.append(flag: endReason != nil)
+        buffer.append((endReason == nil ? 0 : Flag.endReason) | (lastFlowNumber == 0 ? 0 : Flag.flowNumber))
         if let endReason { buffer.append(endReason) }
+        if lastFlowNumber != 0 { buffer.append(littleEndian: lastFlowNumber) }
         buffer.append(list: subscriptions) { $0.append(to: buffer) }
         buffer.append(list: released) { buffer.append(littleEndian: $0) }
         buffer.append(list: flows) { buffer.append(littleEndian: $0) }

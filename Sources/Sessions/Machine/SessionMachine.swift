@@ -155,6 +155,10 @@ package final class SessionMachine {
                 guard let next = Command(&input) else { return false }
                 (command, source) = (next, id)
                 isApplied = isFresh && SessionImports(state: state, queues: queues).takeStep(step, of: id)
+            } else if case .ifHeld(let epoch) = command {
+                guard let next = Command(&input) else { return false }
+                command = next
+                isApplied = isFresh && state.session(epoch, of: run) != nil
             } else if case .sink = command {
                 isApplied = true
             }
@@ -202,6 +206,8 @@ package final class SessionMachine {
             if let session = held(epoch) { try table.unsubscribe(session, from: filter) }
         case .beginFlow(let epoch, let identifier):
             if let session = held(epoch) { try table.beginFlow(session, identifier) }
+        case .beginNumberedFlow(let epoch, let number):
+            if let session = held(epoch) { try table.beginFlow(session, number: number) }
         case .endFlow(let epoch, let identifier):
             if let session = held(epoch) { try table.endFlow(session, identifier) }
         case .received(let epoch, let identifier, let position):
@@ -221,7 +227,7 @@ package final class SessionMachine {
             try sinks.apply(command, to: state.batch) { name throws(StorageError) in
                 try state.makeQueue(id: state.nextID(), name: name)
             }
-        case .importStep: break
+        case .importStep, .ifHeld: break
         case .importEnd(let source): try imports.end(source)
         case .importSession(let image, let origin): try imports.add(image, origin: origin, source: source, from: run)
         case .importMessage(let position, let note, let body):

@@ -1,3 +1,4 @@
+import Buffers
 import Storage
 
 /// The life of sessions in the machine: who holds them, their subscriptions and their QoS 2 flows.
@@ -98,6 +99,7 @@ struct SessionTable {
         for filter in Array(session.subscriptions.keys) { try unsubscribe(session, from: filter) }
         for identifier in Array(session.released.keys) { try complete(session, identifier) }
         for identifier in session.flows { try endFlow(session, identifier) }
+        if exchange(&session.lastFlowNumber, with: 0) != 0 { try state.set(.flows, session.id, value: nil) }
         if state.sessionsByClient[session.client] === session { state.sessionsByClient[session.client] = nil }
         let queue = session.queue
         guard !queue.isEmpty else { return try delete(session) }
@@ -146,6 +148,13 @@ struct SessionTable {
     func beginFlow(_ session: SessionState, _ identifier: UInt16) throws(StorageError) {
         guard session.endReason == nil, session.flows.insert(identifier).inserted else { return }
         try state.set(.flows, session.id, FlowKey(isInbound: true, identifier).bytes) { _ in }
+    }
+
+    func beginFlow(_ session: SessionState, number: UInt64) throws(StorageError) {
+        try beginFlow(session, UInt16(truncatingIfNeeded: number))
+        guard session.endReason == nil, number > session.lastFlowNumber else { return }
+        session.lastFlowNumber = number
+        try state.set(.flows, session.id) { $0.append(littleEndian: number) }
     }
 
     func endFlow(_ session: SessionState, _ identifier: UInt16) throws(StorageError) {

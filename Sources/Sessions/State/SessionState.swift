@@ -38,6 +38,7 @@ package final class SessionState {
     /// Packet identifier → order of its PUBREC.
     var released: [UInt16: UInt64] = [:]
     var flows: Set<UInt16> = []
+    var lastFlowNumber: UInt64 = 0
     /// Scratch for ``SubscriptionIndex``: the last match that found the session, and its place in the result.
     var match: (number: UInt64, index: Int) = (0, 0)
 
@@ -55,6 +56,7 @@ package final class SessionState {
         image.subscriptions = subscriptions.values.sorted { $0.filter.lexicographicallyPrecedes($1.filter) }
         image.released = released.sorted { $0.value < $1.value }.map(\.key)
         image.flows = flows.sorted()
+        image.lastFlowNumber = lastFlowNumber
         image.sent = (0..<queue.count(below: status.sentBelow)).map { queue[$0] }
         return image
     }

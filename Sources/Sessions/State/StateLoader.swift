@@ -78,9 +78,9 @@ struct StateLoader {
             _ = state.subscriptions.add(subscription, of: session)
         }
         try Self.read(.flows, of: state) { id, key, input in
-            guard let session = state.sessionsByID[id], let flow = FlowKey(key) else {
-                return orphans.append((.flows, id, key))
-            }
+            guard let session = state.sessionsByID[id] else { return orphans.append((.flows, id, key)) }
+            guard !key.isEmpty else { return session.lastFlowNumber = input.integer() }
+            guard let flow = FlowKey(key) else { return orphans.append((.flows, id, key)) }
             if flow.isInbound {
                 session.flows.insert(flow.identifier)
             } else {

@@ -62,6 +62,31 @@ import Testing
         #expect(stamp > ahead)
     }
 
+    /// The will is the later change in all cases.
+    @Test(arguments: [
+        (client: "device", connectedAt: Int64(1), willWins: false), (client: "device", connectedAt: 0, willWins: true),
+        (client: "device", connectedAt: -1, willWins: true), (client: "other", connectedAt: 1, willWins: true),
+    ])
+    func `a will loses only to a later connection of its client, in either order`(
+        client: String, connectedAt: Int64, willWins: Bool
+    ) {
+        func stamp(_ client: String, connectedAt: Int64, isWill: Bool, at time: Int64) -> RetainedStamp {
+            let writer = withTopic(client) {
+                RetainedWriter(client: $0, connectedAt: Self.wall + connectedAt, isWill: isWill)
+            }
+            return RetainedStamp(time: HybridClock.reading(wall: Self.wall + time), origin: writer.origin)
+        }
+        let message = stamp(client, connectedAt: connectedAt, isWill: false, at: 10)
+        let will = stamp("device", connectedAt: 0, isWill: true, at: 20)
+        for order in [[message, will], [will, message]] {
+            var replica = RetainedReplica(origin: 1)
+            withTopic("t") { topic in
+                for stamp in order { _ = replica.admit(topic, stamp: stamp, isDeleted: false, wall: Self.wall) }
+                #expect(replica[topic]?.stamp == (willWins ? will : message))
+            }
+        }
+    }
+
     @Test func `a clock that is wrong by more than a day is not followed`() {
         var replica = RetainedReplica(origin: 1)
         let far = RetainedStamp(time: HybridClock.reading(wall: Self.wall + 2 * RetainedReplica.largestLead), origin: 2)

@@ -43,7 +43,6 @@ enum Check: String, CaseIterable {
     case delayedLost = "delayed-lost"
     case delayedEarly = "delayed-early"
     case delayedDuplicated = "delayed-duplicated"
-    case delayedDuplicatedAfterMove = "delayed-duplicated-after-move"
     case republishLost = "republish-lost"
     case republishDuplicated = "republish-duplicated"
     case willLost = "will-lost"
@@ -52,16 +51,14 @@ enum Check: String, CaseIterable {
     case banIgnored = "ban-ignored"
     case banUnexpected = "ban-unexpected"
 
-    // Rows and the rules' state. "After move": the publisher sent the message again to another node, during a fault.
+    // Rows and the rules' state.
     case rowLost = "row-lost"
     case rowMisdirected = "row-misdirected"
     case rowOrder = "row-order"
     case rowTwoIDs = "row-two-ids"
-    case rowTwoIDsAfterMove = "row-two-ids-after-move"
     case deadLetterUnjustified = "dead-letter-unjustified"
     case inputLost = "input-lost"
     case inputCountedTwice = "input-counted-twice"
-    case inputCountedTwiceAfterMove = "input-counted-twice-after-move"
     case resultTwoIDs = "result-two-ids"
 
     // Bounds and progress.

@@ -57,10 +57,10 @@ final class Account {
         }
     }
 
-    func duplicateCheck(for number: Int) -> Check {
+    var duplicateCheck: Check {
         switch stream.path {
         case .direct: stream.qos == .atMostOnce ? .qos0Duplicated : .messageDuplicated
-        case .delayed: stream.messages[number].hasMovedAfterFault ? .delayedDuplicatedAfterMove : .delayedDuplicated
+        case .delayed: .delayedDuplicated
         case .republished: .republishDuplicated
         }
     }

@@ -19,8 +19,6 @@ final class Stream {
         var transmissions = 0
         /// It was sent to more than one node.
         var hasMoved = false
-        /// A fault or a command was active meanwhile.
-        var hasMovedAfterFault = false
         /// The oldest rules that a node may have evaluated it with.
         var oldestGeneration = UInt64.max
         var acknowledgement: Acknowledgement?
@@ -86,10 +84,7 @@ final class Stream {
         }
         transmissionTimes.append(now)
         messages[number].transmissions += 1
-        if node !== messages[number].firstNode {
-            messages[number].hasMoved = true
-            if !node.world.isCalm(since: messages[number].sentAt - 2000) { messages[number].hasMovedAfterFault = true }
-        }
+        if node !== messages[number].firstNode { messages[number].hasMoved = true }
         messages[number].oldestGeneration = min(messages[number].oldestGeneration, node.rules?.generation ?? 0)
     }
 

@@ -39,7 +39,9 @@ final class SimulatedSink: Sink {
         let world = node.world
         let frames = (0..<batch.count).map { batch[$0] }
         var verdict = Verdict.delivered
-        if receiver == StateAudit.receiver {
+        if world.scriptedRows != nil {
+            world.scriptedRows? += frames.map { ($0.id.text, String(decoding: $0.body, as: UTF8.self)) }
+        } else if receiver == StateAudit.receiver {
             frames.forEach(world.state.receive)
         } else if receiver == QoS0RowAudit.receiver || receiver == QoS0RowAudit.witnessReceiver {
             for frame in frames { world.rows.qos0.receive(frame, at: receiver, from: node) }

@@ -56,7 +56,7 @@ final class StateAudit {
             if words[1] == streams[1].topic, count > 1 {
                 let message = number < streams[1].count ? streams[1].messages[number] : nil
                 world.report(
-                    message?.hasMovedAfterFault == true ? .inputCountedTwiceAfterMove : .inputCountedTwice,
+                    .inputCountedTwice,
                     sentAt: message?.sentAt,
                     "\(words[1]) \(number) was counted twice")
             }

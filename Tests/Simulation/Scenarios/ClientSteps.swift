@@ -9,6 +9,9 @@ import MQTTCodec
 ///     subscribe ID FILTER | publish ID TOPIC PAYLOAD | retain ID TOPIC PAYLOAD
 ///     publish ID TOPIC PAYLOAD S      with a message expiry interval
 ///     ask ID FILTER                   subscribes without waiting for the SUBACK, which becomes `answer`
+///     send ID TOPIC PAYLOAD | resend ID TOPIC PAYLOAD
+///                                     at QoS 2, with one packet identifier, and without waiting; PUBCOMP becomes `answer`
+///     announce ID TOPIC PAYLOAD       retains it at QoS 0
 ///     disconnect ID | drop ID         with and without DISCONNECT
 ///     client ID                       only has the result
 ///     mark                            `times` counts from here
@@ -44,6 +47,12 @@ final class ClientSteps {
             let expiry = try UInt32(clamping: world.number(words[3]))
             try client(words[0]).publish(words[2], to: words[1], isRetained: false, expiry: expiry)
             error = try client(words[0]).refusal
+        case ("send", 3), ("resend", 3):
+            try client(words[0]).beginFlow(words[2], to: words[1], isDuplicate: verb == "resend")
+        case ("announce", 3):
+            let packet = PublishPacket(
+                topic: words[1], payload: Array(words[2].utf8), qos: .atMostOnce, isRetained: true)
+            try client(words[0]).send(.publish(packet))
         case ("disconnect", 1):
             let client = try client(words[0])
             client.send(.disconnect(DisconnectPacket()))

@@ -5,6 +5,9 @@ import JSONTree
 ///
 ///     on a OPERATION [JSON]           runs a ``ControlOperation`` by its name, and waits for the answer
 ///     apply a RULE [BYTES]            `rules apply` of a file with one rule that does nothing, and a comment of that size
+///     webhooks a POLICY               applies rules on the topic `t`, whose webhooks have this `buffer.replicate`. They send
+///                                     `row:PAYLOAD`, `copy:PAYLOAD` for a republished copy, and a window's `count:N`
+///     received                        has the webhooks' bodies as `requests`, and one for each delivery id as `deliveries`
 ///     join b a | leave b              begins the command on b; the script goes on meanwhile
 ///     remove c by a                   the same for `force-leave`
 ///     said b done|refused             how the last command that was begun on the node must have ended
@@ -23,6 +26,8 @@ final class CommandSteps {
         case ("on", 3...): return try run(words[1], words.dropFirst(2).joined(separator: " "), on: node(0))
         case ("apply", 2): return try apply(words[1], padding: 0, on: node(0))
         case ("apply", 3): return try apply(words[1], padding: world.number(words[2]), on: node(0))
+        case ("webhooks", 2): return try applyWebhooks(policy: words[1], on: node(0))
+        case ("received", 0): return received
         case ("join", 2): try begin(ClusterOperations.join, .init(node: node(1).name), on: node(0))
         case ("leave", 1): try begin(ClusterOperations.leave, .init(), on: node(0))
         case ("remove", 3): try begin(ClusterOperations.forceLeave, .init(node: node(0).name), on: node(2))
@@ -38,8 +43,46 @@ final class CommandSteps {
             rules: {\(rule): {sql: 'SELECT payload.a AS a FROM "none"', actions: []}}
             # \(world.now) \(String(repeating: "x", count: padding))
             """
-        let request: JSONValue = ["files": [["path": .string("\(rule).yaml"), "text": .string(text)]]]
+        return try apply(file: rule, text, on: node)
+    }
+
+    private func apply(file name: String, _ text: String, on node: SimulatedNode) throws(Violation) -> JSONValue {
+        let request: JSONValue = ["files": [["path": .string("\(name).yaml"), "text": .string(text)]]]
         return try run(RuleOperations.apply.name, request.text, on: node)
+    }
+
+    private func applyWebhooks(policy: String, on node: SimulatedNode) throws(Violation) -> JSONValue {
+        func webhook(_ body: String) -> String {
+            """
+            {webhook: {url: 'http://receiver0.test/', headers: {content-type: text/plain, x-version: '0'}, \
+            body: '\(body)', buffer: {replicate: \(policy)}}}
+            """
+        }
+        world.scriptedRows = []
+        let text = """
+            version: 1
+            rules:
+              row:
+                sql: SELECT payload FROM "t"
+                actions: [\(webhook("row:${payload}")), {republish: {topic: copy, payload: '${payload}', qos: 2}}]
+              copy:
+                sql: SELECT payload FROM "copy"
+                actions: [\(webhook("copy:${payload}"))]
+              count:
+                sql: SELECT count(*) AS n FROM "t" GROUP BY tumblingwindow(ss, 2)
+                actions: [\(webhook("count:${n}"))]
+
+            """
+        return try apply(file: "webhooks", text, on: node)
+    }
+
+    private var received: JSONValue {
+        let rows = world.scriptedRows ?? []
+        var ids: Set<String> = []
+        return [
+            "requests": .array(rows.map { .string($0.body) }),
+            "deliveries": .array(rows.filter { ids.insert($0.id).inserted }.map { .string($0.body) }),
+        ]
     }
 
     private func run(_ name: String, _ request: String, on node: SimulatedNode) throws(Violation) -> JSONValue {

@@ -14,6 +14,7 @@ import JSONTree
 ///     stop a b | crash a b | wipe a b         SIGTERM, SIGKILL, and SIGKILL with the loss of the disk
 ///     unplug a                        a power loss that takes all that is not synced
 ///     skip-hours 25                   moves all clocks forward, for nodes that are down
+///     freeze a | thaw a               SIGSTOP and SIGCONT
 ///     delete a PATH                   a file or a directory in the data directory
 ///     move a HOST                     gives a stopped node another address
 ///     clock a 300000                  sets by how many milliseconds the machine's wall clock is wrong
@@ -56,6 +57,7 @@ struct MachineSteps {
             node.kill(for: 0, losesPower: true)
             node.disk.loseUnsynced()
         case ("skip-hours", 1): try world.setClocks(forward: Int64(world.number(words[0])) * 3_600_000)
+        case ("freeze", 1), ("thaw", 1): try world.node(labelled: words[0]).isFrozen = verb == "freeze"
         case ("delete", 2): try delete(words[1], from: world.node(labelled: words[0]).disk)
         case ("move", 2): try world.node(labelled: words[0]).host = words[1]
         case ("clock", 2):

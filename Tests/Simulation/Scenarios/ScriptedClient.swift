@@ -27,7 +27,10 @@ final class ScriptedClient: SimulatedClient {
         case .publish(let message):
             messages.append((message, world.now))
             if message.qos != .atMostOnce { send(.puback(AckPacket(packetIdentifier: message.packetIdentifier))) }
-        case .puback(let ack): answer = ack.reason
+        case .puback(let ack), .pubcomp(let ack): answer = ack.reason
+        case .pubrec(let ack):
+            guard !ack.reason.isError else { return answer = ack.reason }
+            send(.pubrel(AckPacket(packetIdentifier: ack.packetIdentifier)))
         case .suback(let ack): answer = ack.reasons.first
         case .disconnect(let packet): goodbye = packet
         default: break
@@ -57,6 +60,14 @@ final class ScriptedClient: SimulatedClient {
         packet.properties.messageExpiryInterval = expiry
         send(.publish(packet))
         try awaitAnswer()
+    }
+
+    func beginFlow(_ payload: String, to topic: String, isDuplicate: Bool) {
+        answer = nil
+        let packet = PublishPacket(
+            topic: topic, payload: Array(payload.utf8), qos: .exactlyOnce, isDuplicate: isDuplicate,
+            packetIdentifier: 60_000)
+        send(.publish(packet))
     }
 
     private func awaitAnswer() throws(Violation) {

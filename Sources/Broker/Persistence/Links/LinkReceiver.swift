@@ -80,7 +80,7 @@ struct LinkReceiver {
                 guard shard.context.settings.retainerEnabled, received.traits.expiresAt > wall else { continue }
                 let message = received.makeMessage()
                 let outcome = store.store(message, stamp: stamp, wall: wall) {
-                    shard.persistence?.save(retained: message).contains(.refused) != true
+                    shard.persistence?.save(retained: message, origin: stamp.origin).contains(.refused) != true
                 }
                 switch outcome {
                 case .stored, .older: break

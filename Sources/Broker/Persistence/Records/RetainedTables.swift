@@ -22,9 +22,12 @@ struct RetainedTables {
     /// What a node says of itself is not stored.
     static func stores(_ topic: Bytes) -> Bool { !topic.starts(with: "$SYS/".utf8) }
 
-    func save(_ message: Message) throws(StorageError) {
+    /// - Parameter origin: of its stamp, which tells after a restart whose will it is; 0 if it is no client's.
+    func save(_ message: Message, origin: UInt64) throws(StorageError) {
         defer { withExtendedLifetime(message) {} }
-        try batch.put(message.view.topic, in: Self.messages) { StoredMessageCodec.append(message.view, to: $0) }
+        try batch.put(message.view.topic, in: Self.messages) {
+            StoredMessageCodec.append(message.view, origin: origin, to: $0)
+        }
     }
 
     /// - Parameter existed: there was a message, whose place the stamp takes.
@@ -92,7 +95,9 @@ struct RetainedTables {
                 guard decoded.traits.expiresAt > now else {
                     return topic.withUnsafeBytes { batch.delete($0, in: messages) }
                 }
-                guard case .stored = retained.restore(decoded.makeMessage()) else { return unreadable += 1 }
+                guard case .stored = retained.restore(decoded.makeMessage(), origin: decoded.origin) else {
+                    return unreadable += 1
+                }
             }
         }
         if unreadable > 0 {

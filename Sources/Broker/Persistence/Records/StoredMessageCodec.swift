@@ -4,7 +4,7 @@ import Sessions
 /// A message's bytes as they lie in a queue, a table or a session's own record:
 ///
 ///     version 1 · flags · hops · 0 · topic count (4) · properties count (4) · client id count (4) · user name count (4)
-///     received at (8) · expires at (8) · id (16) · unused (8)
+///     received at (8) · expires at (8) · id (16) · origin of a retained message's stamp, or 0 (8)
 ///     [only from version 0.1: identifiers count (4) · filter count (4) · identifiers (4 each) · filter]
 ///     client id · user name · topic · properties · payload
 ///
@@ -22,13 +22,14 @@ struct StoredMessageCodec {
     }
 
     /// - Parameter targetBytes: stored as the filter of the message's target.
-    static func append(_ view: MessageView, targetBytes: [UInt8] = [], to buffer: OutputBuffer) {
+    static func append(_ view: MessageView, targetBytes: [UInt8] = [], origin: UInt64 = 0, to buffer: OutputBuffer) {
         let user = view.publisher?.username == nil ? nil : view.publisher?.usernameValue.bytes
-        append(view, client: view.publisherName, user: user, targetBytes: targetBytes, to: buffer)
+        append(view, client: view.publisherName, user: user, targetBytes: targetBytes, origin: origin, to: buffer)
     }
 
     private static func append(
-        _ view: MessageView, client: Bytes, user: Bytes?, targetBytes: [UInt8] = [], to buffer: OutputBuffer
+        _ view: MessageView, client: Bytes, user: Bytes?, targetBytes: [UInt8] = [], origin: UInt64 = 0,
+        to buffer: OutputBuffer
     ) {
         var flags = view.traits.qos & 3
         if view.traits.isRetained { flags |= Flag.retained }
@@ -51,7 +52,7 @@ struct StoredMessageCodec {
         buffer.append(littleEndian: view.traits.expiresAt)
         buffer.append(littleEndian: view.id.high)
         buffer.append(littleEndian: view.id.low)
-        buffer.append(littleEndian: 0 as UInt64)
+        buffer.append(littleEndian: origin)
         if !targetBytes.isEmpty {
             buffer.append(littleEndian: 0 as UInt32)
             buffer.append(littleEndian: UInt32(targetBytes.count))
@@ -74,6 +75,7 @@ struct StoredMessageCodec {
         var target: QueueTarget?
         var clientID: Bytes
         var username: Bytes?
+        var origin: UInt64 = 0
 
         /// Without publisher. Computed: an optional of a struct with an unowned reference that is nil reads as nil.
         var view: MessageView {
@@ -118,7 +120,7 @@ struct StoredMessageCodec {
         traits.bypassesHooks = flags & Flag.bypasses != 0
         traits.hops = hops
         let id = MessageID(high: reader.integer(UInt64.self), low: reader.integer(UInt64.self))
-        _ = reader.take(8)
+        let origin = reader.integer(UInt64.self)
         let target = flags & Flag.extended != 0 ? decodeTarget(&reader) : nil
         let client = reader.take(clientCount)
         let user = reader.take(userCount)
@@ -127,7 +129,7 @@ struct StoredMessageCodec {
         guard !reader.hasFailed else { return nil }
         return Decoded(
             topic: topic, properties: properties, payload: reader.rest, traits: traits, id: id, target: target,
-            clientID: client, username: flags & Flag.hasUsername != 0 ? user : nil)
+            clientID: client, username: flags & Flag.hasUsername != 0 ? user : nil, origin: origin)
     }
 
     private static func decodeTarget(_ reader: inout StoredReader) -> QueueTarget {

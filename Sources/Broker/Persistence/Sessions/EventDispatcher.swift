@@ -95,7 +95,9 @@ struct EventDispatcher {
                 side.node.router.sharedGroup)
             shard.groups.redispatch(message, to: group?.withoutStored)
         case .discarded(let count, let reason): shard.counters.countDropped(Self.reason(reason), Int(count))
-        case .welcomed: side.requests.askAgain()
+        case .welcomed:
+            holder.unverified.runIfVerified()
+            side.requests.askAgain()
         case .fenced:
             holder.fenced()
             side.drain.removeAll()

@@ -1,4 +1,6 @@
+import Buffers
 import DequeModule
+import RowQueue
 import Sessions
 
 /// A session as its holder knows it from the log: its epoch, and the messages that the leader has fed it. Belongs to the
@@ -35,6 +37,10 @@ final class HeldSession: PersistedSession {
     var hasReadAhead = false
     /// Inbound QoS 2 messages whose rows survived a crash without their flows. See ``RowJournal``.
     var journaledFlows: [UInt16: RowJournal.Entry] = [:]
+    /// See ``SessionImage/lastFlowNumber``.
+    var lastFlowNumber: UInt64 = 0
+    /// Tells the session from all others; computed for its first numbered flow.
+    private var flowSeed: UInt64?
 
     init(epoch: UInt64) { self.epoch = epoch }
 
@@ -50,6 +56,27 @@ final class HeldSession: PersistedSession {
     /// Two messages that share one are never in flight together.
     @inline(__always)
     static func packetIdentifier(_ position: UInt64) -> UInt16 { UInt16(position % 65_535 + 1) }
+
+    /// The lowest number above the last one that ends with the packet identifier. The next holder gives a resent message the same
+    /// number, because the log has recorded a prefix of the flows, and the client resends the others in order. [MQTT-4.6.0-1]
+    func nextFlowNumber(_ identifier: UInt16) -> UInt64 {
+        let number = lastFlowNumber & ~0xFFFF | UInt64(identifier)
+        return number > lastFlowNumber ? number : number + 0x1_0000
+    }
+
+    /// See ``RepeatedMessages/ExactlyOnce/key``. It covers the content, because the number of a refused message is used again.
+    /// - Parameter cluster: the id of the cluster, within which the numbers count.
+    func key(of message: MessageView, flow number: UInt64, of session: Session, cluster: @autoclosure () -> UInt64)
+        -> DeliveryID
+    {
+        let seed =
+            flowSeed
+            ?? stableHash(
+                text: session.clientID,
+                seed: withUnsafeBytes(of: (cluster(), session.createdAt)) { stableHash($0) })
+        flowSeed = seed
+        return DeliveryID(high: stableHash(message.payload, seed: stableHash(message.topic, seed: seed)), low: number)
+    }
 
     /// - Returns: nil unless the client resends that flow's message.
     func takeJournaledFlow(_ identifier: UInt16, for message: MessageView) -> RowJournal.Entry? {

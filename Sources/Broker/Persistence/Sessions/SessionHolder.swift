@@ -11,6 +11,8 @@ final class SessionHolder {
     /// The `reason` of `client.disconnected` for a connection that ended with its node.
     private static let lostReason = "node_down"
 
+    let unverified: UnverifiedTasks
+
     private let context: ShardContext
     private let writer: CommandWriter
     private let requests: SessionRequests
@@ -34,9 +36,13 @@ final class SessionHolder {
         self.relay = relay
         self.node = node
         self.shard = shard
+        unverified = UnverifiedTasks(client: writer.client)
     }
 
-    func removeAll() { sessions = [:] }
+    func removeAll() {
+        sessions = [:]
+        unverified.removeAll()
+    }
 
     // MARK: Changes
 
@@ -79,7 +85,10 @@ final class SessionHolder {
     func delete(_ session: Session) {
         reportedLost.remove(ObjectIdentifier(session))
         guard let held = release(session) else { return }
-        delete(epoch: held.epoch, reason: session.endReason ?? .sessionEnded, sentBelow: held.sentBelow)
+        let reason = session.endReason ?? .sessionEnded
+        let deletion = { [unowned self] in delete(epoch: held.epoch, reason: reason, sentBelow: held.sentBelow) }
+        // The log keeps a waiting will, for the session's next holder.
+        if unverified.contains(epoch: held.epoch) { unverified.add(epoch: held.epoch, deletion) } else { deletion() }
     }
 
     private func delete(epoch: UInt64, reason: DropReason, sentBelow: UInt64) {
@@ -205,6 +214,7 @@ final class SessionHolder {
     private func restoreQueue(of session: Session, _ held: HeldSession, _ image: SessionImage) {
         session.makePersistent()
         held.sentBelow = image.status.sentBelow
+        held.lastFlowNumber = image.lastFlowNumber
         held.resend = Deque(image.sent.map { ($0.position, $0.note.qos) })
         for subscription in image.subscriptions.lazy.map({ $0.makeSubscription(of: session) })
         where session.add(subscription) == nil {
@@ -251,6 +261,8 @@ final class SessionHolder {
     /// - Parameter client: unless it is empty, the machine remembers the loss until it hears from this node.
     func revoked(epoch: UInt64, client: Bytes) {
         postponed.remove(epoch)
+        unverified.remove(epoch: epoch)
+        node.delayed.removeUngranted(of: epoch)
         if let session = sessions[epoch] { abandon(session) }
         guard !client.isEmpty else { return }
         requests.noteGrant(of: String(decoding: client, as: UTF8.self))
@@ -260,6 +272,7 @@ final class SessionHolder {
     /// Other nodes have taken over all sessions, and have published their wills.
     func fenced() {
         postponed = []
+        unverified.removeAll()
         for session in Array(sessions.values) {
             // A client with a will has to connect again, so that it can say that it is online.
             guard !session.isPersistent, session.will == nil, session.connection != nil else {

@@ -1,0 +1,28 @@
+import Replication
+
+/// Tasks that wait until the shard knows whether it still holds their sessions. A node that has hung or was cut off may have
+/// lost them, and their new holders have published the wills. Confined to its shard. [ADR-0013]
+///
+/// The wait ends with ``SessionLogState/unverified``. No session is granted meanwhile, which bounds the number of tasks.
+final class UnverifiedTasks {
+    private let client: SessionLogClient
+    /// By the session's epoch.
+    private var tasks: [UInt64: [() -> Void]] = [:]
+
+    init(client: SessionLogClient) { self.client = client }
+
+    var isUnverified: Bool { !client.state.isDisjoint(with: [.unverified, .cutOff]) }
+
+    func contains(epoch: UInt64) -> Bool { tasks[epoch] != nil }
+    func add(epoch: UInt64, _ task: @escaping () -> Void) { tasks[epoch, default: []].append(task) }
+    func remove(epoch: UInt64) { tasks[epoch] = nil }
+    func removeAll() { tasks = [:] }
+
+    /// Runs the tasks if the node is served again, or no leader serves any node.
+    func runIfVerified() {
+        guard !tasks.isEmpty, !isUnverified else { return }
+        let due = tasks.sorted { $0.key < $1.key }.flatMap(\.value)
+        removeAll()
+        for task in due { task() }
+    }
+}
