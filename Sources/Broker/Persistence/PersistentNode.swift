@@ -33,6 +33,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     private let hasDropListeners = Atomic<Bool>(false)
     private let memoryLimit: Atomic<Int>
     private let isReplicant: Bool
+    /// The WAL has the time of a retained sync.
+    private let hasSyncRecord = Atomic(false)
 
     init(_ services: NodeServices, options: NodeOptions, rows: SharedRowLog, alarms: AlarmTable) {
         self.services = services
@@ -80,7 +82,12 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
         service?.client.follow(wal: store.log)
         let now = services.runtime.read().wall
         journaled = try RowJournal.recover(from: store, now: now)
-        if isReplicant, try RetainedTables.dropOutdated(from: store, now: now) { retainedSync?.requireSync() }
+        if isReplicant, let syncedAt = try RetainedTables.lastSync(in: store) {
+            hasSyncRecord.store(true, ordering: .relaxed)
+            if try RetainedTables.dropOutdated(from: store, syncedAt: syncedAt, now: now) {
+                retainedSync?.requireSync()
+            }
+        }
         try RetainedTables.restore(services.retained, from: store, now: now, logger: services.logger)
     }
 
@@ -117,9 +124,15 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// - Parameter wall: nil if it is in no cluster.
     func recordRetainedSync(at wall: Int64?) {
         guard isReplicant, let store else { return }
+        hasSyncRecord.store(wall != nil, ordering: .relaxed)
         do throws(StorageError) { try RetainedTables.recordSync(at: wall, in: store) } catch {
             services.logger.warning("Cannot store the time of the last retained sync.", metadata: ["error": "\(error)"])
         }
+    }
+
+    /// Precedes the storing of other nodes' retained messages, which would otherwise pass for the replicant's own after a crash.
+    func willReceiveRetained(at wall: Int64) {
+        if !hasSyncRecord.load(ordering: .relaxed) { recordRetainedSync(at: wall) }
     }
 
     /// Each shard says in every tick whether its rules want dropped messages.

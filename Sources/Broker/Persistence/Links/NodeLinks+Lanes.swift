@@ -96,6 +96,7 @@ extension NodeLinks {
                 reject(peer)
                 return
             }
+            node.willReceiveRetained(at: wall)
             deliver(bytes, lane: .state, from: peer.slot, to: peer.slot % shards.count)
         case .retainedHello: retainedSync.received(.retainedHello, from: peer)
         case .retainedStored: retainedSync.received(.retainedStored, from: peer)

@@ -12,7 +12,8 @@ struct RetainedTables {
     /// Topic → stamp of a deletion that other nodes may not have heard of.
     private static let tombstones: UInt32 = 7
 
-    /// One entry: when a replicant last had its cluster's retained messages.
+    /// One entry: when a replicant last had its cluster's retained messages. It precedes the first of them in the WAL, so
+    /// whatever a crash or a power loss leaves of them has an entry.
     private static let syncTime: UInt32 = 11
     /// Milliseconds between two updates of that entry.
     static let syncRecordInterval: Int64 = 600_000
@@ -61,10 +62,8 @@ struct RetainedTables {
         try store.commit(batch)
     }
 
-    /// A stopped replicant is not a member, so the cluster forgets deletions without it. After that long it deletes the
-    /// messages that it had from the cluster, and gets the current ones again. Blocks.
-    /// - Returns: whether it did.
-    static func dropOutdated(from store: DurableStore, now: Int64) throws(StorageError) -> Bool {
+    /// Nil if there is no entry. Blocks.
+    static func lastSync(in store: DurableStore) throws(StorageError) -> Int64? {
         var syncedAt: Int64?
         try store.forEach(inTable: syncTime) { _, value in
             syncedAt = value.withUnsafeBytes { bytes in
@@ -72,7 +71,14 @@ struct RetainedTables {
                 return reader.integer(Int64.self)
             }
         }
-        guard let syncedAt, now - syncedAt > RetainedReplica.tombstoneLife else { return false }
+        return syncedAt
+    }
+
+    /// A stopped replicant is not a member, so the cluster forgets deletions without it. After that long it deletes the
+    /// messages that it had from the cluster, and gets the current ones again. Blocks.
+    /// - Returns: whether it did.
+    static func dropOutdated(from store: DurableStore, syncedAt: Int64, now: Int64) throws(StorageError) -> Bool {
+        guard now - syncedAt > RetainedReplica.tombstoneLife else { return false }
         let batch = store.makeBatch()
         try store.forEach(inTable: messages) { topic, value in
             let receivedAt = value.withUnsafeBytes { StoredMessageCodec.decode($0)?.traits.receivedAt ?? 0 }
