@@ -4,8 +4,8 @@ import HTTPClient
 import JSONTree
 
 /// Runs operations on a node through its admin socket or its REST API, for the command line.
-package struct ControlClient {
-    package enum Destination {
+package struct ControlClient: Sendable {
+    package enum Destination: Sendable {
         case socket(path: String)
         case url(String, key: String, secret: String, caFile: String?)
     }
@@ -30,6 +30,8 @@ package struct ControlClient {
     /// In seconds. A cluster is slow to agree when nodes are down, and `dlq` reads up to its whole queue from disk.
     private static func timeout(_ name: String) -> Int {
         if ["dlq.", "archive.", "trace."].contains(where: name.hasPrefix) || name == "sinks.test" { return 600 }
+        // A leave moves the clients and hands over several kinds of data, each within a timeout of its own.
+        if ["cluster.join", "cluster.leave"].contains(name) { return 300 }
         return ["cluster.", "rules.", "objects."].contains(where: name.hasPrefix) ? 90 : 15
     }
 

@@ -24,6 +24,23 @@ package struct SessionLogFiles {
         return (found.lastTerm, found.lastIndex)
     }
 
+    /// What a recovery of this core would keep.
+    /// - Returns: the last entry, and whether the store and the Raft log together have all entries up to it.
+    package func reach(id: UInt64, name: String) throws -> (sequence: UInt64, isComplete: Bool) {
+        guard folder.exists(folder.store) else { return (0, false) }
+        let (machine, _) = try folder.openMachine(at: folder.store, durability: .process) { _ in }
+        let position = machine.position
+        machine.store.close()
+        let log = EntryLog(after: nil) {}
+        if folder.exists(folder.raft(of: id)) {
+            try RaftDirectory.replay(configuration(id: id, name: name), into: log)
+        }
+        guard let (lineage, start, _) = log.take(maxBytes: 0) else {
+            return (position.sequence, position.isReplicated || !folder.exists(folder.raft(of: id)))
+        }
+        return (max(log.head, position.sequence), lineage == position.lineage && position.sequence >= start)
+    }
+
     /// Makes the core the only voter.
     package func recover(id: UInt64, name: String) throws {
         guard let last = try lastEntry(id: id, name: name), last.index > 0 else { return }

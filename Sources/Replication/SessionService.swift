@@ -57,7 +57,10 @@ package final class SessionService: @unchecked Sendable {
     }
 
     /// Shares the sessions with that cluster. Before ``start()``.
-    package func join(_ cluster: MeshCluster) { self.cluster = cluster }
+    package func join(_ cluster: MeshCluster) {
+        self.cluster = cluster
+        cluster.describe(self)
+    }
 
     /// Opens the store, and starts the thread. Blocks.
     package func start() throws(StorageError) {

@@ -37,7 +37,6 @@ final class World {
     private let scheduler = Scheduler()
     private let isTracing: Bool
     private var random: SplitMix64
-    private var riskyChanges: [RiskyChange] = []
     private var disturbances = 0
     private var disturbedAt: Int64 = 0
     /// The one that ends the history.
@@ -120,7 +119,6 @@ final class World {
     /// Records a violation. The history goes on, so that it hides no other.
     /// - Parameter sentAt: of the message that it is about.
     func report(_ check: Check, sentAt: Int64? = nil, _ detail: @autoclosure () -> String) {
-        let check = riskyChanges.compactMap { $0.rename(check, sentAt: sentAt ?? now) }.last ?? check
         guard violation == nil, !violations.contains(where: { $0.check == check }) else { return }
         violations.append(Violation(check: check, time: now, detail: detail()))
         trace("FAILED", violations[violations.count - 1].description)
@@ -140,12 +138,6 @@ final class World {
             disturbances -= 1
             disturbedAt = now
         }
-    }
-
-    func beginRiskyChange(_ kind: RiskyChange.Kind) -> RiskyChange {
-        let change = RiskyChange(kind, at: now)
-        riskyChanges.append(change)
-        return change
     }
 
     /// Milliseconds since a fault or a command was last active.

@@ -5,6 +5,8 @@ import Synchronization
 package enum NodeState: String, CaseIterable, Comparable, Sendable {
     /// It waits briefly for the other nodes, and accepts no connection yet.
     case starting
+    /// Its cluster has removed it, or was recovered without it.
+    case excluded
     /// It has an empty data directory, and has neither found its cluster nor founded one.
     case discovering
     /// It has not applied its cluster's rules, users and settings yet.
@@ -14,8 +16,6 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
     /// It has not received all retained messages yet.
     case syncing
     case diskFailed = "disk_failed"
-    /// Its cluster has removed it, or was recovered without it.
-    case excluded
     case left
     case draining
     /// `rules.require_valid` is set, and its rule files have been invalid since the start.
@@ -37,7 +37,7 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
 
     package var admission: Admission {
         switch self {
-        case .discovering, .cutOff: .refuse
+        case .excluded, .discovering, .cutOff: .refuse
         case .starting, .joining, .syncing: .wait
         default: .accept
         }

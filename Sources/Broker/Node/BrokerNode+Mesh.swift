@@ -23,6 +23,12 @@ extension BrokerNode {
     /// The linked cores that have not confirmed that they store this node's retained messages; sorted.
     package var coresLackingRetained: [String] { links?.retainedSync.coresLackingOurs ?? [] }
 
+    /// Whether it has acknowledged messages without a leader, and has not routed them yet.
+    package var hasUnroutedMessages: Bool { core.persistence.unrouted?.isEmpty == false }
+
+    /// An excluded node refuses clients, because nothing that it acknowledges would reach its cluster.
+    package func setExcluded(_ isExcluded: Bool) { conditions.set([.excluded: isExcluded]) }
+
     /// Whether this node has reached another one since its start.
     package var hasMetOthers: Bool { links?.hasMetOthers.load(ordering: .relaxed) ?? false }
 

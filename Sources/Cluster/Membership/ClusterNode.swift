@@ -14,9 +14,10 @@ package final class ClusterNode: Sendable {
     private let members: MemberDirectory
     private let exclusions: ExclusionHandler
     private let participation: Participation
-    private let autoclean: Autoclean
+    private let observer: MembershipObserver
+    private let reconciler: MembershipReconciler
     private let server: MembershipServer
-    private let repair: MembershipRepair
+    private let leaveIntent: LeaveIntent
     private let joinGuard: JoinGuard
     private let entry: ClusterEntry
     private let joiner: ClusterJoiner
@@ -31,10 +32,11 @@ package final class ClusterNode: Sendable {
         members = MemberDirectory(context, phase: phase, engine: engine)
         exclusions = ExclusionHandler(context, phase: phase, engine: engine, members: members)
         participation = Participation(context, phase: phase, engine: engine, members: members, exclusions: exclusions)
-        autoclean = Autoclean(context, engine: engine, members: members)
-        server = MembershipServer(context, phase: phase, engine: engine, members: members, autoclean: autoclean)
+        observer = MembershipObserver(context, engine: engine, members: members)
+        reconciler = MembershipReconciler(context, engine: engine, members: members, observer: observer)
+        server = MembershipServer(context, phase: phase, engine: engine, reconciler: reconciler)
         client = MembershipClient(context, phase: phase, engine: engine, server: server)
-        repair = MembershipRepair(context, engine: engine, server: server)
+        leaveIntent = LeaveIntent(context, phase: phase, observer: observer)
         joinGuard = JoinGuard(context, phase: phase, engine: engine, members: members, exclusions: exclusions)
         entry = ClusterEntry(
             context, phase: phase, engine: engine, members: members, participation: participation, client: client)
@@ -63,6 +65,17 @@ package final class ClusterNode: Sendable {
         joinGuard.add(holdsData)
     }
 
+    /// - Parameters:
+    ///   - group: called often and from any thread; must not block.
+    ///   - lastDataSequence: the last entry that has added acknowledged data to a store that this node shares with other
+    ///     cores; 0 without such a store, and nil if it is not known. May block.
+    package func describeSessions(
+        group: @escaping @Sendable () -> SessionGroupFacts, lastDataSequence: @escaping @Sendable () -> UInt64?
+    ) {
+        observer.describeSessions(group)
+        joinGuard.describeSessions(lastDataSequence)
+    }
+
     /// - Parameter apply: blocks until the node runs by the current state. A join is complete only afterwards.
     package func applyOnJoin(_ apply: @escaping @Sendable () -> Void) { entry.addApplier(apply) }
 
@@ -81,8 +94,8 @@ package final class ClusterNode: Sendable {
         reporter.start()
         followers.start()
         try participation.start()
-        autoclean.start { [client] name throws(MetaFailure) in try client.forceLeave(name, mayBeAlive: false) }
-        if options.role == .core { repair.start() }
+        if options.role == .core { reconciler.wake() }
+        leaveIntent.start()
         leaver.resume()
         guard !identity.joining.isEmpty else { return }
         context.logger.notice(
@@ -118,6 +131,12 @@ package final class ClusterNode: Sendable {
         try joiner.join(target, discards: discards)
     }
 
+    /// See ``LeaveIntent/begin()``. The caller then hands over the node's data, and calls ``leave(abandons:)``.
+    package func beginLeave() throws(MetaFailure) { try leaveIntent.begin() }
+
+    /// Follows each ``beginLeave()``. A node that has not left stays a member.
+    package func endLeave() { leaveIntent.end() }
+
     /// See ``ClusterLeaver/leave(abandons:)``.
     package func leave(abandons: Bool = false) throws(MetaFailure) { try leaver.leave(abandons: abandons) }
 
@@ -145,6 +164,7 @@ package final class ClusterNode: Sendable {
         case .refusedBy(let name, let refusal): exclusions.refused(by: name, refusal)
         case .refused(let hello, let refusal):
             if refusal == .cookie || refusal == .version { exclusions.refused(by: hello.name, refusal) }
+            if refusal == .newerEpoch { exclusions.refused(by: hello.name, .oldEpoch) }
             // That cluster has a member of this name and address, so this node has lost its data.
             if refusal == .otherCluster, hello.intent == .link { phase.noteClaim() }
         }
@@ -156,6 +176,12 @@ package final class ClusterNode: Sendable {
     // MARK: Queries
 
     package var identity: ClusterIdentity { phase.identity }
+    /// The joins and leaves under way.
+    package var plan: MembershipPlan { reconciler.plan }
+    /// The same for the session log's leader, which knows its own group best.
+    package func plan(sessions: SessionGroupFacts) -> MembershipPlan {
+        MembershipPlan(observer.facts(sessions: sessions))
+    }
     /// See ``ClusterMarker/pending``.
     package var isPending: Bool { phase.current.isPending }
     /// Why the cluster goes on without this node; nil while it is a member.
@@ -200,6 +226,7 @@ package final class ClusterNode: Sendable {
             !before.isSwitching && identity.joining.isEmpty && (options.role == .replicant || identity.clusterID != 0)
             && phase.identity.id == identity.id
         view.isJoining = !identity.joining.isEmpty && !before.hasCopy
+        view.isExcluded = before.exclusion != nil
         view.isCurrent = status?.isCurrent ?? false
         view.isLeader = status?.state == .leader
         view.cores =

@@ -56,6 +56,9 @@ package protocol ClusterStorage: AnyObject, Sendable {
     func readExclusion() -> MeshRefusal?
     func writeExclusion(_ refusal: MeshRefusal) throws(ClusterStorageError)
 
+    /// The last entry that the session log had when this core was recovered into that epoch; nil if it was not.
+    func readRecovery(epoch: UInt64) -> UInt64?
+
     /// The members that the node last knew.
     func readMembers() -> [UInt8]?
     func writeMembers(_ bytes: [UInt8]) throws(ClusterStorageError)
@@ -121,8 +124,8 @@ package struct ClusterOptions: Sendable {
     package var joinTimeoutMilliseconds = 60_000
     /// After which a replicant that can't be reached is removed; nil for never.
     package var autocleanMilliseconds: Int64?
-    /// Between two looks at whether all cores have their part in the log.
-    package var repairMilliseconds = 5000
+    /// Between the reconciler's passes while nothing changes.
+    package var reconcileMilliseconds = 500
     package var runtime: any Runtime = SystemRuntime()
 
     package init(name: String, role: NodeRole, clusterName: String, address: String, version: String) {

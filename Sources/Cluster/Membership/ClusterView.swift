@@ -13,6 +13,8 @@ package struct ClusterView: Equatable, Sendable {
     package var isDiscovering = false
     /// It is joining a cluster whose rules, users and settings it has not applied yet.
     package var isJoining = false
+    /// It was removed, or the cluster was recovered without it.
+    package var isExcluded = false
     /// It has applied what the cluster had committed at its start.
     package var isCurrent = false
     package var isLeader = false

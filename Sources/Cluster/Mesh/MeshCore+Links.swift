@@ -3,6 +3,7 @@ import NIOCore
 /// Links that come, go, and come back.
 extension MeshCore {
     func adopt(_ connection: MeshConnection, _ hello: MeshHello, _ peer: PeerState) {
+        if options.role == .replicant { follow(epoch: hello.epoch) }
         let old = peer.link
         let link = MeshLink(core: self, connection: connection, hello: hello, peer: peer)
         peer.link = link
@@ -254,15 +255,25 @@ extension MeshCore {
         let isOther = nodeID != options.nodeID || (options.clusterID != 0 && clusterID != options.clusterID)
         options.nodeID = nodeID
         options.clusterID = clusterID
-        options.epoch = epoch
         options.role = role
-        guard isOther else { return }
+        guard isOther else { return follow(epoch: epoch) }
+        options.epoch = epoch
         for peer in slots.compactMap({ $0 }) {
             peer.link?.connection.close("this node's identity has changed")
             takeDown(peer, "this node's identity has changed", isOrderly: true)
         }
         for stream in streams { stream.close("this node's identity has changed") }
         for connection in opening { connection.close("this node's identity has changed") }
+    }
+
+    /// Once this node knows of a recovery, it drops the cores that were left out, and refuses them when they dial again.
+    private func follow(epoch: UInt64) {
+        guard epoch > options.epoch else { return }
+        options.epoch = epoch
+        for peer in slots.compactMap({ $0 }) {
+            guard let hello = peer.lastHello, hello.role == .core, hello.epoch < epoch else { continue }
+            takeDown(peer, MeshRefusal.oldEpoch.explanation)
+        }
     }
 
     /// Writes what has been posted.

@@ -37,6 +37,9 @@ package struct MeshPeer: Sendable, Equatable {
     package var slot: Int
     /// Stands for the time from one `up` to its `down`: another number each time. 0 for who is no member.
     package var association: UInt64 = 0
+    /// As of the handshake, like the next.
+    package var clusterID: UInt64 = 0
+    package var epoch: UInt64 = 0
 
     package init(
         name: NodeName, role: NodeRole, incarnation: UInt64, nodeID: UInt64, version: String, featureLevel: UInt32,

@@ -99,6 +99,12 @@ package enum MetaCommand: Hashable, Sendable {
     case barrier
     /// Does nothing unless ``MetaState/sessionFounder`` is `expected`.
     case setSessionFounder(UInt64, expected: UInt64)
+    /// Nil withdraws the member's departure.
+    case setDeparture(Departure?, id: UInt64)
+    /// Removes the member, unless its departure has been withdrawn.
+    case finishDeparture(id: UInt64, time: UInt64)
+    /// Adds a ``RecoveryPoint`` for the current epoch.
+    case recordRecovery(sessionSequence: UInt64)
 }
 
 extension MetaCommand {
@@ -119,6 +125,9 @@ extension MetaCommand {
         case .replaceMember: 12
         case .configureAll: 13
         case .setSessionFounder: 14
+        case .setDeparture: 15
+        case .finishDeparture: 16
+        case .recordRecovery: 17
         }
     }
 
@@ -127,12 +136,13 @@ extension MetaCommand {
         switch self {
         case .changeTable(let name, _, _): name.featureLevel
         case .applyRules(let change) where change.owner == RuleOwner.api: ClusterFeatures.managementAPI
+        case .setDeparture, .finishDeparture, .recordRecovery: ClusterFeatures.intents
         default: 0
         }
     }
 
     /// All numbers there are, with the version of the format that this build writes and the highest it reads.
-    package static let versions: [UInt8: UInt8] = Dictionary(uniqueKeysWithValues: (1...14).map { (UInt8($0), 1) })
+    package static let versions: [UInt8: UInt8] = Dictionary(uniqueKeysWithValues: (1...17).map { (UInt8($0), 1) })
 
     package func encoded(_ key: CommandKey) -> [UInt8] {
         var writer = MetaWriter()
@@ -185,6 +195,13 @@ extension MetaCommand {
         case .setSessionFounder(let founder, let expected):
             writer.number(founder)
             writer.number(expected)
+        case .setDeparture(let departure, let id):
+            writer.departure(departure)
+            writer.number(id)
+        case .finishDeparture(let id, let time):
+            writer.number(id)
+            writer.number(time)
+        case .recordRecovery(let sequence): writer.number(sequence)
         }
     }
 
@@ -253,6 +270,9 @@ extension MetaCommand {
                     try reader.setting()
                 })
         case 14: return .setSessionFounder(try reader.number(), expected: try reader.number())
+        case 15: return .setDeparture(try reader.departure(), id: try reader.number())
+        case 16: return .finishDeparture(id: try reader.number(), time: try reader.number())
+        case 17: return .recordRecovery(sessionSequence: try reader.number())
         case 12: return .replaceMember(id: try reader.number(), by: try reader.member(), time: try reader.number())
         default: return .barrier
         }

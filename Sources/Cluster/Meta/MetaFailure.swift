@@ -20,6 +20,14 @@ package enum MetaFailure: Error, Sendable, Equatable, CustomStringConvertible {
     static let notJoined = refused(
         reason: "this replicant has not joined a cluster", next: "sluice ctl cluster join <Node>")
 
+    /// Without the next step.
+    package var reason: String {
+        switch self {
+        case .refused(let reason, _), .conflict(let reason, _), .outcomeUnknown(let reason, _), .notFound(let reason):
+            reason
+        }
+    }
+
     package static func of(_ answer: MetaAnswer) -> MetaFailure? {
         switch answer {
         case .done, .unchanged: nil

@@ -3,7 +3,8 @@ import CCRC32C
 /// The state as bytes, in chunks that each say how long they are and what they sum to:
 ///
 ///     chunk    kind u8 | length u32 | CRC32C u32 of kind, length and body | body
-///     kinds    1 head, 2 a file, 3 a table, 4 the answers, 5 a file's parts, 255 the end with the number of chunks
+///     kinds    1 head, 2 a file, 3 a table, 4 the answers, 5 a file's parts, 6 departures and recoveries,
+///              255 the end with the number of chunks
 ///
 /// Equal states give equal bytes.
 struct MetaSnapshot: Equatable {
@@ -18,7 +19,7 @@ struct MetaSnapshot: Equatable {
             && left.answers.elementsEqual(right.answers) { $0.key == $1.key && $0.answer == $1.answer }
     }
 
-    private enum Kind: UInt8 { case head = 1, blob = 2, table = 3, answers = 4, staged = 5, end = 255 }
+    private enum Kind: UInt8 { case head = 1, blob = 2, table = 3, answers = 4, staged = 5, intents = 6, end = 255 }
 
     // MARK: Write
 
@@ -50,6 +51,8 @@ struct MetaSnapshot: Equatable {
             }
             chunks.append(Self.chunk(.table, writer.bytes))
         }
+        // Version 0.3 cannot read this chunk, and its clusters have nothing to put into it.
+        if !state.departures.isEmpty || !state.recoveries.isEmpty { chunks.append(Self.chunk(.intents, intents())) }
         var writer = MetaWriter()
         writer.list(answers) { writer, entry in
             writer.number(entry.key.high)
@@ -74,6 +77,16 @@ struct MetaSnapshot: Equatable {
 
     private static func checksum(_ head: [UInt8], _ body: [UInt8]) -> UInt32 {
         sluice_crc32c(sluice_crc32c(0, head, head.count), body, body.count)
+    }
+
+    private func intents() -> [UInt8] {
+        var writer = MetaWriter()
+        writer.list(state.departures.sorted { $0.key < $1.key }) { writer, entry in
+            writer.number(entry.key)
+            writer.departure(entry.value)
+        }
+        writer.recoveries(state.recoveries)
+        return writer.bytes
     }
 
     private func head() -> [UInt8] {
@@ -172,6 +185,12 @@ struct MetaSnapshot: Equatable {
                     answer: try reader.data(limit: MetaLimits.command)
                 )
             }
+        case .intents:
+            let departures = try reader.list(limit: MetaLimits.members) { reader throws(MetaFormatError) in
+                (try reader.number(), try reader.departure())
+            }
+            for (id, departure) in departures { state.departures[id] = departure }
+            state.recoveries = try reader.recoveries()
         case .end: break
         }
     }

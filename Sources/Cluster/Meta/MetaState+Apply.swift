@@ -25,6 +25,9 @@ extension MetaState {
         case .changeTable(let name, let changes, let expected): change(name, changes, expected)
         case .barrier: (done, [])
         case .setSessionFounder(let founder, let expected): setSessionFounder(founder, expected)
+        case .setDeparture(let departure, let id): setDeparture(departure, id)
+        case .finishDeparture(let id, let time): finishDeparture(id, time)
+        case .recordRecovery(let sequence): recordRecovery(sequence)
         }
     }
 
@@ -102,6 +105,7 @@ extension MetaState {
             return (removed.contains { $0.id == id } ? unchanged : .notFound("\(name) is not a member"), [])
         }
         members[name] = nil
+        departures[id] = nil
         removed.append(RemovedMember(name: name, id: id, time: time))
         if removed.count > MetaLimits.removed { removed.removeFirst(removed.count - MetaLimits.removed) }
         // The files of a core that comes back under this name are offered anew. Its rules stay. A replicant leaves at each
@@ -120,6 +124,28 @@ extension MetaState {
         return result
     }
 
+    private mutating func setDeparture(_ departure: Departure?, _ id: UInt64) -> (MetaAnswer, MetaChange) {
+        guard members.values.contains(where: { $0.id == id }), departures[id] != departure else {
+            return (unchanged, [])
+        }
+        departures[id] = departure
+        return (done, .members)
+    }
+
+    private mutating func finishDeparture(_ id: UInt64, _ time: UInt64) -> (MetaAnswer, MetaChange) {
+        guard let departure = departures[id], departure != .draining,
+            let member = members.values.first(where: { $0.id == id })
+        else { return (unchanged, []) }
+        return remove(member.name, id, time)
+    }
+
+    private mutating func recordRecovery(_ sessionSequence: UInt64) -> (MetaAnswer, MetaChange) {
+        guard recoveries.last?.epoch != epoch else { return (unchanged, []) }
+        recoveries.append(RecoveryPoint(epoch: epoch, sessionSequence: sessionSequence, changeCount: changeCount))
+        recoveries = recoveries.suffix(MetaLimits.recoveries)
+        return (done, [])
+    }
+
     private mutating func raise(featureLevel level: UInt32) -> (MetaAnswer, MetaChange) {
         guard level > featureLevel else { return (unchanged, []) }
         if let older = members.values.filter({ $0.featureLevel < level }).map(\.name).min() {
@@ -132,6 +158,8 @@ extension MetaState {
     private mutating func raise(epoch new: UInt64) -> (MetaAnswer, MetaChange) {
         guard new > epoch else { return (unchanged, []) }
         epoch = new
+        // They were planned for the cores of before the recovery.
+        departures = [:]
         return (done, .members)
     }
 

@@ -92,6 +92,10 @@ package struct MetaState: Hashable, Sendable {
     package var members: [String: ClusterMember] = [:]
     /// In the order in which they went.
     package var removed: [RemovedMember] = []
+    /// By the member's id.
+    package var departures: [UInt64: Departure] = [:]
+    /// The oldest first.
+    package var recoveries: [RecoveryPoint] = []
     package var rules = RuleGeneration()
     /// Earlier generations, the oldest first.
     package var history: [RuleGeneration] = []
@@ -162,6 +166,7 @@ package enum MetaLimits {
     /// Members that can be in touch with each other: a node has a place for each of 64 others.
     package static let places = 65
     package static let removed = 256
+    package static let recoveries = 16
     package static let history = 20
     /// Keys of commands whose answers are remembered.
     package static let answers = 1024

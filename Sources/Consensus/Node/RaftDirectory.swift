@@ -13,6 +13,25 @@ package enum RaftDirectory {
 
     /// Leaves the directory of an earlier release as it is.
     package static func inspect(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> Inspection {
+        let member = try read(configuration)
+        return Inspection(
+            term: member.ballot.term, lastTerm: member.log.lastTerm, lastIndex: member.log.lastIndex,
+            snapshotIndex: member.log.snapshot.index, members: member.log.membership.members)
+    }
+
+    /// Gives a machine the snapshot and all entries, committed or not, as a recovery would.
+    package static func replay(_ configuration: RaftConfiguration, into machine: any StateMachine)
+        throws(ConsensusStartError)
+    {
+        let member = try read(configuration)
+        var applier = Applier(machine)
+        do throws(Applier.Failure) {
+            if let snapshot = member.snapshot { try applier.restore(snapshot) }
+            while applier.index < member.log.lastIndex { _ = try applier.applyNext(member.log[applier.index + 1]) }
+        } catch { throw ConsensusStartError(.unusable, error.reason) }
+    }
+
+    private static func read(_ configuration: RaftConfiguration) throws(ConsensusStartError) -> StoredMember {
         var member = StoredMember()
         let conversion = ReleasedConversion(configuration)
         if conversion.isCommitted {
@@ -23,9 +42,7 @@ package enum RaftDirectory {
         } else if configuration.files.exists(configuration.releasedFolder) {
             member = try ReleasedDirectory(configuration.releasedFolder, files: configuration.files).read()
         }
-        return Inspection(
-            term: member.ballot.term, lastTerm: member.log.lastTerm, lastIndex: member.log.lastIndex,
-            snapshotIndex: member.log.snapshot.index, members: member.log.membership.members)
+        return member
     }
 
     /// Makes these the members, after the majority is permanently lost. Do it on one survivor only. All others must join

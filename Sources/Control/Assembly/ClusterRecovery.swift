@@ -38,12 +38,25 @@ package struct ClusterRecovery {
     }
 
     /// Makes this core the only one.
-    /// - Parameter answers: whether a node listens at an address; nil abandons a majority even if it is alive.
+    /// - Parameters:
+    ///   - discards: whether the core may lack sessions, because it was still copying them.
+    ///   - answers: whether a node listens at an address; nil abandons a majority even if it is alive.
     /// - Returns: the new epoch.
-    package func keep(answers: ((ClusterAddress) -> Bool)?) throws(ClusterStorageError) -> UInt64 {
+    package func keep(discards: Bool = false, answers: ((ClusterAddress) -> Bool)?) throws(ClusterStorageError)
+        -> UInt64
+    {
         if let answers { try refuseLiving(answers) }
-        let id = try storage.inspect(name: name).identity.id
-        let epoch = try storage.recover(name: name)
+        let found = try storage.inspect(name: name)
+        let id = found.identity.id
+        let reach = try withSessionLog { try $0.reach(id: id, name: name) }
+        // A core that has only begun to join has a store of its own.
+        let isJoining = !found.members.contains { $0.id == id && $0.role == .voter } && !sessions.isReplicated
+        guard discards || found.members.count == 1 || reach.isComplete && !isJoining else {
+            throw ClusterStorageError(
+                "\(name) was still copying the sessions from another core, so it lacks acknowledged messages\n"
+                    + "Next: recover another core, if one is left; to continue without those messages, add --discard")
+        }
+        let epoch = try storage.recover(name: name, sessionSequence: reach.sequence)
         try withSessionLog { try $0.recover(id: id, name: name) }
         return epoch
     }

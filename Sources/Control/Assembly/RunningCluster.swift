@@ -92,13 +92,14 @@ package final class RunningCluster: Sendable {
         mesh.synchronize(runtime) { [weak node] in node?.identity.joining.isEmpty == false }
         mesh.observe { [weak node] in node?.handle($0) }
         node.observeExclusion { [weak broker] refusal in
+            broker?.setExcluded(refusal != nil)
             guard let refusal else {
                 broker?.alarms.deactivate(Self.exclusionAlarm)
                 return
             }
             broker?.alarms.activate(
                 Self.exclusionAlarm, details: ["node": .text(name)],
-                message: "the cluster has excluded \(name), whose clients cannot reach clients on other nodes: "
+                message: "the cluster has excluded \(name), which accepts no clients: "
                     + "\(refusal.explanation); next: sluice ctl cluster join <Node>")
         }
         // Where the configuration names nodes they are looked for there, too: all may have moved.

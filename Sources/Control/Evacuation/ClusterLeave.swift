@@ -3,53 +3,50 @@ import Broker
 import Cluster
 import RowQueue
 
-/// The steps of `cluster leave`: check that the other cores have the sessions and retained messages, redirect the clients, flush,
-/// hand over the archive, leave.
+/// `cluster leave` on the node that leaves: records the intent, redirects the clients, hands over the data, and asks the
+/// leader for the removal. [ADR-0047]
 struct ClusterLeave {
     private static let failure = "Failed to leave the cluster"
 
     let plane: ControlPlane
     let cluster: ClusterNode
-    /// Whether to skip all steps but the last.
+    /// Whether the clients stay connected.
     let isImmediate: Bool
     /// Whether the process ends afterwards.
     let stops: Bool
+    /// Whether the node may leave with data that no other node has.
+    let discards: Bool
 
     /// - Returns: notes for the operator.
     func run() throws(ControlError) -> [String] {
         let evacuation = plane.evacuation
         let isFirst = evacuation.beginLeaving()
         guard isFirst || isImmediate else {
-            throw refusal(
-                "is already leaving",
-                next: "wait until sluice ctl cluster status shows it as standalone, or leave with --now")
+            throw ControlError(
+                .conflict,
+                "\(Self.failure): \(plane.node.name) is already leaving\nNext: sluice ctl cluster status shows the progress"
+            )
         }
         defer { if isFirst { evacuation.endLeaving() } }
-        let sessions = SessionLogMembership(node: plane.node, cluster: cluster)
-        if !isImmediate { try checkOtherCores(sessions) }
         let wasDrained = evacuation.status.order.map { $0.keeps == nil } ?? false
         // Disabling discovery would let a pending node serve.
         let wasDiscovering = plane.discovery?.isEnabled == true && !cluster.isPending
-        var notes = prepare(wasDiscovering: wasDiscovering)
+        var notes: [String] = []
+        var hasCopiedArchives = false
         defer { plane.archiveCopier?.endHandover() }
-        let handsOverArchive = !isImmediate && plane.archiveCopier?.hasOtherCore == true
-        do throws(ControlError) {
-            if !isImmediate {
-                plane.rules.active.runtime.queues.handOver(milliseconds: 30_000, isFinal: false)
-                sessions.flush()
-                if handsOverArchive { try handOverArchive() }
-                // Moving the clients may have taken half a minute.
-                try checkOtherCores(sessions)
-            }
-            do throws(MetaFailure) { try cluster.leave(abandons: isImmediate) } catch {
-                throw ClusterOperations.failed(Self.failure, error)
-            }
+        do throws(MetaFailure) {
+            let isMember = cluster.hasOthers && cluster.exclusion == nil && cluster.identity.joining.isEmpty
+            defer { if isMember { cluster.endLeave() } }
+            if isMember { try cluster.beginLeave() }
+            notes = prepare(wasDiscovering: wasDiscovering)
+            if isMember { hasCopiedArchives = try handOver() }
+            try cluster.leave(abandons: isImmediate)
         } catch {
             // It may have left earlier, or through a concurrent `--now`.
             let hasLeft = evacuation.status.hasLeft
             if wasDiscovering, !hasLeft { plane.discovery?.setEnabled(true) }
             if !wasDrained { try evacuation.end(hasLeft: hasLeft) }
-            throw error
+            throw ClusterOperations.failed(Self.failure, error)
         }
         // Its clients would reach nobody on other nodes.
         if stops || evacuation.closesListeners {
@@ -74,36 +71,26 @@ struct ClusterLeave {
         if case let count = plane.rules.active.runtime.queues.deadLetters.ownCount, count > 0 {
             notes.append("\(count) dead letters exist only on this node: sluice ctl dlq list")
         }
-        return notes + (handsOverArchive ? [] : archiveNotes)
+        return notes + (hasCopiedArchives ? [] : archiveNotes)
     }
 
-    private func checkOtherCores(_ sessions: SessionLogMembership) throws(ControlError) {
-        if case let lacking = sessions.coresLackingRetained(), !lacking.isEmpty {
-            throw refusal(
-                "is still sending its retained messages to \(lacking.joined(separator: ", "))",
-                next: "try again later; if it persists, check their disks and logs")
+    /// - Returns: whether another core has the archive files.
+    private func handOver() throws(MetaFailure) -> Bool {
+        let handover = DataHandover(plane: plane, cluster: cluster)
+        func perform(_ step: () throws(MetaFailure) -> Void) throws(MetaFailure) -> Bool {
+            do throws(MetaFailure) { try step() } catch {
+                guard discards else { throw error }
+                plane.logger.warning(
+                    "The node leaves with data that no other node has.", metadata: ["reason": "\(error.reason)"])
+                return false
+            }
+            return true
         }
-        if case let missing = sessions.missingVoters(), !missing.isEmpty {
-            throw refusal(
-                "may have sessions that other cores lack; these cores are still copying, or do not vote in the session log: \(missing.joined(separator: ", "))",
-                next:
-                    "start them, and wait until sluice ctl cluster status shows them as voting followers; for one that is lost: sluice ctl cluster force-leave <Node>"
-            )
-        }
-    }
-
-    private func handOverArchive() throws(ControlError) {
-        guard let left = ArchiveHandover(plane: plane).beforeLeaving(until: .now + .seconds(20)) else {
-            throw refusal(
-                "has rows that its archive has not written yet",
-                next: "try again later; if it persists, see sluice ctl sinks list")
-        }
-        guard left > 0 else { return }
-        throw refusal(
-            "has \(left) archive files that no other core has yet",
-            next:
-                "try again later, since copying continues; if it persists, check the other cores' disks and sluice ctl alarms"
-        )
+        _ = try perform(handover.handOverReplicatedData)
+        // A node that keeps its clients and runs on writes more rows, and delivers them itself.
+        guard stops || !isImmediate else { return false }
+        _ = try perform(handover.deliverLocalRows)
+        return plane.archiveCopier?.hasOtherCore == true ? try perform(handover.copyArchives) : false
     }
 
     private var archiveNotes: [String] {
@@ -131,9 +118,5 @@ struct ClusterLeave {
                 "a replicant keeps the cluster's rules until it stops; it restarts standalone without any rules")
         }
         return notes
-    }
-
-    private func refusal(_ reason: String, next: String) -> ControlError {
-        ControlError(.conflict, "\(Self.failure): \(plane.node.name) \(reason)\nNext: \(next)")
     }
 }

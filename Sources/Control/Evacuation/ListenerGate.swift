@@ -4,7 +4,8 @@ import Logging
 import Synchronization
 
 /// With `cluster.close_listeners`, keeps the listeners closed and the clients away while the node is outside its cluster.
-/// A load balancer without health checks notices only refused connections. Thread-safe.
+/// A load balancer without health checks notices only refused connections. An excluded node always sends its clients away.
+/// Thread-safe.
 final class ListenerGate: Sendable {
     /// Milliseconds.
     private static let interval = 100
@@ -40,6 +41,7 @@ final class ListenerGate: Sendable {
     private func apply(_ plane: ControlPlane) {
         let reason =
             plane.evacuation.closesListeners ? plane.readiness.conditions.first(where: \.isOutsideCluster) : nil
+        let isExcluded = plane.node.conditions.state == .excluded
         if isClosed.exchange(reason != nil, ordering: .relaxed) != (reason != nil) {
             plane.node.setListening(reason == nil, for: .outsideCluster)
             plane.logger.notice(
@@ -47,7 +49,7 @@ final class ListenerGate: Sendable {
                 metadata: reason.map { ["node.state": "\($0.rawValue)"] })
         }
         // A node that is cut off disconnects its clients itself, without their wills.
-        guard reason != nil, reason != .cutOff, plane.node.connectedClients > 0 else { return }
+        guard isExcluded || reason != nil && reason != .cutOff, plane.node.connectedClients > 0 else { return }
         plane.node.redirectClients(atMost: .max, Redirection(to: nil))
     }
 }

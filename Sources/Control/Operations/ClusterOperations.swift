@@ -19,10 +19,13 @@ package enum ClusterOperations {
         package var now: Bool?
         /// Whether the process ends afterwards.
         package var stop: Bool?
+        /// Whether to leave even if rows, retained messages or archive files are only on this node.
+        package var discard: Bool?
 
-        package init(now: Bool? = nil, stop: Bool? = nil) {
+        package init(now: Bool? = nil, stop: Bool? = nil, discard: Bool? = nil) {
             self.now = now
             self.stop = stop
+            self.discard = discard
         }
     }
 
@@ -71,11 +74,16 @@ package enum ClusterOperations {
     }
 
     static let all: [any AnyControlOperation] = [
-        status, join, leave, forceLeave, check, discovery, setDiscovery, block,
+        status, changes, join, leave, forceLeave, check, discovery, setDiscovery, block,
     ]
 
     package static let status = ControlOperation<Empty, ClusterSummary>.query("cluster.status") { plane, _, _ in
         try ClusterSummary(plane)
+    }
+
+    /// The joins and leaves under way. It asks no other node.
+    package static let changes = ControlOperation<Empty, [MemberChange]>.query("cluster.changes") { plane, _, _ in
+        MemberChange.all(try member(plane).plan)
     }
 
     package static let join = ControlOperation<JoinRequest, ClusterSummary>.change("cluster.join", audit: \.node) {
@@ -90,7 +98,7 @@ package enum ClusterOperations {
             throw failed("Failed to join the cluster", error)
         }
         try plane.evacuation.joined()
-        let unfinished = SessionLogMembership(node: plane.node, cluster: cluster).awaitJoin()
+        let unfinished = JoinProgress(node: plane.node, cluster: cluster).wait()
         plane.listenerGate.update(plane)
         return try changed(plane, notes + unfinished)
     }
@@ -99,7 +107,8 @@ package enum ClusterOperations {
         plane, _, request in
         let stops = request.stop == true
         let leave = ClusterLeave(
-            plane: plane, cluster: try member(plane), isImmediate: request.now == true, stops: stops)
+            plane: plane, cluster: try member(plane), isImmediate: request.now == true, stops: stops,
+            discards: request.discard == true)
         let summary = try changed(plane, leave.run())
         // The stop waits for this answer.
         if stops { plane.terminate() }

@@ -18,6 +18,7 @@ package struct ClusterSummary: ControlMessage {
     /// Of this node's Raft log.
     @Nullable package var snapshots: Snapshots?
     package var nodes: [Node]?
+    package var changes: [MemberChange]?
     /// What is wrong, and the next step.
     package var advice: String?
     /// `ok` after a change, like the next.
@@ -97,6 +98,7 @@ extension ClusterSummary {
             quorum: status.hasQuorum, leader: status.leader, voters: status.voters, applied: Int(status.sequence),
             problem: status.problem,
             snapshots: snapshots, nodes: status.nodes.map { Self.node($0, logs[$0.member.name]) },
+            changes: MemberChange.all(member.plan),
             advice: Self.adviceOnVersions(status) ?? Self.adviceWhileDiscovering(plane)
                 ?? (isKnown ? Self.advice(status, member) : Self.adviceWithoutState(member)))
     }

@@ -44,6 +44,27 @@ package final class MeshCluster: Sendable {
 
     var view: ClusterView { node.view }
     var links: any MeshLinks { mesh }
+
+    func plan(sessions: SessionGroupFacts) -> MembershipPlan { node.plan(sessions: sessions) }
+
+    /// This core has not got the votes that it is to have.
+    var awaitsVote: Bool {
+        let plan = node.plan
+        return plan.facts.state.departures[node.identity.id] == nil && plan.progress(ofNode: node.options.name) != .done
+    }
+
+    /// Lets the membership see the session log.
+    func describe(_ service: SessionService) {
+        node.describeSessions(
+            group: { [weak service] in service?.client.served?.announcement.group ?? .leaderless },
+            lastDataSequence: { [weak service] in
+                service?.ask { loop in
+                    guard let machine = loop.replica?.machine, machine.position.isReplicated else { return 0 }
+                    return machine.lastDataSequence
+                }
+            })
+    }
+
     /// Bytes on the lane `replication` that the node in that slot has not acknowledged.
     func backlog(of slot: Int) -> Int { mesh.replicationBacklog(of: slot) }
 

@@ -1,8 +1,9 @@
+import Cluster
 import Consensus
 import Logging
 import Synchronization
 
-/// This core's member of the Raft group `data`, whose members follow the cluster's cores. Confined to the log's thread.
+/// This core's member of the Raft group `data`, whose members follow the ``MembershipPlan``. Confined to the log's thread.
 final class DataGroup {
     /// Milliseconds between attempts to give the leadership away.
     private static let transferInterval: Int64 = 2000
@@ -46,28 +47,24 @@ final class DataGroup {
         }
     }
 
-    /// The cores that vote by a committed change. A wiped core's former self has its name, but is not among them.
-    func voters(among cores: [ConsensusMember]) -> [String] {
-        if !pending.isChanging.load(ordering: .acquiring) { committedMembers = raft.status.members }
-        return committedMembers.filter { member in member.role == .voter && cores.contains { $0.id == member.id } }.map(
-            \.name)
+    /// As of the last committed change. Only the leader knows that.
+    var membership: GroupMembership {
+        if !isChanging { committedMembers = raft.status.members }
+        return GroupMembership(members: committedMembers, leaderID: memberID)
     }
 
-    /// Makes one step towards the cluster's cores. A new core votes once it has the sessions and the retained messages.
-    func reconcile(with cores: [ConsensusMember], isCurrent: (_ name: String) -> Bool) {
-        let members = raft.status.members
-        if let gone = members.first(where: { member in !cores.contains { $0.id == member.id } }) {
-            return change(gone.id == memberID ? .transfer(to: nil) : .remove(id: gone.id))
+    private var isChanging: Bool { pending.isChanging.load(ordering: .acquiring) }
+
+    /// Takes this group's next step, if there is one. [ADR-0047]
+    /// - Parameter plan: evaluated only while no change is under way.
+    func reconcile(_ plan: @autoclosure () -> MembershipPlan, now: Int64) {
+        guard !isChanging, case .change(_, let step) = plan().next(for: .sessions) else { return }
+        if case .transfer = step {
+            // Writes wait during an attempt.
+            guard now >= nextTransfer else { return }
+            nextTransfer = now + Self.transferInterval
         }
-        for core in cores {
-            switch members.first(where: { $0.id == core.id })?.role {
-            case nil: return change(.add(id: core.id, name: core.name))
-            case .spare: return change(.assign(id: core.id, role: .standby))
-            case .standby where core.role == .voter && isCurrent(core.name):
-                return change(.assign(id: core.id, role: .voter))
-            case .standby, .voter: break
-            }
-        }
+        change(step)
     }
 
     /// Gives the leadership to one of the voters for which `isFit` holds, each in turn.

@@ -125,6 +125,10 @@ final class SessionLogLoop {
         } else if role == .lone, server == nil, replica.isCurrent {
             beginServer()
         }
+        if role == .lone, let view {
+            let own = ConsensusMember(id: view.id, name: view.name, role: .voter)
+            server?.setGroup(GroupMembership(members: [own], leaderID: view.id), cores: [])
+        }
         server?.clusterID = view?.clusterID ?? 0
         server?.fenceMissing(now: now)
         service.client.setReport { report in
@@ -138,8 +142,8 @@ final class SessionLogLoop {
         let announcement = service.client.served?.announcement
         let applied = replica.flatMap { $0.isCurrent ? $0.machine.position.sequence : nil }
         let state = lag.update(applied: applied, announced: announcement?.sequence, now: now)
-        let shouldVote = view.cores.contains { $0.id == view.id && $0.role == .voter }
-        return shouldVote && announcement?.voters.contains(view.name) == false ? state.union(.catchingUp) : state
+        let shouldVote = service.cluster?.awaitsVote == true
+        return shouldVote && announcement != nil ? state.union(.catchingUp) : state
     }
 
     private func take(_ wanted: SessionRole, now: Int64) {
@@ -147,13 +151,13 @@ final class SessionLogLoop {
         leaveRole()
         do {
             switch wanted {
-            case .undecided: break
+            case .undecided, .excluded: break
             case .lone: try becomeLone()
             case .member(let founds): try becomeMember(founds: founds)
             case .replicant: try becomeReplicant()
             }
             (role, problem) = (wanted, nil)
-            if wanted != .undecided { service.importLoneStores() }
+            if wanted != .undecided, wanted != .excluded { service.importLoneStores() }
         } catch {
             leaveRole()
             var reason = "\(error)"
@@ -298,13 +302,11 @@ final class SessionLogLoop {
             if replica.needsCopy { group.resign(now: now) { _ in true } }
             return
         }
-        server.voters = group.voters(among: view.cores)
+        server.setGroup(group.membership, cores: view.cores)
         guard server.term != nil else { return }
         if view.founder == view.id { return service.proposeFounder(MetaState.sessionsFounded, replacing: view.id) }
-        if view.isCurrent {
-            group.reconcile(with: view.cores) {
-                server.report(of: $0).map { $0.applied != nil && !$0.lacksRetained } ?? false
-            }
+        if view.isCurrent, let cluster = service.cluster {
+            group.reconcile(cluster.plan(sessions: server.groupFacts), now: now)
         }
         if !replica.machine.store.log.admission.isDisjoint(with: .diskFull) {
             group.resign(now: now) { server.report(of: $0).map { $0.applied != nil && !$0.isDiskFull } ?? false }

@@ -11,9 +11,12 @@ enum SessionRole: Equatable {
     /// - founds: the Raft group is to begin with this node's store.
     case member(founds: Bool)
     case replicant
+    /// Its cluster goes on without it. It must not form a majority with other such cores.
+    case excluded
 
     /// - Returns: the role, and the founder that this node should propose; see ``MetaState/sessionFounder``.
     static func decide(_ view: ClusterView) -> (role: SessionRole, claim: UInt64?) {
+        guard !view.isExcluded else { return (.excluded, nil) }
         guard view.isSettled else { return (.undecided, nil) }
         guard view.role == .core else { return (view.clusterID == 0 ? .lone : .replicant, nil) }
         guard view.cores.contains(where: { $0.id == view.id }) else { return (.undecided, nil) }

@@ -1,5 +1,6 @@
 import Buffers
 import Cluster
+import Consensus
 import DequeModule
 import Logging
 import Sessions
@@ -35,7 +36,9 @@ final class SessionServer {
     private var held: Deque<(sequence: UInt64, message: OutputBuffer, endpoint: Endpoint)> = []
 
     var clusterID: UInt64 = 0
-    var voters: [String] = []
+    private(set) var voters: [String] = []
+    /// Nil on a node without a cluster.
+    private var group: GroupMembership?
     /// This core's store lacks a message that another core's should have. The server must not run another round.
     private(set) var needsRepair = false
 
@@ -76,6 +79,21 @@ final class SessionServer {
     var awaitedSequence: UInt64? { held.first?.sequence }
 
     func report(of name: String) -> NodeReport? { updates.nodes.values.first { $0.registration.name == name }?.report }
+
+    /// - Parameter cores: of the cluster's Raft log. A wiped core's former self has its name, but is not among them.
+    func setGroup(_ group: GroupMembership, cores: [ConsensusMember]) {
+        if exchange(&self.group, with: group) != group { announceSoon() }
+        voters = group.voters.filter { voter in cores.contains { $0.id == voter.id } }.map(\.name)
+    }
+
+    var groupFacts: SessionGroupFacts {
+        guard let group else { return .leaderless }
+        var applied: [UInt64: UInt64] = [:]
+        for member in group.members {
+            if let report = report(of: member.name), !report.lacksRetained { applied[member.id] = report.applied }
+        }
+        return .led(group, sequence: machine.position.sequence, applied: applied)
+    }
 
     /// Another core votes, and is not known to be copying.
     var hasOtherCopy: Bool { voters.count { report(of: $0).map { $0.applied != nil } ?? true } > 1 }
@@ -209,7 +227,8 @@ final class SessionServer {
             clusterID: clusterID, term: term, sequence: machine.position.sequence, isDiskFull: isDiskFull,
             isUpgrading: isUpgrading,
             upgraded: updates.nodes.values.filter { !$0.report.isUpgrading }.map(\.registration.name),
-            voters: voters, broadcasts: largestBroadcasts, outdated: voters.filter { report(of: $0)?.applied == nil })
+            voters: voters, broadcasts: largestBroadcasts, outdated: voters.filter { report(of: $0)?.applied == nil },
+            group: groupFacts)
         announced = (announcement, now)
         for endpoint in [.local] + postbox.peers.map({ Endpoint.peer(slot: $0.slot) }) {
             postbox.send(MessageKind.announcement.message(announcement.append), to: endpoint)

@@ -1,4 +1,5 @@
 import Buffers
+import Cluster
 import Sessions
 
 /// What a node and the leader send each other on the lane `replication`. The first byte is the kind.
@@ -124,6 +125,7 @@ struct Announcement: Equatable {
     var broadcasts: [Broadcast] = []
     /// The voters that have not reported a current store.
     var outdated: [String] = []
+    var group = SessionGroupFacts.leaderless
 
     func append(to buffer: OutputBuffer) {
         for number in [clusterID, term, sequence] { buffer.append(littleEndian: number) }
@@ -135,6 +137,7 @@ struct Announcement: Equatable {
             buffer.append(littleEndian: UInt32(clamping: broadcast.sessions))
         }
         buffer.append(list: outdated) { buffer.append(counted: $0) }
+        group.append(to: buffer)
     }
 }
 
@@ -145,6 +148,10 @@ extension Announcement {
             isUpgrading: input.flag(), upgraded: input.list { $0.text() }, voters: input.list { $0.text() })
         broadcasts = input.list { Broadcast(filter: $0.text(), sessions: Int($0.integer(UInt32.self))) }
         outdated = input.list { $0.text() }
+        group =
+            input.isAtEnd
+            ? .unmanaged(currentVoters: Set(voters).subtracting(outdated))
+            : SessionGroupFacts(&input, sequence: sequence)
     }
 }
 

@@ -81,6 +81,7 @@ final class MessageQueues {
 
     private func beginMessage(_ body: Bytes) throws(StorageError) {
         bodyNumber += 1
+        state.noteData()
         try state.batch.beginMessage(isLetIn: true) { $0.append(body) }
     }
 

@@ -40,6 +40,8 @@ package final class SessionMachine {
     package var store: DurableStore { state.store }
     package var position: MachinePosition { state.position }
     package var lastEpoch: UInt64 { state.lastEpoch }
+    /// The last entry that has added a message, a row or a subscription.
+    package var lastDataSequence: UInt64 { state.lastDataSequence }
     package var nodes: [UInt64: NodeRecord] { state.nodes }
     /// In no order, and with those that have ended and are being drained.
     package var sessions: some Collection<SessionState> { state.sessionsByEpoch.values }
@@ -201,6 +203,7 @@ package final class SessionMachine {
             try table.end(session, reason: reason, reportsDrops: reportsDrops)
         case .forget(let epoch): state.nodes[run]?.revoked[epoch] = nil
         case .subscribe(let epoch, let subscription):
+            state.noteData()
             if let session = held(epoch) { try table.subscribe(session, subscription) }
         case .unsubscribe(let epoch, let filter):
             if let session = held(epoch) { try table.unsubscribe(session, from: filter) }
@@ -221,9 +224,11 @@ package final class SessionMachine {
             try queues.enqueue(body, in: session, qos: qos, isRetained: true, QueueTarget(identifiers: [identifier]))
         case .retain(let change): mergeRetained(change)
         case .delay(let key, let value):
+            state.noteData()
             try state.setDelayed(Array(key), to: DelayedState(run: run, epoch: 0, value: Array(value)))
         case .undelay(let key): if state.delayed[Array(key)]?.run == run { try state.setDelayed(Array(key), to: nil) }
         case .sink(let command):
+            if case .append(let name, _, _) = command, !name.elementsEqual(ReservedQueue.control) { state.noteData() }
             try sinks.apply(command, to: state.batch) { name throws(StorageError) in
                 try state.makeQueue(id: state.nextID(), name: name)
             }

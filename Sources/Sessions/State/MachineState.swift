@@ -43,6 +43,8 @@ final class MachineState {
     /// Numbers sessions and queues.
     var lastID: UInt64 = 0
     var lastRelease: UInt64 = 0
+    /// See ``SessionMachine/lastDataSequence``.
+    var lastDataSequence: UInt64 = 0
     var nodes: [UInt64: NodeRecord] = [:]
     var sessionsByID: [UInt64: SessionState] = [:]
     var sessionsByEpoch: [UInt64: SessionState] = [:]
@@ -65,6 +67,10 @@ final class MachineState {
         lastID += 1
         return lastID
     }
+
+    /// The entry that is being applied adds something that a client was told is stored.
+    @inline(__always)
+    func noteData() { lastDataSequence = position.sequence + 1 }
 
     func nextEpoch() -> UInt64 {
         lastEpoch += 1
@@ -132,6 +138,7 @@ final class MachineState {
             for number in [position.lineage, position.sequence, UInt64(resumeOffset), lastEpoch, lastID, lastRelease] {
                 value.append(littleEndian: number)
             }
+            value.append(littleEndian: lastDataSequence)
         }
         return try store.commit(batch, writingNow: store.log.options.durability != .fsync)
     }

@@ -41,6 +41,7 @@ struct StateLoader {
             (state.position.lineage, state.position.sequence) = (input.integer(), input.integer())
             state.resumeOffset = Int(clamping: input.integer(UInt64.self))
             (state.lastEpoch, state.lastID, state.lastRelease) = (input.integer(), input.integer(), input.integer())
+            state.lastDataSequence = input.isAtEnd ? state.position.sequence : input.integer()
         }
         guard format == MachineState.format else {
             throw .unsupportedFormat(path: state.store.log.options.directory, version: UInt32(format))

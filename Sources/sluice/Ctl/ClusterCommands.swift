@@ -4,7 +4,7 @@ import Control
 struct ClusterCommands: ParsableCommand {
     static let configuration = group(
         "cluster",
-        "Membership: join [--discard], leave [--now], force-leave [--live], recover [--keep | --inspect], rebalance [--dry-run] [--threshold | --rel-conn-threshold].",
+        "Membership: join [--discard], leave [--now] [--stop] [--discard], force-leave [--live], recover [--keep | --inspect], rebalance [--dry-run] [--threshold | --rel-conn-threshold].",
         [
             Status.self, Join.self, Leave.self, ForceLeave.self, Check.self, Discovery.self, Rebalance.self,
             Recover.self, Block.self,
@@ -24,9 +24,9 @@ struct ClusterCommands: ParsableCommand {
         @Flag(help: "Discard the data that only this node has.") var discard = false
 
         func run(on node: NodeSession) throws {
-            try node.show(ClusterOperations.join, .init(node: member, discard: discard)) {
-                "Join the cluster successfully.\n" + $0.details
-            }
+            try node.showChange(
+                ClusterOperations.join, .init(node: member, discard: discard), success: "Join the cluster successfully."
+            )
         }
     }
 
@@ -35,11 +35,12 @@ struct ClusterCommands: ParsableCommand {
         @OptionGroup var target: NodeTarget
         @Flag(help: "Do not move the clients first.") var now = false
         @Flag(help: "Stop the node afterwards.") var stop = false
+        @Flag(help: "Leave even if rows, retained messages or archive files are only on this node.") var discard = false
 
         func run(on node: NodeSession) throws {
-            try node.show(ClusterOperations.leave, .init(now: now, stop: stop)) {
-                "Leave the cluster successfully.\n" + $0.details
-            }
+            try node.showChange(
+                ClusterOperations.leave, .init(now: now, stop: stop, discard: discard),
+                success: "Leave the cluster successfully.")
         }
     }
 
@@ -50,9 +51,9 @@ struct ClusterCommands: ParsableCommand {
         @Flag(help: "Remove the node even if it is running.") var live = false
 
         func run(on node: NodeSession) throws {
-            try node.show(ClusterOperations.forceLeave, .init(node: member, live: live)) {
-                "Remove the node from cluster successfully.\n" + $0.details
-            }
+            try node.showChange(
+                ClusterOperations.forceLeave, .init(node: member, live: live),
+                success: "Remove the node from cluster successfully.")
         }
     }
 
@@ -121,6 +122,7 @@ struct ClusterCommands: ParsableCommand {
         @Option(help: "This node's name; it becomes the only core.") var keep: String?
         @Flag(help: "Show the last entries of the stopped node's two Raft logs.") var inspect = false
         @Flag(help: "Recover even if other cores respond.") var live = false
+        @Flag(help: "Recover even if this core was still copying the sessions.") var discard = false
 
         func run() throws {
             let configuration = try Configuration.find(target.config)
@@ -129,7 +131,7 @@ struct ClusterCommands: ParsableCommand {
                     throw ControlError(
                         .invalid, "recover works on a stopped node's files, so it cannot be used with --url")
                 }
-                try Recovery(configuration, json: target.json).run(inspect, keep, live)
+                try Recovery(configuration, json: target.json).run(inspect, keep, live, discards: discard)
             } catch { throw error.reported(json: target.json) }
         }
     }
@@ -147,6 +149,22 @@ struct ClusterCommands: ParsableCommand {
         func run(on node: NodeSession) throws {
             try node.change(ClusterOperations.block, .init(silent: mode == .silent, nodes: members))
         }
+    }
+}
+
+extension NodeSession {
+    /// Runs a join or a leave, with its progress on a terminal.
+    fileprivate func showChange<Request>(
+        _ operation: ControlOperation<Request, ClusterSummary>, _ request: Request, success: String
+    ) throws {
+        let progress = MembershipProgressLine(client)
+        defer { progress.stop() }
+        try show(
+            operation, request,
+            completing: { summary in
+                progress.stop()
+                return summary
+            }, text: { "\(success)\n" + $0.details })
     }
 }
 
@@ -174,6 +192,7 @@ extension ClusterSummary {
             if let failure = node.failure { text += "  \(failure)\n" }
         }
         text += Self.sessionLog(of: nodes)
+        text += (changes ?? []).lines { "\($0.text)." }
         text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
         text +=
             quorum == true

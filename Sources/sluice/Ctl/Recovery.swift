@@ -18,7 +18,8 @@ struct Recovery {
     /// - Parameters:
     ///   - keep: this node's name; nil shows what the log knows.
     ///   - mayBeAlive: whether a majority may be given up that answers.
-    func run(_ inspects: Bool, _ keep: String?, _ mayBeAlive: Bool) throws(ControlError) {
+    ///   - discards: whether the core may lack sessions.
+    func run(_ inspects: Bool, _ keep: String?, _ mayBeAlive: Bool, discards: Bool) throws(ControlError) {
         guard inspects != (keep != nil) else {
             throw ControlError(.invalid, "usage: sluice ctl cluster recover --keep <Node> | --inspect")
         }
@@ -44,7 +45,7 @@ struct Recovery {
             name: name, dataDirectory: configuration.node.dataDirectory, logger: Logger(label: "sluice"))
         do throws(ClusterStorageError) {
             if !inspects {
-                let epoch = try recovery.keep(answers: mayBeAlive ? nil : { $0.answers })
+                let epoch = try recovery.keep(discards: discards, answers: mayBeAlive ? nil : { $0.answers })
                 show(
                     "\(name) is the cluster's only core now, in epoch \(epoch).\n"
                         + "Next: start it, then rejoin the other nodes with sluice ctl cluster join.\n",

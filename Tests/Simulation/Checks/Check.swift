@@ -21,13 +21,6 @@ enum Check: String, CaseIterable {
     case alarmStays = "alarm-stays"
     /// The session log has lost a voter that is still a member.
     case voterRemoved = "voter-removed"
-    // Any loss or duplicate around a ``RiskyChange``.
-    case lostAfterRevival = "lost-after-revival"
-    case duplicatedAfterRevival = "duplicated-after-revival"
-    /// Two leaders name different voters.
-    case splitAfterRevival = "split-after-revival"
-    case lostAfterShrink = "lost-after-shrink"
-    case duplicatedAfterShrink = "duplicated-after-shrink"
 
     // Messages and sessions.
     case messageLost = "message-lost"

@@ -30,7 +30,6 @@ final class SimulatedNode {
     }
     /// `cluster.expected_cores`; nil for a node without discovery.
     var expectedCores: Int?
-    var featureLevel: Int?
     /// Further keys of the `cluster` section, with their values.
     var clusterKeys: [String] = []
 
@@ -60,7 +59,7 @@ final class SimulatedNode {
             + (expectedCores.map {
                 ["discovery_strategy: static", "static: {seeds: [\(seeds)]}", "expected_cores: \($0)"]
             } ?? [])
-            + (featureLevel.map { ["feature_level: \($0)"] } ?? []) + clusterKeys
+            + clusterKeys
         return """
             node: {name: \(name), role: \(role), data_dir: \(NodeProcess.dataDirectory), shards: \(Self.shards)}
             cluster: {\(cluster.joined(separator: ", "))}

@@ -59,9 +59,6 @@ struct Membership {
     /// `cluster leave`, repeated a few times if it is refused. The node then stays a member.
     func leave(_ node: SimulatedNode) throws(Violation) {
         node.isBalanced = false
-        let isShrink = node.role == .core && world.nodes.count { $0.isBalanced && $0.role == .core } == 1
-        let change = isShrink ? world.beginRiskyChange(.shrink) : nil
-        defer { change?.endedAt = world.now }
         var refusals = 0
         try console.retry("\(node.name) leaves or stays", else: .leaveStuck) { () throws(ControlError) in
             do throws(ControlError) {

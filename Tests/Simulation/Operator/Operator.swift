@@ -69,7 +69,6 @@ final class Operator {
     }
 
     private func restart(_ node: SimulatedNode) throws(Violation) {
-        if world.chance(oneIn: 3) { node.featureLevel = world.pick([nil, 6, 7]) ?? nil }
         try node.stop(for: world.draw(0...3000))
     }
 

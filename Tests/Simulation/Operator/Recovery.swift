@@ -21,10 +21,15 @@ struct Recovery {
         // The other machines are either replaced, or come back as they were.
         let lost = world.chance(oneIn: 2) ? [] : others.filter { _ in !world.chance(oneIn: 3) }
         for node in lost { membership.destroy(node) }
+        // Cores that run without reaching the recovered one cannot know of it, and would be a second cluster.
+        if let kept {
+            kept.isSupervised = true
+            try world.wait(for: "the recovered core runs") {
+                world.faults.isIdle && kept.process?.acceptsCommands == true
+            }
+        }
         for node in members where node.isMember { node.isSupervised = true }
         guard kept != nil else { return }
-        let change = others.contains(where: \.isMember) ? world.beginRiskyChange(.revival) : nil
-        defer { change?.endedAt = world.now }
         for node in others where node.isMember {
             try world.run(for: world.draw(0...6000))
             node.isBalanced = false

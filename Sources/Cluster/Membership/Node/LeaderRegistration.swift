@@ -50,6 +50,7 @@ final class LeaderRegistration: Sendable {
                 try store.change(.found(clusterID: store.state.clusterID, name: clusterName))
             }
             if identity.epoch > store.state.epoch { try store.change(.raiseEpoch(identity.epoch)) }
+            try recordRecovery()
             try putOwnEntry(identity)
             // A new cluster has all its features before another node joins.
             if members.others.isEmpty, let level = MembershipPlan.raisedFeatureLevel(store.state) {
@@ -60,6 +61,15 @@ final class LeaderRegistration: Sendable {
             guard !context.calls.isStopping else { return }
             context.logger.warning("Cannot add this node to the member list.", metadata: ["error": "\(error)"])
         }
+    }
+
+    private func recordRecovery() throws(MetaFailure) {
+        let state = store.state
+        guard state.epoch > 1, state.featureLevel >= ClusterFeatures.intents,
+            state.recoveries.last?.epoch != state.epoch,
+            let sequence = context.storage.readRecovery(epoch: state.epoch)
+        else { return }
+        try store.change(.recordRecovery(sessionSequence: sequence))
     }
 
     private func putOwnEntry(_ identity: ClusterIdentity) throws(MetaFailure) {

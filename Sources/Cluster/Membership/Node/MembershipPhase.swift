@@ -12,6 +12,8 @@ final class MembershipPhase: Sendable {
         var isSwitching = false
         /// It has asked to leave, and has no answer yet.
         var isLeaving = false
+        /// While it was leaving, a member has told it that it is removed.
+        var isRemoved = false
         /// Why the cluster goes on without it.
         var exclusion: MeshRefusal?
         var markers: Set<ClusterMarker> = []
@@ -97,6 +99,7 @@ final class MembershipPhase: Sendable {
     /// - Returns: whether the node is newly excluded.
     func exclude(_ refusal: MeshRefusal, store: () -> Void) -> Bool {
         state.withLock { state in
+            if state.isLeaving, !state.isSwitching, refusal == .removed { state.isRemoved = true }
             guard state.exclusion == nil, state.isIdle else { return false }
             state.exclusion = refusal
             store()

@@ -48,9 +48,12 @@ package struct MeshHello: Sendable, Equatable {
     }
 
     func peer(slot: Int) -> MeshPeer {
-        MeshPeer(
+        var peer = MeshPeer(
             name: name, role: role, incarnation: incarnation, nodeID: nodeID, version: version,
             featureLevel: featureLevel, slot: slot)
+        peer.clusterID = clusterID
+        peer.epoch = epoch
+        return peer
     }
 
     var encoded: [UInt8] {

@@ -40,14 +40,32 @@ struct MembershipClient: Sendable {
         try remove(.init(name: name, id: id, isForced: true, mayBeAlive: mayBeAlive, time: context.time))
     }
 
+    /// Once an answer is lost the intent may be recorded, so the request is repeated until a leader tells its outcome.
     private func remove(_ leave: MembershipRequest.Leave) throws(MetaFailure) {
-        _ = try ask(.leave(leave), via: engine.status?.leader.map { NodeName($0) } ?? context.linkedCore).cluster
+        let deadline = context.runtime.now + Int64(context.options.joinTimeoutMilliseconds)
+        var unknown: MetaFailure?
+        repeat {
+            let leader = engine.status?.leader.map { NodeName($0) }
+            do throws(MetaFailure) {
+                return _ = try ask(.leave(leave), via: leader ?? context.linkedCore).cluster
+            } catch {
+                switch error {
+                case .outcomeUnknown: unknown = error
+                case .refused where unknown != nil: break
+                default: throw error
+                }
+            }
+            context.runtime.sleep(milliseconds: 200)
+            // A removed node has no link over which to ask.
+            if !leave.isForced, phase.current.isRemoved { return }
+        } while context.runtime.now < deadline && !context.calls.isStopping
+        if let unknown { throw unknown }
     }
 
     /// - Parameter first: nil for this node.
     private func ask(_ request: MembershipRequest, via first: NodeName?) -> MembershipReply {
         let hasOtherID = request.join.map { $0.id != phase.identity.id } ?? false
-        let electionEnd = context.runtime.now + MembershipErrand.longestElection
+        let electionEnd = context.runtime.now + MembershipServer.longestElection
         var next = first
         var redirections = 0
         while true {

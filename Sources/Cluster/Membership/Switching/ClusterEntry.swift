@@ -12,6 +12,9 @@ final class ClusterEntry: Sendable {
         var ownFolder: String?
         /// Where discovery has found nodes while a replicant joins.
         var discovered: [String] = []
+        /// Where an operator has repeated the join.
+        var addedSeed: String?
+        var lastFailure: MetaFailure?
         var appliers: [@Sendable () -> Void] = []
     }
 
@@ -45,19 +48,21 @@ final class ClusterEntry: Sendable {
         state.withLock { $0.discovered = addresses.filter { $0 != context.options.address } }
     }
 
+    func addSeed(_ address: String) { state.withLock { $0.addedSeed = address } }
+
+    /// Why the last attempt in the background has failed.
+    var lastFailure: MetaFailure? { state.withLock { $0.lastFailure } }
+
     /// - Returns: notes for the operator.
     func move(to offer: MembershipReply.Cluster, via address: String) throws(MetaFailure) -> [String] {
         assert(phase.current.isSwitching, "A join has begun.")
         let seeds = [address] + offer.members.filter { $0.role == .core && $0.name != context.name }.map(\.address)
-        engine.close()
         context.machine.beginMove()
         defer { context.machine.endMove() }
-        let folder: String
-        do throws(ClusterStorageError) { folder = try replaceDirectory(for: offer, seeds: seeds) } catch {
-            throw .storage(error)
-        }
+        state.withLock { $0.addedSeed = nil }
+        let folder = try replaceDirectory(clusterID: offer.id, epoch: offer.epoch, seeds: seeds)
         logger.notice("The node's own cluster was set aside.", metadata: ["cluster.folder": "\(folder)"])
-        do throws(MetaFailure) { return try enter(seeds) } catch {
+        do throws(MetaFailure) { return try enter(seeds, isSwitching: true) } catch {
             // Only a join that has certainly failed is undone.
             if case .outcomeUnknown = error {
                 resume()
@@ -71,21 +76,31 @@ final class ClusterEntry: Sendable {
     }
 
     /// - Returns: where the previous directory is.
-    private func replaceDirectory(for offer: MembershipReply.Cluster, seeds: [String]) throws(ClusterStorageError)
-        -> String
-    {
-        let folder = try context.storage.setAside()
-        // The directory of an unfinished join is not the node's own cluster.
-        if phase.identity.joining.isEmpty { state.withLock { $0.ownFolder = folder } }
-        var (identity, _) = try context.storage.identity()
-        identity.clusterID = offer.id
-        identity.epoch = offer.epoch
-        identity.joining = seeds
-        try context.storage.keep(identity)
-        try context.storage.writeMembers(KnownMembers(former: members.linked).encoded)
-        context.machine.reset()
-        try participation.begin(identity, bootstraps: false)
-        return folder
+    private func replaceDirectory(clusterID: UInt64, epoch: UInt64, seeds: [String]) throws(MetaFailure) -> String {
+        engine.close()
+        do throws(ClusterStorageError) {
+            let folder = try context.storage.setAside()
+            // The directory of an unfinished join is not the node's own cluster.
+            if phase.identity.joining.isEmpty { state.withLock { $0.ownFolder = folder } }
+            var (identity, _) = try context.storage.identity()
+            identity.clusterID = clusterID
+            identity.epoch = epoch
+            identity.joining = seeds
+            try context.storage.keep(identity)
+            try context.storage.writeMembers(KnownMembers(former: members.linked).encoded)
+            context.machine.reset()
+            try participation.begin(identity, bootstraps: false)
+            return folder
+        } catch { throw .storage(error) }
+    }
+
+    /// The cluster was recovered during the join, so the entries that this core has received may not be the cluster's.
+    /// - Parameter isSwitching: whether the caller has begun the switch.
+    private func restart(in epoch: UInt64, isSwitching: Bool) throws(MetaFailure) {
+        guard isSwitching || phase.beginJoining() else { throw .isBusy(context.name) }
+        defer { if !isSwitching { phase.endSwitching() } }
+        logger.notice("The cluster was recovered during the join; joining it again.")
+        _ = try replaceDirectory(clusterID: phase.identity.clusterID, epoch: epoch, seeds: phase.identity.joining)
     }
 
     /// Abandons an unfinished join, as part of a leave.
@@ -106,17 +121,19 @@ final class ClusterEntry: Sendable {
         context.schedule(afterMilliseconds: last == nil ? 0 : context.options.role == .core ? 5000 : 1000) {
             [weak self] in
             // A node that was removed meanwhile is excluded, and has to join with another id.
-            guard let self, !identity.joining.isEmpty, phase.identity == identity, phase.exclusion == nil else {
+            guard let self, !identity.joining.isEmpty, phase.identity == identity, phase.exclusion != .removed else {
                 return
             }
             do throws(MetaFailure) {
                 // A core that is cut off refuses, so the order changes.
                 var random = SplitMix64(seed: context.runtime.random())
-                _ = try enter(last == nil ? identity.joining : identity.joining.shuffled(using: &random))
+                let seeds = last == nil ? identity.joining : identity.joining.shuffled(using: &random)
+                _ = try enter(seeds, isSwitching: false)
                 logger.notice("The join is complete.", metadata: ["cluster.via": "\(identity.joining)"])
             } catch {
                 guard error != Self.superseded else { return }
                 if error == .letInElsewhere(context.name), abandon() { return }
+                state.withLock { $0.lastFailure = error }
                 if error != last {
                     logger.warning("The join is not complete yet; retrying.", metadata: ["error": "\(error)"])
                 }
@@ -139,15 +156,20 @@ final class ClusterEntry: Sendable {
     }
 
     /// Asks the seeds in turn until one admits the node. Idempotent.
-    private func enter(_ seeds: [String]) throws(MetaFailure) -> [String] {
+    private func enter(_ seeds: [String], isSwitching: Bool) throws(MetaFailure) -> [String] {
         var identity = phase.identity
         let deadline = context.runtime.now + Int64(context.options.joinTimeoutMilliseconds)
         var attempt = JoinAttempt(name: context.name, cores: seeds.count)
         repeat {
-            for seed in seeds + state.withLock({ $0.discovered }).filter({ !seeds.contains($0) }) {
+            let others = state.withLock { [$0.addedSeed].compactMap(\.self) + $0.discovered }
+            for seed in seeds + others.filter({ !seeds.contains($0) }) {
                 guard phase.identity.id == identity.id else { throw Self.superseded }
                 guard case .success(let peer) = context.calls.connect(seed) else { continue }
                 if identity.clusterID == 0 { try learnCluster(&identity, via: peer.name) }
+                if context.options.role == .core, peer.clusterID == identity.clusterID, peer.epoch > identity.epoch {
+                    try restart(in: peer.epoch, isSwitching: isSwitching)
+                    identity = phase.identity
+                }
                 switch attempt.take(client.askToJoin(as: identity, via: peer.name)) {
                 case .accepted(let cluster):
                     try complete(identity, in: cluster, deadline: deadline)

@@ -8,12 +8,17 @@ final class JoinGuard: Sendable {
     /// Marks the rules and settings that a node has copied from the cluster that it left. The cluster's id follows.
     static let copyNote = "kept from the cluster "
 
+    private struct SessionSource {
+        var lastDataSequence: @Sendable () -> UInt64? = { 0 }
+    }
+
     private let context: ClusterContext
     private let phase: MembershipPhase
     private let engine: MetaEngine
     private let members: MemberDirectory
     private let exclusions: ExclusionHandler
     private let holdings = Mutex<[Holding]>([])
+    private let sessions = Mutex(SessionSource())
 
     init(
         _ context: ClusterContext, phase: MembershipPhase, engine: MetaEngine, members: MemberDirectory,
@@ -28,10 +33,17 @@ final class JoinGuard: Sendable {
 
     func add(_ holding: @escaping Holding) { holdings.withLock { $0.append(holding) } }
 
-    /// - Parameter cluster: the id of the one to be joined; nil while it is not known.
-    func check(joining cluster: UInt64?, discards: Bool) throws(MetaFailure) {
-        let current = phase.current
-        // An excluded node has nothing that its own cluster lacks.
+    func describeSessions(_ lastDataSequence: @escaping @Sendable () -> UInt64?) {
+        sessions.withLock { $0.lastDataSequence = lastDataSequence }
+    }
+
+    /// - Parameter offer: of the cluster to be joined; nil while it is not known.
+    func check(joining offer: MembershipReply.Cluster?, discards: Bool) throws(MetaFailure) {
+        let (current, cluster) = (phase.current, offer?.id)
+        if let offer, offer.id == current.identity.clusterID, offer.epoch > current.identity.epoch {
+            return try checkRecovery(offer.recoveries.first { $0.epoch > current.identity.epoch }, discards: discards)
+        }
+        // A removed node has nothing that its own cluster lacks.
         if current.exclusion != nil, cluster == nil || cluster == current.identity.clusterID { return }
         if current.exclusion == nil { try checkAlone(discards: discards) }
         guard !discards else { return }
@@ -43,12 +55,30 @@ final class JoinGuard: Sendable {
             held.append("rules that were applied by a command")
         }
         if !isCopy, state.settings?.isEmpty == false { held.append("settings") }
+        if sessions.withLock({ $0 }).lastDataSequence() != 0 { held.append("the sessions of its former cluster") }
         held += holdings.withLock { $0 }.compactMap { $0(cluster) }
         guard !held.isEmpty else { return }
         throw .conflict(
             reason: "\(context.name) holds \(held.joined(separator: "; ")), which the cluster would not receive",
             next:
                 "save the output of sluice rules export, sluice ctl conf shared and sluice ctl users export; access rules and bans that the cluster lacks must be added again; then run sluice ctl cluster join … --discard"
+        )
+    }
+
+    /// The cluster was recovered without this node, which may have been ahead, or may have served on with other such cores.
+    /// - Parameter point: nil if a cluster below ``ClusterFeatures/intents`` has not recorded it.
+    private func checkRecovery(_ point: RecoveryPoint?, discards: Bool) throws(MetaFailure) {
+        guard let point, !discards, context.options.role == .core else { return }
+        var held: [String] = []
+        if sessions.withLock({ $0 }).lastDataSequence() ?? .max > point.sessionSequence {
+            held.append("acknowledged messages or subscriptions")
+        }
+        if context.store.state.changeCount > point.changeCount { held.append("changes of rules, users or settings") }
+        guard !held.isEmpty else { return }
+        throw .conflict(
+            reason: "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster lacks",
+            next: "to drop them, run sluice ctl cluster join … --discard. To keep them and drop what the other cluster "
+                + "has instead, stop this node, run sluice ctl cluster recover --keep \(context.name), and join the others to it"
         )
     }
 

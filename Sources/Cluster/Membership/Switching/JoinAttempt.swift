@@ -48,18 +48,3 @@ package struct JoinAttempt: Sendable {
             reason: failure.description, next: "the node keeps trying; sluice ctl cluster status shows its progress")
     }
 }
-
-extension MembershipReply {
-    /// In place of an answer that did not come.
-    package init(_ error: MeshError, of node: NodeName) {
-        switch error {
-        case .notConnected:
-            self = .failed(.refused(reason: "\(node) is unreachable", next: "check its log and the firewall"))
-        case .refused(let reason): self = .failed(.refused(reason: "\(node): \(reason)", next: ""))
-        case .timedOut, .linkLost:
-            self = .failed(
-                .outcomeUnknown(
-                    reason: "\(node) did not respond", next: "try again: completed steps are not repeated"))
-        }
-    }
-}

@@ -23,6 +23,7 @@ struct ClusterJoiner: Sendable {
                 "\(member) is already in the same cluster as \(options.name); the link between them is restored"
             ]
         }
+        if try awaitUnfinishedJoin(via: address) { return [] }
         guard phase.beginJoining() else { throw .isBusy(options.name) }
         defer { phase.endSwitching() }
         // A node that is being admitted here would be left behind.
@@ -34,13 +35,33 @@ struct ClusterJoiner: Sendable {
                 reason: "that cluster is \"\(offer.name)\", but this node's cluster.name is \"\(options.clusterName)\"",
                 next: "set cluster.name to \"\(offer.name)\" and restart the node")
         }
-        try joinGuard.check(joining: offer.id, discards: discards)
+        try joinGuard.check(joining: offer, discards: discards)
         let notes = try entry.move(to: offer, via: address.text)
         // So that a status that follows shows them.
         context.calls.wait(milliseconds: Self.linkTimeout) {
             members.others.subtracting(offer.missing).isSubset(of: members.alive.keys)
         }
         return notes
+    }
+
+    /// A join that is repeated waits for the first one, if that is into the same cluster.
+    /// - Returns: false if there is none.
+    private func awaitUnfinishedJoin(via address: ClusterAddress) throws(MetaFailure) -> Bool {
+        let identity = phase.identity
+        guard !identity.joining.isEmpty, phase.exclusion != .removed,
+            case .success(let peer) = context.calls.connect(address.text), peer.clusterID == identity.clusterID
+        else { return false }
+        entry.addSeed(address.text)
+        context.calls.wait(milliseconds: context.options.joinTimeoutMilliseconds) {
+            let current = phase.current
+            return current.identity.joining.isEmpty && current.isIdle || context.calls.isStopping
+        }
+        guard phase.identity.joining.isEmpty else {
+            throw .outcomeUnknown(
+                reason: entry.lastFailure?.reason ?? "the join is not complete yet",
+                next: "the node keeps trying; sluice ctl cluster leave abandons the join")
+        }
+        return phase.identity.clusterID == peer.clusterID
     }
 
     /// A member may have another address, or may say that this node is excluded. Neither is noticed during a join.
