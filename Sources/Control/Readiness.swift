@@ -4,8 +4,8 @@ import Cluster
 /// The node's state, with the conditions that the broker does not know of, and whether load balancers and supervisors
 /// should send clients to it.
 ///
-/// A lost quorum or a full disk does not count: all nodes might then refuse at once, and clients that fetch their
-/// messages free space. A failed disk counts, because only a restart helps. Not having reached another node counts only
+/// A fault that all nodes share, such as a lost quorum or full disks, does not count: all would refuse at once, and clients
+/// that fetch their messages free space. A failed disk counts, because only a restart helps. Not having reached another node counts only
 /// for a minute, because a supervisor may start the second node only when the first is ready. The only voter, as after a
 /// recovery, needs no other node.
 package struct Readiness {
@@ -27,6 +27,11 @@ package struct Readiness {
         if drain.isDraining { found[.draining] = Self.phrase(for: .draining) }
         if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
         if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
+        let verdict = cluster?.fitness(of: node.name)?.facts.verdict ?? Verdict()
+        if found[.unfit] != nil, !verdict.faults.isEmpty {
+            found[.unfit] = verdict.faults.map(\.kind.summary).joined(separator: "; ")
+        }
+        if verdict.has(.isolated) { found[.isolated] = Fault.Kind.isolated.summary }
         if let cluster, cluster.hasOthers, !node.hasMetOthers, !cluster.isOnlyVoter {
             let isStarting = node.uptimeMilliseconds < Self.startupMilliseconds
             found[.isolated] = cluster.refusal ?? (isStarting ? Self.phrase(for: .isolated) : nil)
@@ -51,12 +56,14 @@ package struct Readiness {
         case .diskFailed: "its disk has failed: it acknowledges nothing that must be stored until it is restarted"
         case .excluded: "its cluster refuses it"
         case .left: "the node has left its cluster"
+        case .unfit: "it has a fault, and leaves its clients to the other nodes"
         case .draining: "the node's clients are being moved to other nodes"
         case .invalidRules: "its rule files have been invalid since it started, and rules.require_valid is set"
         case .isolated: "it has not reached any other node of its cluster since it started"
         case .importing: "the sessions of the previous version are being imported"
         case .catchingUp: "its session store is catching up with the other cores"
         case .noQuorum: "the session log is unavailable"
+        case .noSpace: "the cores' disks are full"
         case .serving: "it is serving"
         }
     }

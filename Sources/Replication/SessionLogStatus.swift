@@ -38,7 +38,7 @@ extension SessionService {
         let announced = served?.announcement.sequence ?? 0
         let own = ask(milliseconds: withDigest ? 30_000 : 500) { loop in
             var status = SessionLogStatus()
-            status.failure = loop.replica?.failure ?? loop.group?.raft.status.failure ?? loop.problem?.reason
+            status.failure = loop.failure
             guard let replica = loop.replica, let log = loop.log else { return status }
             let applied = replica.isCurrent || replica.isCatchingUp ? replica.machine.position.sequence : 0
             status.part =

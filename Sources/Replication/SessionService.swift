@@ -25,6 +25,7 @@ package final class SessionService: @unchecked Sendable {
     let commitWindow: Int64
     let logger: Logger
     let inbox = LoopInbox()
+    let storeWatch = StoreWatch()
     let rows: SharedRowLog
     let runtime: any Runtime
     private(set) var cluster: MeshCluster?

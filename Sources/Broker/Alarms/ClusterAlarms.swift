@@ -1,10 +1,11 @@
 package import Cluster
 
-/// Raises an alarm for each member that is down, and one for lost quorum.
+/// Raises an alarm for each member that is down or has a fault, and one for lost quorum.
 package struct ClusterAlarms: Sendable {
     private static let downPrefix = "node_down:"
     private static let quorumAlarm = "cluster_no_quorum"
-
+    private static let unfitPrefix = "node_unfit:"
+    private static let lagAlarm = "session_log_lagging"
     private static let splitAlarm = "cluster_split"
 
     private let table: AlarmTable
@@ -30,23 +31,49 @@ package struct ClusterAlarms: Sendable {
     /// One call at a time.
     package func update(_ health: ClusterHealth) {
         let down = health.downNodes.sorted()
-        let names = Set(down.map { Self.downPrefix + $0 })
-        for alarm in table.activated where alarm.name.hasPrefix(Self.downPrefix) && !names.contains(alarm.name) {
-            table.deactivate(alarm.name)
-        }
+        deactivate(prefix: Self.downPrefix, except: down)
         for member in down {
             table.activate(
                 Self.downPrefix + member, details: ["node": .text(member)],
                 message: "\(member) is down, or \(node) cannot reach it. Next: start it or check the network;"
                     + " if it is permanently lost: sluice ctl cluster force-leave \(member)")
         }
-        guard !health.hasQuorum else {
+        guard let missingLeader = health.missingLeader else {
             table.deactivate(Self.quorumAlarm)
             return
         }
         table.activate(
             Self.quorumAlarm, details: ["node": .text(node), "stopped_nodes": .list(down)],
             message: "\(node) sees no quorum of cores: changes to rules, settings, users and members are refused."
-                + " Next: start the cores that are down; if they are permanently lost, see sluice ctl cluster status")
+                + " Next: \(missingLeader.nextStep)")
+    }
+
+    /// One call at a time.
+    /// - Parameter verdicts: by node.
+    package func update(_ verdicts: [String: Verdict]) {
+        // The alarms for nodes that are down say all that an isolated node knows.
+        let faults = verdicts.mapValues { $0.faults.filter { !$0.kind.duties.isEmpty } }.filter { !$0.value.isEmpty }
+        deactivate(prefix: Self.unfitPrefix, except: faults.keys.sorted())
+        for (member, faults) in faults.sorted(by: { $0.key < $1.key }) {
+            let effect = verdicts[member]?.suspended.contains(.serve) == true ? "accepts no clients" : "has a fault"
+            table.activate(
+                Self.unfitPrefix + member,
+                details: ["node": .text(member), "faults": .list(faults.map(\.kind.rawValue))],
+                message: "\(member) \(effect): \(faults.map(\.description).joined(separator: "; "))."
+                    + " Next: \(faults[0].kind.remedy)")
+        }
+        guard verdicts[node]?.has(.lagging) == true else { return _ = table.deactivate(Self.lagAlarm) }
+        table.activate(
+            Self.lagAlarm, details: ["node": .text(node)],
+            message: "this core's session store is more than 10 seconds behind the leader's."
+                + " Next: stop no other core; check this one's disk, CPU and network; sluice ctl cluster status shows the lag"
+        )
+    }
+
+    private func deactivate(prefix: String, except members: [String]) {
+        let names = Set(members.map { prefix + $0 })
+        for alarm in table.activated where alarm.name.hasPrefix(prefix) && !names.contains(alarm.name) {
+            table.deactivate(alarm.name)
+        }
     }
 }

@@ -17,10 +17,12 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
     case syncing
     case diskFailed = "disk_failed"
     case left
+    /// It has a fault that other nodes do not have, and leaves its clients to them.
+    case unfit
     case draining
     /// `rules.require_valid` is set, and its rule files have been invalid since the start.
     case invalidRules = "invalid_rules"
-    /// It has reached no other member since the start.
+    /// It has reached no other member since the start, or has lost so many that they may be serving without it.
     case isolated
     /// Sessions are being imported into the session log.
     case importing
@@ -28,6 +30,8 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
     case catchingUp = "catching_up"
     /// It refuses what needs the session log. It stays ready, because all nodes may be in this state at once.
     case noQuorum = "no_quorum"
+    /// The same while the session log refuses writes because the cores' disks are full.
+    case noSpace = "no_space"
     case serving
 
     /// What happens to a CONNECT. A drain's redirection comes before it.
@@ -37,14 +41,14 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
 
     package var admission: Admission {
         switch self {
-        case .excluded, .discovering, .cutOff: .refuse
+        case .excluded, .discovering, .cutOff, .unfit: .refuse
         case .starting, .joining, .syncing: .wait
         default: .accept
         }
     }
 
-    /// Its clients would reach nobody on other nodes, so `cluster.close_listeners` applies.
-    package var isOutsideCluster: Bool { [.discovering, .cutOff, .excluded, .left].contains(self) }
+    /// It cannot serve clients as a part of its cluster, so `cluster.close_listeners` applies.
+    package var isOutsideCluster: Bool { [.discovering, .cutOff, .excluded, .left, .unfit].contains(self) }
 
     package static func < (left: NodeState, right: NodeState) -> Bool { left.rank < right.rank }
 
@@ -65,6 +69,8 @@ package final class NodeConditions: Sendable {
         let bits = bits.load(ordering: .acquiring)
         return Self.states.filter { bits & 1 << $0.rank != 0 }
     }
+
+    func holds(_ condition: NodeState) -> Bool { bits.load(ordering: .acquiring) & 1 << condition.rank != 0 }
 
     /// Changes the conditions in one step.
     func set(_ changes: KeyValuePairs<NodeState, Bool>) {

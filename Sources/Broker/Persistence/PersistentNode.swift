@@ -60,6 +60,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     /// One of the node's two stores has found the disk full.
     var isDiskFull: Bool { storageAlarms.wal.isDiskFull }
     var acceptsClients: Bool { services.conditions.state.admission == .accept }
+    var isUnfit: Bool { services.conditions.holds(.unfit) }
 
     /// Opens the node's own WAL, if there is one, and restores the retained messages. Before the shards' threads start.
     func open(_ shards: [PersistentShard], storage: StorageOptions?) throws(StorageError) {
@@ -170,6 +171,7 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
             .discovering: state.contains(.discovering), .joining: state.contains(.joining),
             .cutOff: state.contains(.cutOff), .importing: state.contains(.upgrading),
             .catchingUp: state.contains(.catchingUp), .noQuorum: state.contains(.unavailable),
+            .noSpace: state.isSuperset(of: [.diskFull, .hasPeers]),
         ])
         for mailbox in mailboxes { mailbox.wake() }
     }

@@ -157,7 +157,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
         unroutedRouter?.timerTick()
         holder.unverified.runIfVerified()
         holder.registerSessions()
-        leaderLoss.timerTick(state)
+        leaderLoss.timerTick(state, isUnfit: node.isUnfit)
         drain.timerTick()
         relay.timerTick()
         sharedBacklogs.timerTick()

@@ -24,6 +24,7 @@ package final class ClusterNode: Sendable {
     private let leaver: ClusterLeaver
     private let reporter: StatusReporter
     private let followers: FollowerServer
+    package let monitor: FitnessMonitor
 
     package init(_ options: ClusterOptions, storage: any ClusterStorage, mesh: any ClusterMesh, logger: Logger) {
         context = ClusterContext(options, storage: storage, mesh: mesh, logger: logger)
@@ -49,6 +50,7 @@ package final class ClusterNode: Sendable {
             entry: entry)
         reporter = StatusReporter(context, phase: phase, engine: engine, members: members, exclusions: exclusions)
         followers = FollowerServer(context, phase: phase, engine: engine)
+        monitor = FitnessMonitor(context, phase: phase, engine: engine, members: members, reporter: reporter)
     }
 
     package var options: ClusterOptions { context.options }
@@ -119,6 +121,7 @@ package final class ClusterNode: Sendable {
 
     package func stop() {
         endWaiting()
+        monitor.awaitEnd()
         engine.stop()
     }
 
@@ -199,6 +202,8 @@ package final class ClusterNode: Sendable {
     /// The voters of the cluster's Raft log; empty on a replicant.
     package var votingCores: [String] { engine.status?.members.filter { $0.role == .voter }.map(\.name) ?? [] }
     package var isOnlyVoter: Bool { votingCores == [context.name] }
+    /// What a node may do, as of the last half second; nil if its facts are unknown.
+    package func fitness(of name: String) -> Fitness? { context.fitness.current[name] }
     /// Of this node's Raft log; nil if it has none. Reads a directory.
     package var logSnapshots: ConsensusSnapshots? { engine.consensus?.snapshots }
 

@@ -214,7 +214,8 @@ package final class Mesh: MeshLinks {
         run { core in
             core.raftReceivers[group] = body
             core.streamAcceptors[group] = { [unowned core] connection, hello in
-                connection.user = RaftStreamReader(core: core, connection: connection) { [unowned core] in
+                let stream = LinkActivity.Stream(peer: hello.nodeID, group: group)
+                connection.user = RaftStreamReader(stream, core: core, connection: connection) { [unowned core] in
                     core.raftReceivers[group]?($0, hello.nodeID, hello.name.text)
                 }
             }
@@ -261,6 +262,8 @@ package final class Mesh: MeshLinks {
             core.setBlocked(names.map { names in core.blocked.filter { !names.contains($0.key) } } ?? [:])
         }
     }
+
+    package var activity: LinkActivity { core.activity }
 
     /// Waits for the mesh's thread unless it is asked there; empty after the stop.
     package var linkStatuses: [MeshLinkStatus] { read([]) { $0.statuses } }

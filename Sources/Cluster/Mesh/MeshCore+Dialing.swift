@@ -90,6 +90,7 @@ extension MeshCore {
         // Nobody listens where a node has just closed its connection: its process is gone.
         let hasEnded = peer.refusedConnections >= 2
         let isGone = hasEnded || failure.refusal?.endsMembership == true
+        if isGone { activity.setSilent(false, peer.name) }
         if peer.isUp, peer.link == nil, isGone { takeDown(peer, failure.text) }
         dial(peer, afterMilliseconds: retry(peer))
     }

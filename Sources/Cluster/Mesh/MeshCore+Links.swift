@@ -48,6 +48,7 @@ extension MeshCore {
         peer.association = association
         peer.peer = identity
         peer.lastFailure = nil
+        activity.setSilent(false, peer.name)
         for lane in peer.lanes { lane.reset() }
         peer.outbox.open(association)
         publish()
@@ -180,6 +181,7 @@ extension MeshCore {
             }
             if now - peer.lastHeard > limit {
                 if peer.isUp {
+                    activity.setSilent(true, peer.name)
                     takeDown(peer, "it has been silent for \(options.failureMilliseconds) ms")
                 } else if let link = peer.link {
                     link.connection.close("it has been silent for \(options.failureMilliseconds) ms")

@@ -20,6 +20,7 @@ final class MeshCore: @unchecked Sendable {
     let backlogLimit: Int
     let outboxes: [PeerOutbox]
     let pool = BufferPool()
+    let activity = LinkActivity()
     let handlers = Mutex<[MeshMethod: Handler]>([:])
     let published = Mutex<[MeshPeer]>([])
     /// What comes in before it is carried out before the thread ends; nothing may afterwards.

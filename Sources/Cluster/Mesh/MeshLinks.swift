@@ -179,4 +179,6 @@ package enum MeshMethod: UInt8, Sendable {
     case findQueued = 17
     /// Copies of archive files, and the lists of them.
     case archive = 18
+    /// What the node has measured about itself: see ``FactExchange``.
+    case facts = 24
 }

@@ -47,6 +47,8 @@ package final class MetaStateMachine: StateMachine {
     private struct Observers {
         var bodies: [@Sendable (MetaState, MetaChange) -> Void] = []
         var pending: MetaChange = []
+        /// For the call that is running and the one that waits, the last command before its first change.
+        var unobserved: [UInt64] = []
     }
 
     /// The thread that applies is the only one that takes it; the lock keeps a caller who breaks this from harm.
@@ -193,6 +195,9 @@ package final class MetaStateMachine: StateMachine {
     /// As of the last command applied here.
     package var state: MetaState { published.withLock { $0.state } }
 
+    /// The last command whose changes the observers have finished with.
+    var observedSequence: UInt64 { observers.withLock { $0.unobserved.first } ?? state.sequence }
+
     /// Why nothing is applied any more, if so.
     package var failure: String? { published.withLock { $0.failure } }
 
@@ -241,7 +246,9 @@ package final class MetaStateMachine: StateMachine {
     }
 
     private func announce(_ change: MetaChange) {
+        let previous = max(1, state.sequence) - 1
         let isFirst = observers.withLock { observers -> Bool in
+            if observers.pending.isEmpty { observers.unobserved.append(previous) }
             defer { observers.pending.formUnion(change) }
             return observers.pending.isEmpty
         }
@@ -253,6 +260,7 @@ package final class MetaStateMachine: StateMachine {
             }
             let state = state
             for body in bodies { body(state, change) }
+            observers.withLock { _ = $0.unobserved.removeFirst() }
         }
     }
 

@@ -20,6 +20,7 @@ package final class MetaStore: Sendable {
         var upstream: NodeName?
         /// What every change is answered with: this node may make none.
         var refusal: MetaFailure?
+        var nextStepWithoutLeader: @Sendable () -> String? = { nil }
         var isStopped = false
         /// 0: nothing is to be spread; 1: an entry that does it is on its way; 2: another one is due after it.
         var spreading = 0
@@ -52,6 +53,16 @@ package final class MetaStore: Sendable {
 
     /// Why the node may make no change; nil if it may.
     package var refusal: MetaFailure? { ways.withLock { $0.refusal } }
+
+    /// - Parameter nextStep: must not block.
+    func adviseWithoutLeader(_ nextStep: @escaping @Sendable () -> String?) {
+        ways.withLock { $0.nextStepWithoutLeader = nextStep }
+    }
+
+    /// What an operator should do about a change that has reached no leader.
+    package var nextStepWithoutLeader: String {
+        ways.withLock { $0 }.nextStepWithoutLeader() ?? "sluice ctl cluster status"
+    }
 
     /// Forwards by these links from now on, and takes what other nodes forward. Once.
     package func attach(_ links: any MeshLinks) {
@@ -332,13 +343,7 @@ package final class MetaStore: Sendable {
         let reason = reason.isEmpty ? "no response in time" : reason
         attempt.completion(
             .failure(
-                attempt.mayBeDone
-                    ? Self.unknown(reason)
-                    : .refused(
-                        reason: reason,
-                        next:
-                            "start the cores that are down (sluice ctl cluster status), or, if they are permanently lost, "
-                            + "run sluice ctl cluster recover on a remaining core")))
+                attempt.mayBeDone ? Self.unknown(reason) : .refused(reason: reason, next: nextStepWithoutLeader)))
     }
 
     // MARK: What others forward

@@ -45,6 +45,8 @@ struct LogWriter {
     private var hasWork: Bool
     /// Set while the disk is full.
     private(set) var retryAt: Int64?
+    /// When the running write began.
+    private(set) var writingSince: Int64?
 
     init(_ wal: RaftWAL, lastIndex: UInt64, _ configuration: RaftConfiguration) {
         self.wal = wal
@@ -105,6 +107,7 @@ struct LogWriter {
         guard hasWork, running == nil, now >= retryAt ?? 0 else { return nil }
         hasWork = false
         running = queued
+        writingSince = now
         return nextWrite()
     }
 
@@ -117,6 +120,7 @@ struct LogWriter {
     /// - Returns: false if the error is permanent. A write that lacked room or descriptors is tried again.
     mutating func finishWrite(_ error: StorageError?, now: Int64) -> Bool {
         guard let finished = running.take() else { preconditionFailure("Only a running write finishes.") }
+        writingSince = nil
         if let error {
             retryAt = now + Self.retryMilliseconds
             hasWork = true

@@ -211,6 +211,7 @@ final class RaftGroup: @unchecked Sendable {
         status.appliedIndex = max(applier.index, applier.machineIndex)
         status.members = member.log.membership.members
         status.isCurrent = catchUp.isCurrent
+        status.disk = .init(writingSince: member.writer.writingSince, isFull: member.core.isDiskFull)
     }
 
     /// Call it after the status is published, so that the status is never older than an answer.

@@ -50,6 +50,13 @@ package struct ConsensusMember: Sendable, Equatable {
 package struct ConsensusStatus: Sendable, Equatable {
     package enum State: UInt8, Sendable { case unavailable, follower, candidate, leader }
 
+    package struct Disk: Sendable, Equatable {
+        /// Monotonic milliseconds at which the running write began.
+        package var writingSince: Int64?
+        /// The last write has failed, and is being retried.
+        package var isFull = false
+    }
+
     package var state = State.unavailable
     package var term: UInt64 = 0
     /// 0 and nil while no leader is known.
@@ -64,6 +71,8 @@ package struct ConsensusStatus: Sendable, Equatable {
     package var isCurrent = false
     /// Why the replica has stopped for good, if it has.
     package var failure: String?
+    /// The observer is not told of its changes.
+    package var disk = Disk()
 
     package init() {}
 }

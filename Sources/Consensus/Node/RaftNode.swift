@@ -97,7 +97,7 @@ package final class RaftNode: Consensus {
     }
 
     private func publish(_ group: RaftGroup, hasEnded: Bool) {
-        let before = status
+        var before = status
         var status = before
         group.update(&status)
         if hasEnded {
@@ -111,6 +111,7 @@ package final class RaftNode: Consensus {
             $0.snapshots = group.snapshotCounters
             return $0.observer
         }
+        before.disk = status.disk
         if status != before { observer?(status) }
     }
 

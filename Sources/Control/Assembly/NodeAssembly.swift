@@ -72,6 +72,7 @@ package struct NodeAssembly: Sendable {
     package func startControl() throws(ControlError) {
         evacuation.start()
         try plane.start()
+        cluster?.watchFitness(of: plane)
     }
 
     /// Waits a few seconds for the other nodes and the sessions. The caller then accepts clients.

@@ -203,6 +203,11 @@ package final class RunningCluster: Sendable {
         clockWait.store(runtime.now - start, ordering: .relaxed)
     }
 
+    /// Once the broker runs.
+    func watchFitness(of plane: ControlPlane) {
+        node.monitor.start(links: mesh.activity, delegate: FitnessDelegate(plane: plane, alarms: alarms))
+    }
+
     /// Looks for a cluster to join, where the configuration says how.
     func discover() { discovery?.start() }
 

@@ -48,8 +48,9 @@ final class ListenerGate: Sendable {
                 reason == nil ? "The node is in a cluster; its listeners are open." : "The listeners are closed.",
                 metadata: reason.map { ["node.state": "\($0.rawValue)"] })
         }
-        // A node that is cut off disconnects its clients itself, without their wills.
-        guard isExcluded || reason != nil && reason != .cutOff, plane.node.connectedClients > 0 else { return }
+        // A node that is cut off or unfit disconnects its clients itself, without their wills.
+        let mustRedirect = isExcluded || reason != nil && reason != .cutOff && reason != .unfit
+        guard mustRedirect, plane.node.connectedClients > 0 else { return }
         plane.node.redirectClients(atMost: .max, Redirection(to: nil))
     }
 }

@@ -45,11 +45,13 @@ package struct ClusterSummary: ControlMessage {
         @Nullable package var failure: String?
         /// Null if the node has not answered.
         @Nullable package var sessionLog: SessionLogRecord?
+        /// Absent if they are unknown: the node is down, or runs version 0.3.
+        package var facts: FactsRecord?
 
         private enum CodingKeys: String, CodingKey {
             case isSelf = "self"
             case node, role, part, leader, alive, state, clients, sessions, lag, rulesGeneration, address, version,
-                joined, failure, sessionLog
+                joined, failure, sessionLog, facts
         }
     }
 
@@ -107,10 +109,13 @@ extension ClusterSummary {
     package var hasState: Bool { id != nil && id != metaHex(0) }
 
     private static func node(_ node: ClusterStatus.Node, _ log: SessionLogRecord?) -> Node {
+        let facts = node.measurement?.fitness.facts
         let state =
             switch node.load?.availability {
-            case _ where !node.isAlive: "down"
+            case _ where !node.isAlive && facts == nil: "down"
             case _ where node.failure != nil || log?.failure != nil: "failed"
+            case _ where facts?.verdict.suspended.contains(.serve) == true: "unfit"
+            case _ where !node.isAlive: "unreachable"
             case .draining: "draining"
             case .drained: "drained"
             case .rebalancing: "rebalancing"
@@ -123,19 +128,40 @@ extension ClusterSummary {
             sessions: node.load.map { Int(clamping: $0.sessions) }, lag: node.lag.map(Int.init),
             rulesGeneration: node.rulesGeneration.map(Int.init),
             address: node.member.address, version: node.member.version, joined: Int(node.member.joined),
-            failure: node.failure, sessionLog: log)
+            failure: node.failure, sessionLog: log, facts: node.measurement.map(FactsRecord.init))
     }
 
     private static func advice(_ status: ClusterStatus, _ member: ClusterNode) -> String? {
         if let exclusion = member.exclusion { return advice(exclusion) }
-        guard !status.hasQuorum else { return nil }
+        guard !status.hasQuorum else { return adviceOnFaults(status) ?? adviceOnSessionLog(status) }
+        if case .elsewhere = status.missingLeader { return "Next: \(status.missingLeader.nextStep)" }
         if let problem = status.problem { return "\(problem).\nNext: \(status.remedy ?? "read its log")" }
+        guard status.missingLeader == .majorityDown else {
+            return adviceOnFaults(status) ?? "Next: \(status.missingLeader.nextStep)"
+        }
         guard member.options.role == .core else {
             return
                 "Next: start the cores that are down; if more than half of them are permanently lost, run sluice ctl cluster recover on a surviving core"
         }
         return
             "\(startOthers); if they are permanently lost, stop this one and run: sluice ctl cluster recover --keep \(member.options.name)"
+    }
+
+    /// For each node with a fault, the worst one.
+    private static func adviceOnFaults(_ status: ClusterStatus) -> String? {
+        let lines = status.nodes.compactMap { node in
+            node.measurement?.fitness.facts.verdict.faults.first.map {
+                "\(node.member.name): \($0.kind.summary).\nNext: \($0.kind.remedy)"
+            }
+        }
+        return lines.isEmpty ? nil : lines.joined(separator: "\n")
+    }
+
+    private static func adviceOnSessionLog(_ status: ClusterStatus) -> String? {
+        let services = status.nodes.compactMap { $0.measurement?.fitness.facts.service }
+        guard !services.isEmpty, services.allSatisfy({ $0 == .refusing }) else { return nil }
+        return "The session log is unavailable, so persistent sessions and their messages are refused.\n"
+            + "Next: start the cores that are down, and read the logs of the others"
     }
 
     private static func adviceOnVersions(_ status: ClusterStatus) -> String? {

@@ -88,10 +88,16 @@ package final class SessionLogClient: @unchecked Sendable {
     var confirmedBatch: UInt64 { lock.withLock { stream.confirmed } }
     package var unconfirmedBytes: Int { lock.withLock { stream.bytes } }
 
-    /// The leader's last announcement; nil while none serves this node.
+    /// The leader's last announcement; nil while none serves this node, or it is silent.
     var served: (leader: Endpoint, announcement: Announcement)? {
-        lock.withLock { leader.flatMap { $0.isServing ? ($0.endpoint, $0.announcement) : nil } }
+        lock.withLock { leader.flatMap { isServed(now: runtime.now) ? ($0.endpoint, $0.announcement) : nil } }
     }
+
+    /// The entries in this node's store, as the log's thread has last reported them; nil without a current store.
+    var applied: UInt64? { lock.withLock { report.applied } }
+
+    /// Whether a leader serves the node, and has left none of its batches waiting for long.
+    var isPrompt: Bool { lock.withLock { state.contains(.served) && runtime.now - progressAt < Self.leaderTimeout } }
 
     /// The id of the node's cluster; 0 without one.
     package var cluster: UInt64 { lock.withLock { clusterID ?? 0 } }

@@ -34,8 +34,6 @@ package struct SessionLogState: OptionSet, Sendable {
     package static let joining = SessionLogState(rawValue: 1 << 13)
     /// This core's store has not caught up with the leader's since it started or was copied, or the core does not vote yet.
     package static let catchingUp = SessionLogState(rawValue: 1 << 14)
-    /// This core's store is more than ``LagMeter/alarmDelay`` behind the leader's.
-    package static let lagging = SessionLogState(rawValue: 1 << 15)
     /// The log is unavailable here, and no node in reach has a leader. One may serve others, and add filters.
     package static let unverifiable = SessionLogState(rawValue: 1 << 24)
     /// The cluster may be below ``ClusterFeatures/flowCommands``.

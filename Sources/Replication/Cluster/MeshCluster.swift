@@ -42,6 +42,8 @@ package final class MeshCluster: Sendable {
     /// Steps a Raft member that has no thread.
     package func poll() { member.withLock { $0.raft }?.poll() }
 
+    /// This core's member of the Raft group, if it has one.
+    var raft: (any Consensus)? { member.withLock { $0.isAlone ? nil : $0.raft } }
     var view: ClusterView { node.view }
     var links: any MeshLinks { mesh }
 

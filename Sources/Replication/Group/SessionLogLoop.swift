@@ -58,6 +58,9 @@ final class SessionLogLoop {
         return max(0, min(roundDelay, min(batchDeadline, nextTick) - runtime.now))
     }
 
+    /// Why the store or the Raft log does not work on this node.
+    var failure: String? { replica?.failure ?? group?.raft.status.failure ?? problem?.reason }
+
     /// It leads without Raft.
     var isServingAlone: Bool { role == .lone && server?.term != nil }
 
@@ -114,6 +117,7 @@ final class SessionLogLoop {
         if let view { service.clusterChanged(view, store: measureLag(view, now: now)) }
         if let claim, let view { service.proposeFounder(claim, replacing: view.founder) }
         if !wanted.continues(role), now >= problem?.retryAt ?? 0 { take(wanted, now: now) }
+        service.storeWatch.publish(replica?.machine.store.log, failure: failure)
         guard let replica else { return service.client.setReport { $0.applied = nil } }
         if replica.machine.store.log.admission.contains(.failed) { replica.fail("its disk has failed") }
         if replica.failure != nil {

@@ -31,6 +31,8 @@ final class SessionServer {
     private var greetings: [Endpoint: (hello: Hello, isProposed: Bool)] = [:]
     /// Monotonic milliseconds since which a node that is not fenced has not been served; by run.
     private var missingSince: [UInt64: Int64] = [:]
+    /// The runs that this leader has fenced since they became unfit.
+    private var relieved: Set<UInt64> = []
     private var announced: (announcement: Announcement, at: Int64)?
     /// On a lone node, updates wait until the WAL has their round.
     private var held: Deque<(sequence: UInt64, message: OutputBuffer, endpoint: Endpoint)> = []
@@ -246,11 +248,14 @@ final class SessionServer {
 
     // MARK: Fencing
 
-    /// Gives the sessions of nodes that are gone to the cores that are served.
+    /// Gives the sessions of nodes that are gone or unfit to the fit cores that are served.
     func fenceMissing(now: Int64) {
         guard term != nil else { return }
         let peers = postbox.peers
-        let heirs = updates.nodes.filter { $0.value.report.applied != nil || $0.value.endpoint == .local }.keys.sorted()
+        let heirs = updates.nodes.filter { _, node in
+            !node.report.isUnfit && (node.report.applied != nil || node.endpoint == .local)
+        }.keys.sorted()
+        fenceUnfit(heirs: heirs)
         missingSince = missingSince.filter { machine.nodes[$0.key]?.isFenced == false }
         for (run, state) in machine.nodes where !state.isFenced && updates.nodes[run] == nil {
             let (name, since) = (state.registration.name, missingSince[run] ?? now)
@@ -260,6 +265,15 @@ final class SessionServer {
             missingSince[run] = now
             logger.notice(
                 "A node is fenced: other nodes take over its sessions.", metadata: ["cluster.node": "\(name)"])
+            proposer.propose(LogEntry.fence(run: run, heirs: heirs).encoded)
+        }
+    }
+
+    /// An unfit node publishes no wills and no delayed messages. It registers again after the fence, and then holds nothing.
+    private func fenceUnfit(heirs: [UInt64]) {
+        relieved = relieved.filter { machine.nodes[$0] != nil && updates.nodes[$0]?.report.isUnfit != false }
+        guard !heirs.isEmpty else { return }
+        for run in updates.nodes.filter(\.value.report.isUnfit).keys.sorted() where relieved.insert(run).inserted {
             proposer.propose(LogEntry.fence(run: run, heirs: heirs).encoded)
         }
     }

@@ -88,12 +88,14 @@ struct NodeReport: Equatable {
     var isMemoryFull = false
     /// Its strategy for shared groups needs ``ShardEvent/members(group:_:)``.
     var wantsGroupMembers = false
+    /// It leaves its clients to other nodes, and is to hold no session or delayed message. A node of 0.3 omits it.
+    var isUnfit = false
 
     func append(to buffer: OutputBuffer) {
         buffer.append(littleEndian: filterVersion)
         buffer.append(flag: applied != nil)
         if let applied { buffer.append(littleEndian: applied) }
-        for flag in [isDiskFull, isUpgrading, lacksRetained, isMemoryFull, wantsGroupMembers] {
+        for flag in [isDiskFull, isUpgrading, lacksRetained, isMemoryFull, wantsGroupMembers, isUnfit] {
             buffer.append(flag: flag)
         }
     }
@@ -104,7 +106,7 @@ extension NodeReport {
         self.init(
             filterVersion: input.integer(), applied: input.flag() ? input.integer() : nil, isDiskFull: input.flag(),
             isUpgrading: input.flag(), lacksRetained: input.flag(), isMemoryFull: input.flag(),
-            wantsGroupMembers: input.flag())
+            wantsGroupMembers: input.flag(), isUnfit: !input.isAtEnd && input.flag())
     }
 }
 

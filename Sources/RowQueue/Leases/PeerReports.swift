@@ -20,7 +20,7 @@ struct QueueReport: Equatable {
         var holder: String?
     }
 
-    /// It is a core that is served and can read its copy of the shared log.
+    /// It is a core that is served, can read its copy of the shared log, and may hold a lease.
     var isReady = false
     var isLeading = false
     var isDraining = false

@@ -64,12 +64,18 @@ package final class SharedRowLog: RowLog {
     private let state = Mutex(State())
     private let flags = Atomic<UInt8>(0)
     private let cluster = Atomic<UInt64>(0)
+    private let allowsLeases = Atomic(true)
 
     init(signal: WorkSignal) { self.signal = signal }
 
     package var conditions: Conditions { Conditions(rawValue: flags.load(ordering: .acquiring)) }
     package var clusterID: UInt64 { cluster.load(ordering: .acquiring) }
     var isConnected: Bool { state.withLock { $0.transport != nil } }
+    /// False while the node leaves the sending of replicated rows to other cores.
+    package var mayHoldLease: Bool {
+        get { allowsLeases.load(ordering: .acquiring) }
+        set { if allowsLeases.exchange(newValue, ordering: .acquiringAndReleasing) != newValue { signal.noteChange() } }
+    }
     /// Whether this node answers for the dead letters of replicated rows.
     package var isLeading: Bool { state.withLock { $0.events.isLeading } }
 

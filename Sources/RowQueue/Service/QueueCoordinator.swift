@@ -166,7 +166,7 @@ final class QueueCoordinator {
         report.ownRemoved = registry.contents.parkedRows(in: logs.local)
         guard logs.shared.conditions.contains(.hasPeers) || shared.hasData else { return report }
         report.isReady =
-            shared.isReadable && logs.shared.conditions.contains(.served)
+            shared.isReadable && logs.shared.conditions.contains(.served) && logs.shared.mayHoldLease
             && !supervisors.contains { $0.lease?.scanner.isUnreadable == true }
         for supervisor in supervisors {
             let binding = supervisor.queue.binding

@@ -127,7 +127,9 @@ final class QueueSupervisor {
             // The cluster may be at a later version of the action than this node.
             entry.removedAt == nil, entry.action.stream(in: shared.catalog.clusterID) == binding.sharedStream
         else { return unknown }
-        guard isAlone || entry.lease.successor == nil && holder(of: entry, shared) == node else { return .none }
+        guard isAlone || log.mayHoldLease && entry.lease.successor == nil && holder(of: entry, shared) == node else {
+            return .none
+        }
         return .granted(
             .init(key: entry.key, epoch: entry.lease.epoch, opening: opening, releasedOrigin: entry.releasedOrigin))
     }

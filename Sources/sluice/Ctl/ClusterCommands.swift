@@ -191,7 +191,7 @@ extension ClusterSummary {
             ])
             if let failure = node.failure { text += "  \(failure)\n" }
         }
-        text += Self.sessionLog(of: nodes)
+        text += Self.sessionLog(of: nodes) + Self.facts(of: nodes)
         text += (changes ?? []).lines { "\($0.text)." }
         text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
         text +=
@@ -220,6 +220,38 @@ extension ClusterSummary {
             if let failure = log.failure { text += "  \(failure)\n" }
         }
         return text
+    }
+
+    private static func facts(of nodes: [Node]) -> String {
+        let width = max(5, nodes.map(\.node.count).max() ?? 0)
+        func row(_ cells: [String]) -> String {
+            zip(cells, [width, 11, 3, 11, 8, 9, 7, 8, 0]).map { $0.padded(to: $1) }.joined(separator: "  ") + "\n"
+        }
+        func links(missing: [String]) -> String { "\(nodes.count - 1 - missing.count)/\(nodes.count - 1)" }
+        let down = Set(nodes.filter { $0.state == "down" }.map(\.node))
+        var text = row(["Facts", "State", "Lag", "Session lag", "Links in", "Links out", "Disk", "Clock", "Age"])
+        for node in nodes {
+            guard let facts = node.facts else {
+                text += row([node.node, "unknown"] + Array(repeating: "-", count: 7))
+                continue
+            }
+            text += row([
+                node.node, facts.state, facts.lag.map { "\($0)" } ?? "-", facts.sessionLag.map { "\($0)" } ?? "-",
+                links(missing: facts.missingInbound), links(missing: facts.missingOutbound), facts.disk,
+                facts.clockSkewMs.map(seconds) ?? "-", seconds(facts.ageMs),
+            ])
+            text += facts.faults.lines { "  \($0.message)" }
+            for (label, missing) in [("from", facts.missingInbound), ("to", facts.missingOutbound)] {
+                let running = missing.filter { !down.contains($0) }
+                if !running.isEmpty { text += "  no link \(label) \(running.joined(separator: ", "))\n" }
+            }
+        }
+        return text
+    }
+
+    private static func seconds(_ milliseconds: Int) -> String {
+        let tenths = (milliseconds.magnitude + 50) / 100
+        return "\(milliseconds < 0 && tenths > 0 ? "-" : "")\(tenths / 10).\(tenths % 10) s"
     }
 }
 

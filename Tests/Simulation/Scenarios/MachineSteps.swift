@@ -20,6 +20,8 @@ import JSONTree
 ///     clock a 300000                  sets by how many milliseconds the machine's wall clock is wrong
 ///     recover a [live]                `cluster recover --keep`
 ///     cut a b | heal                  drops all packets between two nodes; ends all cuts
+///     port a closed|open              a firewall that resets the node's connections, and lets only it open new ones
+///     disk a stalled|full|ok
 struct MachineSteps {
     let world: World
 
@@ -67,6 +69,16 @@ struct MachineSteps {
         case ("recover", 2) where words[1] == "live":
             return try recover(world.node(labelled: words[0]), mayBeAlive: true)
         case ("cut", 2): try world.network.cut(world.node(labelled: words[0]).host, world.node(labelled: words[1]).host)
+        case ("port", 2) where ["closed", "open"].contains(words[1]):
+            let host = try world.node(labelled: words[0]).host
+            world.network.setInboundClosed(host, words[1] == "closed")
+            for other in world.nodes where other.host != host && words[1] == "closed" {
+                world.network.reset(host, other.host)
+            }
+        case ("disk", 2) where ["stalled", "full", "ok"].contains(words[1]):
+            let disk = try world.node(labelled: words[0]).disk
+            disk.stalls = words[1] == "stalled" ? 1 : 0
+            disk.room = words[1] == "full" ? 0 : nil
         case ("heal", 0): world.network.healAll()
         default: return nil
         }

@@ -19,18 +19,13 @@ final class SessionLogAlarms: Sendable {
         Condition(
             name: "sessions_unavailable", flag: .unavailable, delay: 0,
             message: "the session log is unavailable: persistent sessions and the messages for them are refused."
-                + " Next: start the cores that are down and check their disks; if they are permanently lost: sluice ctl cluster recover"
+                + " Next: check the cores, their disks and their links; sluice ctl cluster status shows what is wrong"
         ),
         // Every cluster begins this way, until its second core has copied the store.
         Condition(
             name: "sessions_not_replicated", flag: .singleCopy, delay: 10_000,
             message: "only one core votes in the session log, so acknowledged messages are only on its disk."
                 + " Next: keep that core running; sluice ctl cluster status shows whether the others are copying or have failed"
-        ),
-        Condition(
-            name: "session_log_lagging", flag: .lagging, delay: 0,
-            message: "this core's session store is more than 10 seconds behind the leader's."
-                + " Next: stop no other core; check this one's disk, CPU and network; sluice ctl cluster status shows the lag"
         ),
     ])
 

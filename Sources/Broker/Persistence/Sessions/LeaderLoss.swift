@@ -1,31 +1,35 @@
 import MQTTCodec
 import Replication
 
-/// Disconnects the clients that a node cannot serve without the session log's leader. Confined to its shard.
+/// Disconnects the clients that a node cannot serve without the session log's leader, or while it is unfit. Confined to its shard.
 ///
 /// A node without a leader cannot tell a lost quorum from a partition. In a partition other nodes take over its sessions,
 /// queue messages for them and let them expire, so persistent subscribers have to connect elsewhere in time. If the quorum
 /// was lost, they could not, and their expiry intervals begin when the leader is back.
 final class LeaderLoss {
     private static let reason = "server_unavailable"
+    /// Timer ticks for which an unfit node waits to be fenced, so that other nodes publish its clients' wills.
+    private static let fenceTicks = 1
 
     private unowned let holder: SessionHolder
     private unowned let shard: Shard
     /// The epochs of the disconnected sessions; nil while the log is available.
     private var disconnected: [UInt64]?
+    private var unfitTicks = 0
 
     init(holder: SessionHolder, shard: Shard) {
         self.holder = holder
         self.shard = shard
     }
 
-    func timerTick(_ state: SessionLogState) {
-        if state.contains(.served) { return restartExpiry() }
-        if state.contains(.cutOff) {
+    func timerTick(_ state: SessionLogState, isUnfit: Bool) {
+        unfitTicks = isUnfit ? unfitTicks + 1 : 0
+        if state.contains(.cutOff) || unfitTicks > Self.fenceTicks {
             for connection in shard.connections where connection.state == .connected {
                 connection.close(reason: Self.reason, code: .useAnotherServer)
             }
         }
+        if state.contains(.served) { return restartExpiry() }
         if disconnected == nil, state.isSuperset(of: [.unavailable, .hasPeers]) { disconnectSubscribers() }
     }
 

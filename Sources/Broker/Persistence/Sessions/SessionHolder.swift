@@ -292,7 +292,8 @@ final class SessionHolder {
         if let client = session.writer, client.isHeld || client.heldCount > 0 {
             client.abandonOutput()
         } else {
-            let code: ReasonCode = writer.client.state.contains(.cutOff) ? .useAnotherServer : .sessionTakenOver
+            let isLeaving = node.isUnfit || writer.client.state.contains(.cutOff)
+            let code: ReasonCode = isLeaving ? .useAnotherServer : .sessionTakenOver
             session.connection?.close(reason: "takenover", code: code)
         }
         drop(session)

@@ -9,6 +9,7 @@ struct ClusterContext: Sendable {
     let machine: MetaStateMachine
     let store: MetaStore
     let calls: BlockingCalls
+    let fitness = FitnessBoard()
     let logger: Logger
     let background: any TaskQueue
 

@@ -79,6 +79,9 @@ final class FollowerServer: Sendable {
         guard !entries.isEmpty || engine.status?.leader != nil else {
             return reply(.failure(.refused("it has no leader")))
         }
+        guard !entries.isEmpty || context.fitness.current[context.name]?.facts.meta.stuckMilliseconds ?? 0 == 0 else {
+            return reply(.failure(.refused("it is behind the other cores")))
+        }
         reply(.success(FollowReply.entries(entries).encoded))
     }
 

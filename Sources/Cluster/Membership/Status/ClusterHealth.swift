@@ -2,11 +2,12 @@
 package struct ClusterHealth: Sendable, Equatable {
     /// Names of the members that cannot be reached.
     package var downNodes: Set<String>
-    package var hasQuorum: Bool
+    /// Nil while the node sees a quorum.
+    package var missingLeader: MissingLeader?
 
-    package init(downNodes: Set<String> = [], hasQuorum: Bool = true) {
+    package init(downNodes: Set<String> = [], missingLeader: MissingLeader? = nil) {
         self.downNodes = downNodes
-        self.hasQuorum = hasQuorum
+        self.missingLeader = missingLeader
     }
 }
 
@@ -24,10 +25,10 @@ package struct HealthDebouncer: Sendable {
     /// - Returns: the failures that have lasted for the delay; nil if they are the same as at the last call.
     package mutating func update(_ observed: ClusterHealth, now: Int64) -> ClusterHealth? {
         downSince = Dictionary(uniqueKeysWithValues: observed.downNodes.map { ($0, downSince[$0] ?? now) })
-        noQuorumSince = observed.hasQuorum ? nil : noQuorumSince ?? now
+        noQuorumSince = observed.missingLeader == nil ? nil : noQuorumSince ?? now
         let health = ClusterHealth(
             downNodes: Set(downSince.filter { now - $0.value >= Self.delayMilliseconds }.keys),
-            hasQuorum: now - (noQuorumSince ?? now) < Self.delayMilliseconds)
+            missingLeader: now - (noQuorumSince ?? now) < Self.delayMilliseconds ? nil : observed.missingLeader)
         defer { reported = health }
         return health == reported ? nil : health
     }

@@ -83,6 +83,22 @@ package struct ClusterStatus: Sendable {
         package var failure: String?
         /// Nil when it did not say.
         package var load: NodeLoad?
+        /// Nil if its facts are unknown.
+        package var measurement: Measurement?
+    }
+
+    package struct Measurement: Sendable {
+        package var fitness: Fitness
+        package var ageMilliseconds: Int64
+        /// See ``ClusterFitness/missingLinks(of:)``.
+        package var missingLinks: (outbound: [String], inbound: [String])
+
+        init?(of name: String, on board: FitnessBoard.Snapshot, now: Int64) {
+            guard let fitness = board.fitness[name], let measuredAt = board.measuredAt[name] else { return nil }
+            self.fitness = fitness
+            ageMilliseconds = now - measuredAt
+            missingLinks = board.fitness.missingLinks(of: fitness.facts)
+        }
     }
 
     package var clusterID: UInt64
@@ -104,4 +120,6 @@ package struct ClusterStatus: Sendable {
     package var remedy: String?
     /// The members that this node cannot link to because of their version.
     package var incompatible: [String] = []
+    /// Applies while ``hasQuorum`` is false.
+    package var missingLeader: MissingLeader
 }

@@ -34,6 +34,7 @@ final class StatusReporter: Sendable {
         context.mesh.handle(.status) { [weak self] _, _, reply in
             reply(self.map { .success($0.ownStatus.encoded) } ?? .failure(.refused("stopping")))
         }
+        context.store.adviseWithoutLeader { [weak self] in self?.missingLeader(answers: [:]).nextStep }
     }
 
     func describeLoad(_ load: @escaping @Sendable () -> NodeLoad) { source.withLock { $0 = Source(load: load) } }
@@ -49,10 +50,29 @@ final class StatusReporter: Sendable {
         return status
     }
 
+    /// The leader that this node follows; nil on a replicant.
+    var leader: String? { phase.exclusion == nil ? engine.status.flatMap(linkedLeader) : nil }
+
     /// A core without a vote starts no election, so its engine does not forget a leader that died or stepped down.
     private func linkedLeader(_ engine: ConsensusStatus) -> String? {
         guard abandonedTerm.withLock({ $0 != engine.term }) else { return nil }
         return members.alive.values.contains(engine.leaderID) ? engine.leader : nil
+    }
+
+    /// - Parameter answers: by node; they are newer than its facts.
+    private func missingLeader(answers: [String: ClusterNodeStatus]) -> MissingLeader {
+        let known = context.store.state.members
+        let linked = Set(members.alive.filter { name, id in known[name].map { $0.id == id } ?? true }.keys)
+        let others = context.fitness.current.nodes.values.map(\.facts).filter {
+            $0.isMember && $0.name != context.name && $0.isRecent(for: context.name, isLinked: linked.contains($0.name))
+        }
+        let leaders =
+            answers.values.filter(\.hasQuorum).map(\.leader)
+            + others.filter { answers[$0.name] == nil }.compactMap(\.leader)
+        let voters =
+            engine.status?.members.filter { $0.role == .voter }.map(\.name)
+            ?? known.values.filter { $0.role == .core }.map(\.name)
+        return MissingLeader(leader: leader ?? leaders.min(), voters: voters, running: linked.union(others.map(\.name)))
     }
 
     // MARK: Health
@@ -80,27 +100,29 @@ final class StatusReporter: Sendable {
             // A node of that name with another data directory is not the member.
             return known[name].map { $0.id != id } ?? false
         }
-        return ClusterHealth(downNodes: down, hasQuorum: seesQuorum())
+        return ClusterHealth(downNodes: down, missingLeader: seesQuorum() ? nil : missingLeader(answers: [:]))
     }
 
-    /// A replicant has no Raft engine and asks the cores, one at a time. A standby asks its leader.
+    /// A replicant has no Raft engine and goes by the cores, one at a time. A standby goes by its leader.
     private func seesQuorum() -> Bool {
         let peers = context.mesh.peers
         guard let engine = engine.status else {
-            return peers.contains { $0.role == .core && ask($0.name)?.hasQuorum == true }
+            return peers.contains { $0.role == .core && hasQuorum($0.name) == true }
         }
         let isStandby = engine.members.contains { $0.name == context.name && $0.role == .standby }
         let leader = isStandby ? peers.first { $0.nodeID == engine.leaderID } : nil
-        let isAbandoned = leader.flatMap { ask($0.name) }?.hasQuorum == false
+        let isAbandoned = leader.flatMap { hasQuorum($0.name) } == false
         abandonedTerm.withLock { $0 = isAbandoned ? engine.term : nil }
         return engine.failure == nil && linkedLeader(engine) != nil
     }
 
-    private func ask(_ node: NodeName) -> ClusterNodeStatus? {
+    /// Asks a core that has no facts, as one of 0.3.
+    private func hasQuorum(_ node: NodeName) -> Bool? {
+        if let facts = context.fitness.current[node.text]?.facts { return facts.leader != nil }
         guard case .success(let body) = context.calls.call(node, .status, [], timeoutMilliseconds: 1000) else {
             return nil
         }
-        return decodeStatus(body)
+        return decodeStatus(body)?.hasQuorum
     }
 
     // MARK: Status
@@ -116,17 +138,21 @@ final class StatusReporter: Sendable {
         let leader = seen.flatMap { $0.leader.isEmpty ? nil : $0.leader }
         // This node may be the one that is behind.
         let furthest = answers.values.map(\.sequence).reduce(state.sequence, max)
+        let board = context.fitness.snapshot
         let nodes = state.members.values.sorted { $0.name < $1.name }.map { member -> ClusterStatus.Node in
             let role = engine?.members.first { $0.id == member.id }?.role
             let said = member.name == context.name ? ownStatus : answers[member.name]
             let isAlive = alive[member.name] == member.id
+            let measurement = ClusterStatus.Measurement(of: member.name, on: board, now: context.runtime.now)
+            // The link may have ended since the monitor's last tick.
+            let isRecent = measurement?.fitness.facts.isRecent(for: context.name, isLinked: isAlive) == true
             return ClusterStatus.Node(
                 member: member, isAlive: isAlive, isSelf: member.name == context.name,
                 isLeader: leader == member.name,
                 part: engine == nil && member.role == .core ? "core" : part(of: member, role, isAlive: isAlive),
                 lag: said.map { furthest - min(furthest, $0.sequence) },
                 rulesGeneration: said?.rulesGeneration, failure: said.flatMap { $0.failure.isEmpty ? nil : $0.failure },
-                load: said?.load)
+                load: said?.load, measurement: isRecent ? measurement : nil)
         }
         return ClusterStatus(
             clusterID: state.clusterID, name: state.clusterName, epoch: state.epoch, featureLevel: state.featureLevel,
@@ -134,7 +160,8 @@ final class StatusReporter: Sendable {
             voters: Int(clamping: seen?.voters ?? 0), sequence: state.sequence,
             snapshots: self.engine.consensus?.snapshots,
             problem: phase.exclusion?.explanation ?? exclusions.explanation,
-            remedy: exclusions.refusalByMember?.refusal.remedy, incompatible: exclusions.incompatibleMembers)
+            remedy: exclusions.refusalByMember?.refusal.remedy, incompatible: exclusions.incompatibleMembers,
+            missingLeader: missingLeader(answers: answers))
     }
 
     /// - Parameter role: in the replicated log; nil where that does not know the member.

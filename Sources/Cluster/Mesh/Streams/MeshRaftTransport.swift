@@ -20,6 +20,7 @@ final class MeshRaftTransport: RaftTransport {
     deinit { stop(writers.withLock { $0 }) }
 
     func send(_ message: [UInt8], to id: UInt64, name: String) {
+        core.activity.noteSent(.init(peer: id, group: group))
         let writer = writer(for: id, name: NodeName(name))
         if writer.outbox.append(message) { core.execute { writer.pump() } }
     }

@@ -5,6 +5,7 @@ import NIOCore
 ///
 /// Confined to the mesh's loop.
 final class RaftStreamReader: ConnectionUser {
+    private let stream: LinkActivity.Stream
     private unowned let core: MeshCore
     private unowned let connection: MeshConnection
     private let deliver: ([UInt8]) -> Void
@@ -13,7 +14,10 @@ final class RaftStreamReader: ConnectionUser {
     /// Of that message, once its header is complete.
     private var length: Int?
 
-    init(core: MeshCore, connection: MeshConnection, deliver: @escaping ([UInt8]) -> Void) {
+    init(
+        _ stream: LinkActivity.Stream, core: MeshCore, connection: MeshConnection, deliver: @escaping ([UInt8]) -> Void
+    ) {
+        self.stream = stream
         self.core = core
         self.connection = connection
         self.deliver = deliver
@@ -21,6 +25,7 @@ final class RaftStreamReader: ConnectionUser {
 
     func received(_ buffer: inout ByteBuffer) {
         core.counters.streamBytes += buffer.readableBytes
+        core.activity.noteHeard(stream)
         guard partial.readableBytes > 0 else { return consume(&buffer) }
         var joined = exchange(&partial, with: ByteBuffer())
         joined.writeBuffer(&buffer)

@@ -1,0 +1,25 @@
+package import Cluster
+import Replication
+import RowQueue
+import Storage
+
+extension BrokerNode {
+    /// The broker's part of the node's facts. Any thread, between start and stop; never blocks.
+    package func readFacts() -> BrokerReading {
+        var reading = BrokerReading()
+        reading.wal = persistence.store?.log
+        reading.clockSkewMilliseconds = clock.skewMilliseconds
+        sessionLog?.addFacts(to: &reading)
+        return reading
+    }
+
+    /// Leaves these duties to other nodes, and resumes the rest. One call at a time; never blocks.
+    package func suspend(_ duties: Duties) {
+        core.queues.shared.mayHoldLease = !duties.contains(.lease)
+        let isUnfit = duties.contains(.serve)
+        guard isUnfit != conditions.holds(.unfit) else { return }
+        conditions.set([.unfit: isUnfit])
+        sessionLog?.setUnfit(isUnfit)
+        if isUnfit { for shard in shards { shard.refuseWaitingConnects() } }
+    }
+}

@@ -1,0 +1,115 @@
+/// What one node may do, and why not.
+package struct Fitness: Sendable, Equatable {
+    package let facts: NodeFacts
+    /// What the facts show at this moment, the worst first.
+    package let faults: [Fault]
+    /// The duties that other nodes can take over.
+    package let replaceable: Duties
+
+    /// With those that the node still acts on.
+    package var reasons: [Fault] {
+        faults + facts.verdict.faults.filter { fault in !faults.contains { $0.kind == fault.kind } }
+    }
+
+    package var mayServe: Bool { may(.serve) }
+    package var mayLead: Bool { may(.lead) }
+    package var mayHoldLease: Bool { may(.lease) }
+    package var mayVote: Bool { !reasons.duties.contains(.vote) }
+
+    private func may(_ duty: Duties) -> Bool {
+        !faults.duties.intersection(replaceable).union(facts.verdict.suspended).contains(duty)
+    }
+}
+
+/// Decides from the nodes' facts which of them may serve, vote, lead and hold leases. Pure: nodes with the same facts come
+/// to the same result. A node without facts is not judged, is no reason to judge another, and replaces none. [ADR-0036]
+package struct ClusterFitness: Sendable, Equatable {
+    /// Milliseconds without progress, of a write or in a log, that count as a stall.
+    static let maxStall: Int64 = 3000
+    /// Milliseconds that a node may be behind while it makes progress.
+    private static let maxLag: Int64 = 10_000
+    private static let maxClockSkew: UInt64 = 15_000
+
+    package private(set) var nodes: [String: Fitness] = [:]
+    /// The cores without a fault whose session store is current; sorted.
+    package private(set) var fitCores: [String] = []
+
+    package init() {}
+
+    /// - Parameter members: the roles of all members, also of those without facts.
+    package init(_ facts: [NodeFacts], members: [String: NodeRole]) {
+        var faults: [String: [Fault]] = [:]
+        for node in facts { faults[node.name] = Self.faults(of: node, members: members) }
+        let sound = facts.filter { node in
+            node.isMember && faults[node.name, default: []].allSatisfy(Self.isLinkJudged)
+        }
+        for (name, peers) in BrokenLinks(among: sound).losers {
+            faults[name]?.insert(Fault(.unlinked, peers.joined(separator: ", ")), at: 0)
+        }
+        let fit = sound.filter { faults[$0.name] == [] && $0.verdict == Verdict() }
+        fitCores = fit.filter { $0.role == .core && $0.sessions.applied != nil }.map(\.name).sorted()
+        for node in facts {
+            nodes[node.name] = Fitness(
+                facts: node, faults: faults[node.name] ?? [], replaceable: replaceableDuties(of: node, by: fit))
+        }
+    }
+
+    /// Nil if the node's facts are unknown.
+    package subscript(name: String) -> Fitness? { nodes[name] }
+
+    /// The members that a node's messages do not reach, and those whose messages do not reach it; sorted.
+    package func missingLinks(of node: NodeFacts) -> (outbound: [String], inbound: [String]) {
+        let others = nodes.values.map(\.facts)
+        return (
+            node.unlinked.union(others.filter(node.isUnheard).map(\.name)).sorted(),
+            node.unlinked.union(others.filter { $0.isUnheard(by: node) }.map(\.name)).sorted()
+        )
+    }
+
+    /// A node that stops serving for a fault of its own needs no links. Being cut off is a result of broken ones.
+    private static func isLinkJudged(despite fault: Fault) -> Bool {
+        fault.kind == .cutOff || !fault.kind.duties.contains(.serve)
+    }
+
+    private func replaceableDuties(of node: NodeFacts, by fit: [NodeFacts]) -> Duties {
+        guard node.isMember, fitCores.contains(where: { $0 != node.name }) else { return [] }
+        // A node does not step back while the others are slow too, and does not return for an election.
+        let isBack = node.verdict.suspended.contains(.serve)
+        let isServed = fit.contains {
+            $0.name != node.name && $0.isOpen && ($0.service == .prompt || $0.service == .waiting && isBack)
+        }
+        return isServed ? [.serve, .lead, .lease] : [.lead, .lease]
+    }
+
+    /// Those that need no other node's facts.
+    private static func faults(of node: NodeFacts, members: [String: NodeRole]) -> [Fault] {
+        var faults: [Fault] = []
+        switch node.disk.state {
+        case .ok: break
+        case .stalled: faults.append(Fault(.diskStalled, node.disk.detail))
+        case .full: faults.append(Fault(.diskFull))
+        case .failed: faults.append(Fault(.diskFailed, node.disk.detail))
+        }
+        guard node.isMember else { return faults }
+        if node.service == .cutOff { faults.append(Fault(.cutOff)) }
+        if node.meta.stuckMilliseconds >= maxStall || node.meta.behindMilliseconds >= maxLag {
+            faults.append(Fault(.stale, "rules, settings and users"))
+        } else if node.sessions.stuckMilliseconds >= maxStall {
+            faults.append(Fault(.stale, "sessions"))
+        }
+        if node.sessions.behindMilliseconds >= maxLag { faults.append(Fault(.lagging)) }
+        if let skew = node.clockSkewMilliseconds, skew.magnitude >= maxClockSkew {
+            faults.append(Fault(.clock, "\((skew.magnitude + 500) / 1000) s \(skew > 0 ? "ahead" : "behind")"))
+        }
+        if isIsolated(node, members: members) { faults.append(Fault(.isolated)) }
+        return faults
+    }
+
+    /// The silent nodes could have a quorum, and are at least as many as this side has.
+    private static func isIsolated(_ node: NodeFacts, members: [String: NodeRole]) -> Bool {
+        guard node.service == .refusing, !node.silent.isEmpty else { return false }
+        let silentCores = node.silent.count { members[$0] == .core }
+        return 2 * silentCores > members.values.count { $0 == .core }
+            && node.silent.count >= members.count - node.unlinked.count
+    }
+}

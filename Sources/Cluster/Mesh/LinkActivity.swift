@@ -1,0 +1,57 @@
+import Synchronization
+
+/// What the links show about the peers beyond being up: which Raft streams carry messages, and which peers fell silent
+/// instead of stopping. Thread-safe, and readable while the mesh's thread is busy.
+package final class LinkActivity: Sendable {
+    /// One direction of a Raft group's traffic with a node.
+    struct Stream: Hashable {
+        /// The node's id.
+        let peer: UInt64
+        let group: MeshStreamGroup
+    }
+
+    struct Sample {
+        /// Messages have been queued for them without a pause, for longer than a pause takes to show at the other end.
+        var sending: Set<Stream>
+        var hearing: Set<Stream>
+        var silent: Set<NodeName>
+    }
+
+    private struct State {
+        /// Since the last sample.
+        var sent: Set<Stream> = []
+        var heard: Set<Stream> = []
+        /// The times of the first and the last sample of the present run of messages.
+        var sending: [Stream: (first: Int64, last: Int64)] = [:]
+        var heardAt: [Stream: Int64] = [:]
+        var silent: Set<NodeName> = []
+    }
+
+    /// Milliseconds. Longer than the time between a candidate's requests for votes.
+    private static let maxPause: Int64 = 2000
+
+    private let state = Mutex(State())
+
+    func noteSent(_ stream: Stream) { state.withLock { _ = $0.sent.insert(stream) } }
+
+    func noteHeard(_ stream: Stream) { state.withLock { _ = $0.heard.insert(stream) } }
+
+    func setSilent(_ isSilent: Bool, _ peer: NodeName) {
+        state.withLock { if isSilent { $0.silent.insert(peer) } else { $0.silent.remove(peer) } }
+    }
+
+    /// For one caller, at least once a second.
+    /// - Parameter now: monotonic milliseconds.
+    func sample(now: Int64) -> Sample {
+        state.withLock { state in
+            state.sending = state.sending.filter { now - $0.value.last <= Self.maxPause }
+            state.heardAt = state.heardAt.filter { now - $0.value <= Self.maxPause }
+            for stream in state.sent { state.sending[stream] = (state.sending[stream]?.first ?? now, now) }
+            for stream in state.heard { state.heardAt[stream] = now }
+            state.sent.removeAll(keepingCapacity: true)
+            state.heard.removeAll(keepingCapacity: true)
+            let sending = state.sending.filter { $0.value.last - $0.value.first >= Self.maxPause }
+            return Sample(sending: Set(sending.keys), hearing: Set(state.heardAt.keys), silent: state.silent)
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import Broker
+import Cluster
+
+/// Gives the ``FitnessMonitor`` the facts of the node around it, and applies its verdicts there.
+struct FitnessDelegate: FitnessMonitor.Delegate {
+    let plane: ControlPlane
+    let alarms: ClusterAlarms
+
+    func read() -> BrokerReading {
+        var reading = plane.node.readFacts()
+        let readiness = plane.readiness
+        reading.state = readiness.state.rawValue
+        reading.isOpen = readiness.conditions.allSatisfy { $0.isReady || $0 == .unfit || $0 == .cutOff }
+        return reading
+    }
+
+    func apply(_ verdicts: [String: Verdict]) {
+        plane.node.suspend(verdicts[plane.nodeName]?.suspended ?? [])
+        alarms.update(verdicts)
+    }
+}

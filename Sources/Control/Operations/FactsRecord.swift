@@ -1,0 +1,43 @@
+import Cluster
+
+/// What a node has measured about itself, and what follows from it.
+package struct FactsRecord: ControlMessage {
+    package struct Finding: ControlMessage {
+        /// `disk_failed`, `disk_full`, `disk_stalled`, `unlinked`, `cut_off`, `stale`, `lagging`, `clock` or `isolated`.
+        package var kind: String
+        package var message: String
+    }
+
+    package var ageMs: Int
+    /// As in the node's own `status`.
+    package var state: String
+    /// Entries that it has not applied in the Raft log of rules and members; null if unknown, like the next.
+    @Nullable package var lag: Int?
+    @Nullable package var sessionLag: Int?
+    /// `ok`, `stalled`, `full` or `failed`.
+    package var disk: String
+    /// Its system clock minus the cluster's time; null if unknown.
+    @Nullable package var clockSkewMs: Int?
+    /// The members that its messages do not reach.
+    package var missingOutbound: [String]
+    /// The members whose messages do not reach it.
+    package var missingInbound: [String]
+    /// Those that have lasted, the worst first.
+    package var faults: [Finding]
+    /// Of `serve`, `lead` and `lease`, the duties that it has left to other nodes.
+    package var suspended: [String]
+}
+
+extension FactsRecord {
+    init(_ measurement: ClusterStatus.Measurement) {
+        let facts = measurement.fitness.facts
+        let duties: KeyValuePairs<String, Duties> = ["serve": .serve, "lead": .lead, "lease": .lease]
+        self.init(
+            ageMs: Int(measurement.ageMilliseconds), state: facts.state, lag: facts.meta.lag.map(Int.init(clamping:)),
+            sessionLag: facts.sessions.lag.map(Int.init(clamping:)), disk: "\(facts.disk.state)",
+            clockSkewMs: facts.clockSkewMilliseconds.map(Int.init(clamping:)),
+            missingOutbound: measurement.missingLinks.outbound, missingInbound: measurement.missingLinks.inbound,
+            faults: facts.verdict.faults.map { Finding(kind: $0.kind.rawValue, message: $0.description) },
+            suspended: duties.filter { facts.verdict.suspended.contains($0.value) }.map(\.key))
+    }
+}
