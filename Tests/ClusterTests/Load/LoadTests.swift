@@ -83,9 +83,11 @@ import Testing
             name: "new", id: 99, role: .replicant, address: "new:5370", version: "1",
             featureLevel: ClusterFeatures.level,
             time: 5, clusterID: 0)
-        func next(_ missed: ClusterMember?) -> MembershipStep {
-            let view = MembershipView(state: state, members: [], leaderID: 1, alive: all, missed: missed)
-            return MembershipPlan.next(.join(join), view)
+        func next(_ missed: ClusterMember?) -> RequestReview {
+            let facts = MembershipFacts(
+                state: state, meta: GroupMembership(members: [], leaderID: 1), sessions: .leaderless,
+                alive: Set(all.values))
+            return RequestReview(.join(join), MembershipPlan(facts), replaceable: missed)
         }
         #expect(next(missed) == .propose(.removeMember(name: "n7", id: 7, time: 5)))
         guard case .refuse = next(nil) else {

@@ -22,7 +22,7 @@ import Testing
             var options = ClusterOptions(
                 name: "\(name)@h", role: role, clusterName: cluster, address: "\(name):5370", version: "1")
             options.joinTimeoutMilliseconds = patience
-            options.repairMilliseconds = 20
+            options.reconcileMilliseconds = 20
             options.featureLevel = level
             world.announce("\(name):5370", "\(name)@h")
             let node = ClusterNode(

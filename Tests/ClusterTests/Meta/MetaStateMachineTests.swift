@@ -18,7 +18,7 @@ import Testing
             let name = "n\(Int.random(in: 0..<4, using: &random))@h"
             let id = UInt64.random(in: 1...6, using: &random)
             let command: MetaCommand
-            switch Int.random(in: 0..<12, using: &random) {
+            switch Int.random(in: 0..<15, using: &random) {
             case 0: command = .found(clusterID: id, name: "c")
             case 1:
                 command = .putMember(
@@ -57,6 +57,11 @@ import Testing
             case 10:
                 command = .configureAll(
                     (0..<id).map { SettingChange(key: "mqtt.k\($0)", value: $0 % 2 == 0 ? "\(step)" : nil) })
+            case 11:
+                let all: [Departure?] = [nil, .draining, .handedOver(sessionSequence: id), .forced]
+                command = .setDeparture(all[Int.random(in: all.indices, using: &random)], id: id)
+            case 12: command = .finishDeparture(id: id, time: 9)
+            case 13: command = .recordRecovery(sessionSequence: id)
             default:
                 command = .rollbackRules(
                     to: UInt64.random(in: 0...9, using: &random), expected: nil, time: 6, by: "test")
