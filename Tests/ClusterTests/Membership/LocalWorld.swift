@@ -233,6 +233,7 @@ final class WorldMesh: ClusterMesh {
     var peers: [MeshPeer] { now.peers }
     func post(_ batch: OutputBuffer, to slot: Int, lane: MeshLane, association: UInt64?) -> UInt64 { 0 }
     func backlog(of slot: Int) -> Int { 0 }
+    func acknowledgeNow(_ slot: Int) {}
     func own(_ lane: MeshLane, _ owner: any MeshLaneOwner) {}
     func call(
         _ node: NodeName, method: MeshMethod, body: [UInt8], timeoutMilliseconds: Int,

@@ -108,12 +108,15 @@ struct PaperCluster {
     }
 
     private mutating func refuse(_ request: MembershipRequest, _ reason: String) {
-        if case .leave = request, let id = state.members[request.name]?.id { _ = state.apply(.setDeparture(nil, id: id)) }
+        if case .leave = request, let id = state.members[request.name]?.id {
+            _ = state.apply(.setDeparture(nil, id: id))
+        }
         output.append("\(request.name): " + reason.replacing("\nNext: ", with: " -> "))
     }
 
     private func name(_ id: UInt64?) -> String {
-        (groups.values.flatMap(\.members).first { $0.id == id }?.name ?? state.members.values.first { $0.id == id }?.name)
+        (groups.values.flatMap(\.members).first { $0.id == id }?.name
+            ?? state.members.values.first { $0.id == id }?.name)
             ?? "any"
     }
 

@@ -179,7 +179,7 @@ def test_a_rolling_upgrade_loses_no_acknowledged_message(site, faulty_receiver, 
             load.wait_for_progress()
             check_between_nodes(site, stage)
     wait_for(lambda: {count_retained(node) for node in site.nodes} == {16}, what="all retained messages")
-    assert len({status(node)["feature_level"] for node in site.nodes}) == 1
+    wait_for(lambda: {status(node)["feature_level"] for node in site.nodes} == {8}, what="the new feature level")
 
 
 def test_each_version_leads_the_other_and_sends_it_snapshots(site, faulty_receiver):
@@ -211,6 +211,7 @@ def test_a_cluster_at_the_level_of_0_2_keeps_its_backlog_and_its_pause(site, fau
         site.cores[0].ctl("sinks", "resume", sink)
 
 
+@pytest.mark.parametrize("site", [{"cluster": {"feature_level": 7}}], indirect=True, ids=["level 7"])
 def test_a_core_returns_to_the_previous_release_only_when_it_is_wiped(site, faulty_receiver):
     core = site.cores[0]
     with under_load(site, site.cores[1], faulty_receiver()) as load:

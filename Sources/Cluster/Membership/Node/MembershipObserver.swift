@@ -33,8 +33,14 @@ final class MembershipObserver: Sendable {
             ConsensusMember(
                 id: core.id, name: core.name, role: sessions.group.map { $0.role(of: core.id) ?? .standby } ?? .voter)
         }
-        return MembershipFacts(
+        var facts = MembershipFacts(
             state: state, meta: GroupMembership(members: status?.members ?? cores, leaderID: status?.leaderID ?? 0),
             sessions: sessions, alive: Set(members.alive.values))
+        let fitness = context.fitness.current
+        for core in cores {
+            guard let node = fitness[core.name], !node.mayVote else { continue }
+            facts.unfit[core.id] = node.reasons.map { "\($0)" }.joined(separator: "; ")
+        }
+        return facts
     }
 }
