@@ -39,6 +39,20 @@ interface Member {
   lag: number | null;
   address: string;
   version: string;
+  /** Absent for a node that is down or runs version 0.3. */
+  facts?: Facts;
+}
+interface Facts {
+  age_ms: number;
+  state: string;
+  lag: number | null;
+  session_lag: number | null;
+  disk: string;
+  clock_skew_ms: number | null;
+  missing_inbound: string[];
+  missing_outbound: string[];
+  faults: { kind: string; message: string }[];
+  suspended: string[];
 }
 interface NodeStatus {
   node: string;
@@ -73,6 +87,7 @@ interface Overview {
     voters?: number;
     nodes?: Member[];
     advice?: string;
+    missing_leader?: string;
     stopped_nodes: string[];
   };
   rates: Record<string, number>;

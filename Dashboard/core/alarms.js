@@ -22,6 +22,7 @@ function kinds() {
     ["dead_letters_dropped", "bad", t("Dead letters were dropped")],
     ["rows_refused", "bad", t("A receiver refuses every row")],
     ["node_down", "warning", t("A node is down")],
+    ["node_unfit", "warning", t("A node has a fault")],
     ["rows_lost", "warning", t("Rows were not delivered")],
     ["session_dropping", "warning", t("A session is dropping messages")],
     ["sessions_dropping", "warning", t("Many sessions are dropping messages")],

@@ -14,6 +14,7 @@ import { button } from "../components/form.js";
 import { card, figure, pageHeader } from "../components/layout.js";
 import { backlogCount } from "../components/sinks.js";
 import { errorState, loadingState, messageOf, missingNodes, notice } from "../components/states.js";
+import { factTable } from "./overview/facts.js";
 import { members, verdict } from "./overview/health.js";
 import { nodeTable, showJoinCommand } from "./overview/nodes.js";
 import { topology } from "./overview/topology.js";
@@ -118,7 +119,11 @@ export function render({ root, signal }) {
     );
     patch(drawing, topology(nodes));
     const add = session.isAdministrator && button(t("Add a node"), () => showJoinCommand(overview));
-    patch(details, card(t("Nodes"), add, nodeTable(overview)));
+    patch(
+      details,
+      card(t("Nodes"), add, nodeTable(overview)),
+      nodes.length > 1 && card(t("Links, disks and clocks"), null, factTable(nodes)),
+    );
     // The nodes' last known states would look like their present ones.
     charts.hidden = details.hidden = !!error;
     chart.set([

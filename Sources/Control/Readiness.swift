@@ -27,7 +27,7 @@ package struct Readiness {
         if drain.isDraining { found[.draining] = Self.phrase(for: .draining) }
         if node.hasStorageFailed { found[.diskFailed] = Self.phrase(for: .diskFailed) }
         if rules.awaitsValidFiles { found[.invalidRules] = Self.phrase(for: .invalidRules) }
-        let verdict = cluster?.fitness(of: node.name)?.facts.verdict ?? Verdict()
+        let verdict = cluster?.fitness(of: node.name)?.facts.verdict ?? FitnessVerdict()
         if found[.unfit] != nil, !verdict.faults.isEmpty {
             found[.unfit] = verdict.faults.map(\.kind.summary).joined(separator: "; ")
         }

@@ -36,7 +36,8 @@ def test_kick_and_ban(nodes, tab):
 def test_a_node_is_drained_and_removed(own_nodes, open_tab):
     tab = open_tab(own_nodes[0])
     tab.go("")
-    row = tab.rows.filter(has_text=name(own_nodes[2]))
+    row, facts = (tab.row(name(own_nodes[2])).nth(index) for index in range(2))
+    expect(facts).to_contain_text("No faults2/22/2WorkingIn sync")
     with Client(own_nodes[2].port, "moved", version=5) as client:
         row.get_by_role("button", name="Drain").click()
         tab.confirm("Drain")

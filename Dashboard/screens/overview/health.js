@@ -9,7 +9,7 @@ import { icon } from "../../components/icon.js";
 /** @typedef {Member & { status?: NodeStatus, isDown: boolean }} ClusterNode */
 
 /**
- * A member that did not answer this poll is not alive, but it is down only if the cluster says so.
+ * A member that did not answer this poll is not alive, but it is down only if no linked node reaches it.
  * @param {Overview} overview
  * @returns {ClusterNode[]}
  */
@@ -31,7 +31,7 @@ export function members({ cluster, nodes, node: self, version }) {
       status: answer,
       state,
       alive: member.alive && !!answer,
-      isDown: !member.alive || state === "down",
+      isDown: state === "down",
     };
   });
 }
@@ -95,7 +95,14 @@ function assess(overview) {
     n: group.length,
   });
   const [absent, down] = [nodes.filter((node) => !node.alive), nodes.filter((node) => node.isDown)];
-  if (cluster.quorum === false && spare < 0) {
+  if (cluster.quorum === false && cluster.missing_leader === "elsewhere") {
+    return {
+      tone: "bad",
+      title: t("{node} cannot reach the cluster's leader", { node: overview.node }),
+      text: t("Other nodes have a leader. Check the network and the firewall at the cluster ports, in both directions."),
+    };
+  }
+  if (cluster.quorum === false && cluster.missing_leader === "majority_down") {
     return {
       tone: "bad",
       title: t("The cluster has no quorum"),
@@ -130,6 +137,14 @@ function assess(overview) {
         "Start it again. If it is permanently lost, remove it in the node table and add another.|Start them again. If one is permanently lost, remove it in the node table and add another.",
         { n: down.length },
       ),
+    };
+  }
+  const unfit = nodes.filter((node) => node.state === "unfit");
+  if (unfit.length) {
+    return {
+      tone: "warning",
+      title: t("{nodes} is unfit|{nodes} are unfit", names(unfit)),
+      text: t("The other nodes serve the clients. The table of links, disks and clocks shows the fault."),
     };
   }
   return {

@@ -29,6 +29,7 @@ function isDraining(node) {
 function state(node) {
   if (!node.status) return badge("bad", node.state === "down" ? t("Down") : t("Not answering"));
   if (node.state === "failed") return badge("bad", t("Failed"));
+  if (node.state === "unfit") return badge("bad", t("Unfit"));
   const { state: phase, clients, moved } = node.status.drain;
   if (phase === "prohibiting") return badge("warning", t("Drained"));
   if (!isDraining(node)) return badge("good", t("Running"));
@@ -147,7 +148,6 @@ export function nodeTable(overview) {
     ],
     [t("Memory"), (node) => bytes(node.status?.memory), "number wide"],
     [t("Free disk"), (node) => bytes(node.status?.disk_free), "number wide"],
-    [t("Sessions behind by"), (node) => entries(node.status?.session_log?.lag), "number wide"],
     [t("Operations"), actions, "actions"],
   ]);
 }

@@ -50,7 +50,7 @@ package struct ClusterAlarms: Sendable {
 
     /// One call at a time.
     /// - Parameter verdicts: by node.
-    package func update(_ verdicts: [String: Verdict]) {
+    package func update(_ verdicts: [String: FitnessVerdict]) {
         // The alarms for nodes that are down say all that an isolated node knows.
         let faults = verdicts.mapValues { $0.faults.filter { !$0.kind.duties.isEmpty } }.filter { !$0.value.isEmpty }
         deactivate(prefix: Self.unfitPrefix, except: faults.keys.sorted())

@@ -14,7 +14,7 @@ struct FitnessDelegate: FitnessMonitor.Delegate {
         return reading
     }
 
-    func apply(_ verdicts: [String: Verdict]) {
+    func apply(_ verdicts: [String: FitnessVerdict]) {
         plane.node.suspend(verdicts[plane.nodeName]?.suspended ?? [])
         alarms.update(verdicts)
     }

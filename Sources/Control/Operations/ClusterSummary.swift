@@ -11,6 +11,8 @@ package struct ClusterSummary: ControlMessage {
     package var featureLevel: Int?
     package var quorum: Bool?
     @Nullable package var leader: String?
+    /// Without a quorum: `elsewhere` if a linked node has a leader, `electing` if enough cores run, or `majority_down`.
+    package var missingLeader: String?
     package var voters: Int?
     /// The number of commands that this node has applied.
     package var applied: Int?
@@ -97,7 +99,9 @@ extension ClusterSummary {
             stoppedNodes: isKnown ? status.nodes.filter { !$0.isAlive }.map(\.member.name) : member.others.sorted(),
             name: status.name, id: metaHex(status.clusterID), epoch: Int(status.epoch),
             featureLevel: Int(status.featureLevel),
-            quorum: status.hasQuorum, leader: status.leader, voters: status.voters, applied: Int(status.sequence),
+            quorum: status.hasQuorum, leader: status.leader,
+            missingLeader: status.hasQuorum ? nil : status.missingLeader.name, voters: status.voters,
+            applied: Int(status.sequence),
             problem: status.problem,
             snapshots: snapshots, nodes: status.nodes.map { Self.node($0, logs[$0.member.name]) },
             changes: MemberChange.all(member.plan),

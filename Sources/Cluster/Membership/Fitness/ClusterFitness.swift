@@ -46,7 +46,7 @@ package struct ClusterFitness: Sendable, Equatable {
         for (name, peers) in BrokenLinks(among: sound).losers {
             faults[name]?.insert(Fault(.unlinked, peers.joined(separator: ", ")), at: 0)
         }
-        let fit = sound.filter { faults[$0.name] == [] && $0.verdict == Verdict() }
+        let fit = sound.filter { faults[$0.name] == [] && $0.verdict == FitnessVerdict() }
         fitCores = fit.filter { $0.role == .core && $0.sessions.applied != nil }.map(\.name).sorted()
         for node in facts {
             nodes[node.name] = Fitness(

@@ -93,7 +93,7 @@ extension Fault.Kind {
 }
 
 /// What a node has concluded about itself.
-package struct Verdict: Sendable, Equatable {
+package struct FitnessVerdict: Sendable, Equatable {
     /// Those that have lasted, the worst first.
     package var faults: [Fault] = []
     /// The duties that it has left to other nodes.

@@ -18,7 +18,7 @@ package struct FitnessLatch: Sendable {
     /// A longer pause between two updates counts as this much, because the process was not running.
     private static let maxStep: Int64 = 1000
 
-    package private(set) var verdict = Verdict()
+    package private(set) var verdict = FitnessVerdict()
     private var watches: [Fault.Kind: Watch] = [:]
     private var updatedAt: Int64?
     private var recoveredAt: Int64?

@@ -11,14 +11,14 @@ package final class FitnessMonitor: Sendable {
         func read() -> BrokerReading
         /// Called when a node's verdict has changed.
         /// - Parameter verdicts: of the nodes whose facts are known, by name.
-        func apply(_ verdicts: [String: Verdict])
+        func apply(_ verdicts: [String: FitnessVerdict])
     }
 
     /// What one tick hands to the next.
     private struct Progress {
         var meter: FactMeter
         var latch = FitnessLatch()
-        var verdicts: [String: Verdict] = [:]
+        var verdicts: [String: FitnessVerdict] = [:]
         var ticks = 0
     }
 
@@ -103,11 +103,11 @@ package final class FitnessMonitor: Sendable {
         var snapshot = FitnessBoard.Snapshot(fitness: fitness, measuredAt: [own.name: now])
         for entry in entries { snapshot.measuredAt[entry.facts.name] = entry.measuredAt }
         context.fitness.publish(snapshot)
-        progress.verdicts = fitness.nodes.mapValues(\.facts.verdict).filter { $0.value != Verdict() }
+        progress.verdicts = fitness.nodes.mapValues(\.facts.verdict).filter { $0.value != FitnessVerdict() }
         return own
     }
 
-    private func log(_ verdict: Verdict, previous: Duties) {
+    private func log(_ verdict: FitnessVerdict, previous: Duties) {
         guard verdict.suspended != previous else { return }
         guard !verdict.suspended.isEmpty else { return context.logger.notice("The node has resumed its duties.") }
         context.logger.warning(

@@ -68,7 +68,7 @@ package struct NodeFacts: Sendable, Equatable {
     package var unlinked: Set<String> = []
     /// Those of them that fell silent without a sign that their process has ended.
     package var silent: Set<String> = []
-    package var verdict = Verdict()
+    package var verdict = FitnessVerdict()
 
     package init(name: String, role: NodeRole) {
         self.name = name

@@ -18,6 +18,14 @@ package enum MissingLeader: Sendable, Equatable {
         }
     }
 
+    package var name: String {
+        switch self {
+        case .elsewhere: "elsewhere"
+        case .electing: "electing"
+        case .majorityDown: "majority_down"
+        }
+    }
+
     package var nextStep: String {
         switch self {
         case .elsewhere(let leader):
