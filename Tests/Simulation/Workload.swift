@@ -17,6 +17,7 @@ final class Workload {
     private let retained: RetainedAudit
     private let overload: Overload
     private let status: StatusAudit
+    private let fitness: FitnessAudit
 
     init(in world: World) {
         self.world = world
@@ -57,6 +58,7 @@ final class Workload {
         retained = RetainedAudit(in: world)
         overload = Overload(bystander: subscribers[0].accounts[0], in: world)
         status = StatusAudit(in: world)
+        fitness = FitnessAudit(in: world)
         subscribers += workers + [overload.subscriber, statusSubscriber, absentSubscriber]
     }
 

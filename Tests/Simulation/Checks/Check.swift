@@ -67,6 +67,9 @@ enum Check: String, CaseIterable {
     case readyCannotServe = "ready-cannot-serve"
     case readyWithoutLink = "ready-without-link"
     case readyWithOldRules = "ready-with-old-rules"
+    case readyWithWrongClock = "ready-with-wrong-clock"
+    case unfitWithoutFault = "unfit-without-fault"
+    case allUnfit = "all-unfit"
     /// No node acknowledges, and one says `serving`.
     case servingWithoutQuorum = "serving-without-quorum"
     case statusLeader = "status-leader"
