@@ -122,13 +122,13 @@ def test_block_keeps_all_rows_of_an_acknowledged_message_and_drops_those_of_a_wi
     rules = rule(receiver.url, buffer={"mode": mode, "max_bytes": "64KB", "on_full": "block"}, batch={"max_messages": 100})
     rules["r.yaml"] = rules["r.yaml"].replace("SELECT clientid, payload.n", "FOREACH payload.items DO clientid, item")
     node = sluice(rules=rules)
-    device = client(node, "device", will=Will("r/a", b'{"items": [1], "pad": ""}', qos=1))
-    client(node, "c").publish("r/a", json.dumps({"items": list(range(400)), "pad": "x" * 1000}).encode(), qos=1)
-    wait_for(lambda: node.sink(SINK)["queuing_bytes"] >= 400_000)
+    device = client(node, "device", will=Will("r/a", b'{"items": [1]}', qos=1))
+    client(node, "c").publish("r/a", json.dumps({"items": list(range(2000))}).encode(), qos=1)
+    wait_for(lambda: node.sink(SINK)["queuing_bytes"] > 4 * 65_536)
     device.close()
     wait_for(lambda: node.sink(SINK)["dropped.queue_full"] == 1)
     is_up.append(True)
-    wait_for(lambda: arrived(receiver, "c") == list(range(400)))
+    wait_for(lambda: arrived(receiver, "c") == list(range(2000)))
     assert arrived(receiver, "device") == []
 
 
