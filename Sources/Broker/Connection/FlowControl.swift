@@ -37,10 +37,11 @@ final class FlowControl {
         if beginsFlow || congestion.isBroadcastQueueLong, admission.isChargedForBroadcasts(.init(demand.rules)) {
             demand.isBroadcast = true
         }
+        let sink = packet.qos == .atMostOnce ? nil : admission.overfullSink(of: demand.rules)
         demand.rules = nil
         demand.shards = 0
         demand.nodes &= congestion.overfullNodes
-        guard let obstacle = admission.obstacle(to: demand) else { return true }
+        guard let obstacle = sink ?? admission.obstacle(to: demand) else { return true }
         pause(connection, for: .noRoom, until: obstacle)
         return false
     }

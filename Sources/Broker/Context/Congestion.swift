@@ -20,6 +20,8 @@ final class Congestion {
     var nodes: UInt64 = 0
     /// Nodes whose link is at twice its mark. Their publishers pause before a message instead of after it.
     var overfullNodes: UInt64 = 0 { didSet { update() } }
+    /// A sink with `on_full: block` has twice its bound. Its QoS 1 and 2 publishers pause before a message too.
+    var hasOverfullSink = false { didSet { update() } }
     /// The WAL or the session log lags, so publishers of persisted messages wait.
     var isLogBehind = false { didSet { update() } }
     /// One of them refused writes at the end of the last tick.
@@ -42,7 +44,7 @@ final class Congestion {
     private(set) var holdsMessages = false
 
     @inline(__always)
-    private func update() { holdsMessages = overfullNodes != 0 || isLogBehind || isBroadcastBehind }
+    private func update() { holdsMessages = overfullNodes != 0 || hasOverfullSink || isLogBehind || isBroadcastBehind }
 
     /// For how many sessions a message is queued by those filters.
     func broadcastSessions(on topic: Bytes) -> Int {

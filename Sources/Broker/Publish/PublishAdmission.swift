@@ -127,6 +127,16 @@ final class PublishAdmission {
             ? .broadcasts : nil
     }
 
+    /// An overfull sink of these rules, or of those that take their derived messages. It drops no acknowledged row, so its bound
+    /// holds only if new connections cannot add a message each.
+    func overfullSink(of set: RuleSetRunner?) -> Obstacle? {
+        guard congestion.hasOverfullSink, let set else { return nil }
+        if set.isOverfull, rules.isCongested(set) { return .rules(set, installs: rules.sets.installs) }
+        let charged = charge(of: Producer(set))
+        if case .rules(let derived, _) = charged, derived.isOverfull { return charged }
+        return nil
+    }
+
     private func persists(_ obstacle: Obstacle) -> Bool {
         switch obstacle {
         case .rules(let set, let installs): installs == rules.sets.installs && rules.isCongested(set)

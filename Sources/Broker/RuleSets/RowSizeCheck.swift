@@ -39,7 +39,7 @@ struct RowSizeCheck {
         let known = Set((earlier?.entries ?? []).compactMap { $0.action?.content.hash })
         for entry in plan.entries where entry.identity.isEnabled {
             guard let action = entry.action, !known.contains(action.content.hash),
-                case .success(let definition) = entry.definition
+                case .success(let definition) = entry.definition, definition.worker.onFull != .block
             else { continue }
             check(definition.worker.maxBytes, key: "buffer.max_bytes", ["sink.name": "\(action.id)"])
         }

@@ -61,6 +61,8 @@ final class RuleSetRunner {
         congestibleSinks.contains(where: \.isCongested) || states.contains(where: \.holdsPublishers)
     }
 
+    var isOverfull: Bool { congestibleSinks.contains(where: \.isOverfull) }
+
     deinit { members.deallocate() }
 
     /// The runner of the group's n-th rule.

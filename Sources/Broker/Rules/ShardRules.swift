@@ -8,8 +8,6 @@ final class ShardRules {
 
     /// By the source's id.
     private(set) var bySource: [String: RuleSetRunner] = [:]
-    /// Whether a sink has `on_full: block`.
-    private(set) var mayBlock = false
     /// Rises with each rule set.
     private(set) var installs = 0
 
@@ -21,6 +19,8 @@ final class ShardRules {
     private var topicSets: [[ObjectIdentifier]: RuleSetRunner] = [:]
     /// The sinks with `buffer.replicate: always`.
     private var strictSinks: [SinkHandle] = []
+    /// The sinks with `on_full: block`.
+    private var blockingSinks: [SinkHandle] = []
 
     init(ignoresSystemTopics: Bool, pending: PendingRows) {
         self.ignoresSystemTopics = ignoresSystemTopics
@@ -34,12 +34,15 @@ final class ShardRules {
         topicSets = [:]
         bySource = snapshot.bySource.mapValues { makeSet($0) }
         let sinks = snapshot.enabledSinks
-        mayBlock = sinks.contains(where: \.blocks)
+        blockingSinks = sinks.filter(\.blocks)
         let used = Set(sinks.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
         strictSinks = snapshot.rules.filter(\.isEnabled).flatMap(\.directWorkers).filter(\.requiresReplication)
         installs += 1
     }
+
+    var mayBlock: Bool { !blockingSinks.isEmpty }
+    var hasOverfullSink: Bool { blockingSinks.contains(where: \.isOverfull) }
 
     /// Whether rows that must be replicated have to wait for earlier ones, which are on their way into the shared log.
     var delaysRows: Bool { strictSinks.contains(where: \.delaysRows) }

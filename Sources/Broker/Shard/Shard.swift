@@ -201,6 +201,7 @@ final class Shard: @unchecked Sendable {
         readClock()
         // Before the tick records any time by a clock that was set.
         sessions.followClock()
+        context.congestion.hasOverfullSink = rules.sets.hasOverfullSink
         if context.now - previous > Self.stallTime { persistence?.resumeAfterStall() }
     }
 

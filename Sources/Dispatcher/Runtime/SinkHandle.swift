@@ -81,6 +81,9 @@ package final class SinkHandle: Sendable {
         blocks && (inbox.isCongested || queue.isFullElsewhere) || mayReplicate && queue.holdsPublishers
     }
 
+    /// Whether it blocks, and its buffer is so far beyond its bound that publishers are to wait before their messages.
+    package var isOverfull: Bool { blocks && (inbox.isOverfull || queue.isOverfull) }
+
     /// Whether QoS 1 and 2 messages are refused at present.
     package var refusesRows: Bool { requiresReplication && queue.refusesRows }
 

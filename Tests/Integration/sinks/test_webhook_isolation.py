@@ -7,7 +7,7 @@ import pytest
 from support.api import serve
 from support.cluster import alarms
 from support.mqtt import Will
-from support.waiting import wait_for
+from support.waiting import holds_for, wait_for
 
 SINK = "http:r~1"
 
@@ -125,9 +125,13 @@ def test_block_keeps_all_rows_of_an_acknowledged_message_and_drops_those_of_a_wi
     device = client(node, "device", will=Will("r/a", b'{"items": [1]}', qos=1))
     client(node, "c").publish("r/a", json.dumps({"items": list(range(2000))}).encode(), qos=1)
     wait_for(lambda: node.sink(SINK)["queuing_bytes"] > 4 * 65_536)
+    late = client(node, "late")
+    late.send(late.publish_packet("r/a", b'{"items": [1]}', qos=1, identifier=1))
     device.close()
     wait_for(lambda: node.sink(SINK)["dropped.queue_full"] == 1)
+    holds_for(lambda: node.sink(SINK)["queuing"] == 2000, 0.3)
     is_up.append(True)
+    wait_for(lambda: arrived(receiver, "late") == [1])
     wait_for(lambda: arrived(receiver, "c") == list(range(2000)))
     assert arrived(receiver, "device") == []
 
