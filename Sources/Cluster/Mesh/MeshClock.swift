@@ -7,6 +7,8 @@ final class MeshClock {
     private let clock: ClusterClock
     private let isJoining: @Sendable () -> Bool
     private var selection = ClockSelection()
+    /// The mesh's members date from a join, which can end before this thread has got the final list.
+    private var hasPartialMembers = false
 
     init(_ clock: ClusterClock, core: MeshCore, isJoining: @escaping @Sendable () -> Bool) {
         self.core = core
@@ -30,9 +32,16 @@ final class MeshClock {
         return report
     }
 
-    /// Call it with each report and each tick, and around a change of the members.
+    /// A new core may complete a majority.
+    func membersChanged() {
+        hasPartialMembers = false
+        update()
+    }
+
+    /// Call it with each report and each tick, and before a change of the members.
     func update() {
         guard core.hasStarted else { return }
+        if isJoining() { hasPartialMembers = true }
         let reading = clock.system.read()
         let links = core.slots.compactMap { $0?.link }
         let previous = selection.offset ?? reading.wallOffset
@@ -52,7 +61,7 @@ final class MeshClock {
         }
     }
 
-    private var hasCluster: Bool { core.options.clusterID != 0 && !isJoining() }
+    private var hasCluster: Bool { core.options.clusterID != 0 && !hasPartialMembers && !isJoining() }
 
     /// Without the members of 0.3, which use their system clocks and do not report them.
     private var membership: ClockSelection.Membership {

@@ -195,9 +195,9 @@ extension MeshCore {
     // MARK: Membership
 
     func setMembers(_ list: [MeshMember], removed gone: Set<UInt64>, asOf sequence: UInt64) {
-        // A lone node's present time becomes its cluster's, and a new core may complete a majority.
+        // A lone node's present time becomes its cluster's.
         clock?.update()
-        defer { clock?.update() }
+        defer { clock?.membersChanged() }
         options.membersAsOf = sequence
         members = Dictionary(list.filter { $0.name != options.name }.map { ($0.name, $0) }) { $1 }
         removed = gone
