@@ -129,7 +129,7 @@ def test_block_keeps_all_rows_of_an_acknowledged_message_and_drops_those_of_a_wi
     late.send(late.publish_packet("r/a", b'{"items": [1]}', qos=1, identifier=1))
     device.close()
     wait_for(lambda: node.sink(SINK)["dropped.queue_full"] == 1)
-    holds_for(lambda: node.sink(SINK)["queuing"] == 2000, 0.3)
+    holds_for(lambda: node.sink(SINK)["received"] == 2001, 0.3)
     is_up.append(True)
     wait_for(lambda: arrived(receiver, "late") == [1])
     wait_for(lambda: arrived(receiver, "c") == list(range(2000)))
