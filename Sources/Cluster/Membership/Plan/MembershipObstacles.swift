@@ -30,8 +30,8 @@ extension MetaFailure {
         .conflict(reason: "\(name) cannot vote: \(reason)", next: "sluice ctl cluster status")
     }
 
-    static func waitsFor(_ other: ClusterMember) -> MetaFailure {
-        .conflict(reason: "the vote of \(other.name) changes first", next: watch)
+    static func waitsFor(_ name: String) -> MetaFailure {
+        .conflict(reason: "the vote of \(name) changes first", next: watch)
     }
 
     static func noSuccessor(of name: String) -> MetaFailure {

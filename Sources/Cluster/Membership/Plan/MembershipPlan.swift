@@ -94,7 +94,7 @@ package struct MembershipPlan: Sendable {
     }
 
     /// A core whose vote has changed in the session log, and is about to change in the cluster's log.
-    private var halfChanged: ClusterMember? {
+    private var halfChanged: String? {
         guard let sessions = facts.sessions.group else { return nil }
         return facts.state.members.values.filter { core in
             let votes = (meta: facts.meta.role(of: core.id) == .voter, sessions: sessions.role(of: core.id) == .voter)
@@ -103,7 +103,7 @@ package struct MembershipPlan: Sendable {
             case .draining: return false
             case .handedOver, .forced: return votes.meta && sessions.role(of: core.id) == nil
             }
-        }.min { $0.name < $1.name }
+        }.map(\.name).min()
     }
 
     // MARK: Leaving

@@ -37,6 +37,7 @@ struct RemovalCheck {
 
     func quorumObstacle(in group: GroupMembership) -> MetaFailure? {
         guard group.role(of: member.id) == .voter else { return nil }
+        if let removed = group.voters.first(where: { facts.isRemoved($0.id) }) { return .waitsFor(removed.name) }
         let others = group.voters.filter { $0.id != member.id }
         guard !others.isEmpty else {
             return heirs.isEmpty ? .isOnlyCore(member.name) : .haveNoVote(heirs.map(\.name))
