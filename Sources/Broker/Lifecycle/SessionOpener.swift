@@ -57,6 +57,10 @@ final class SessionOpener: @unchecked Sendable {
         context.assertConfined()
         guard client.isAwaitingSession else { return }
         if let refusal = persistence?.refusal(of: packet) { return client.refuse(refusal, packet) }
+        // It may have waited while the node hung, and its will would pass for that of the client's newest connection.
+        if packet.will?.retain == true, persistence?.isUnverified == true, client.numberIfAbandoned != nil {
+            return client.dropAsStale(packet)
+        }
         let mayCreate = mayCreate || persistence?.mayCreateSession(for: packet) ?? true
         switch registry.claim(
             packet.clientID, shard: context.index, make: { mayCreate ? makeSession(packet, client) : nil })

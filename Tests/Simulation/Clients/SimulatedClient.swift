@@ -16,6 +16,9 @@ private final class MemoryTransport: Transport {
     var isBlocked = false
     /// The client has something to do.
     var hasNews = false
+    var hasClientClosed = false
+
+    override func hasPeerEnded() -> Bool { hasClientClosed }
 
     override func write(_ out: OutputBuffer) -> Bool {
         guard !isClosed else { return false }
@@ -104,6 +107,8 @@ class SimulatedClient {
     var node: SimulatedNode? { link?.node }
 
     var mayConnect: Bool { true }
+    /// The kernel accepts the connections of a frozen process.
+    var connectsToFrozenNodes: Bool { false }
     var will: WillMessage? { nil }
 
     /// - Parameter isPresent: the broker had the session.
@@ -133,6 +138,7 @@ class SimulatedClient {
         if awaitsConnack, let onlineAt, world.runtime.read().wall - onlineAt >= Int64(expiry) * 1000 {
             needsCleanStart = true
         }
+        link.transport.hasClientClosed = true
         link.notify { $0.peerEnded("tcp_closed") }
     }
 
@@ -186,7 +192,9 @@ class SimulatedClient {
 
     private func connect() {
         guard mayConnect else { return nextAttempt = world.now + 250 }
-        let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter { $0.isListening && $0.isRunning }
+        let nodes = (pinnedNode.map { [$0] } ?? world.nodes).filter {
+            $0.isListening && ($0.isRunning || connectsToFrozenNodes)
+        }
         guard let node = world.pick(nodes), let broker = node.broker else { return nextAttempt = world.now + 100 }
         let shard = world.draw(0...SimulatedNode.shards - 1)
         let transport = MemoryTransport()

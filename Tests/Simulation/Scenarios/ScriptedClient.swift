@@ -18,6 +18,7 @@ final class ScriptedClient: SimulatedClient {
     }
 
     override var mayConnect: Bool { connectionCount == 0 }
+    override var connectsToFrozenNodes: Bool { true }
     override var will: WillMessage? { lastWill }
     override func connected(isPresent: Bool) { connack = (.success, isPresent) }
     override func refused(_ reason: ReasonCode) { connack = (reason, false) }
