@@ -1,6 +1,5 @@
 import Access
 import Buffers
-
 import Cluster
 import Listeners
 import Logging
@@ -17,6 +16,7 @@ final class Admission {
     private let opener: SessionOpener
     private let sessions: SessionTable
     private let wills: WillPublisher
+    private let retained: RetainedPublisher
     private let review: AccessReview
     private let delivery: Delivery
     private let subscriptions: SubscriptionHandler
@@ -27,8 +27,8 @@ final class Admission {
 
     init(
         refusals: LoginRefusals, router: Router, opener: SessionOpener, sessions: SessionTable, wills: WillPublisher,
-        review: AccessReview,
-        delivery: Delivery, subscriptions: SubscriptionHandler, rules: RuleStage, ruleEvents: ClientRuleEvents,
+        retained: RetainedPublisher, review: AccessReview, delivery: Delivery, subscriptions: SubscriptionHandler,
+        rules: RuleStage, ruleEvents: ClientRuleEvents,
         systemEvents: ClientSystemEvents, persistence: (any SessionPersistence)?, context: ShardContext
     ) {
         self.refusals = refusals
@@ -37,6 +37,7 @@ final class Admission {
         self.opener = opener
         self.sessions = sessions
         self.wills = wills
+        self.retained = retained
         self.review = review
         self.delivery = delivery
         self.subscriptions = subscriptions
@@ -184,16 +185,19 @@ final class Admission {
         session.lastConnect = .init(version: packet.version, keepAlive: packet.keepAlive)
         // [MQTT-3.1.3-9]
         session.willAt = nil
+        let connectionTime = retained.connectionTime
         // A session that has been on another node meanwhile is a new object.
         session.publisher = Publisher(
             clientID: session.clientID, username: packet.username, peerHost: endpoints.peerHost,
             peerName: endpoints.peerName, access: client,
             presentSince: min(session.publisher.presentSince, rules.context.uptimeNanoseconds),
-            writer: withBytes(session.clientID) { RetainedWriter(client: $0, connectedAt: context.wall, isWill: false) }
+            writer: withBytes(session.clientID) {
+                RetainedWriter(client: $0, connectedAt: connectionTime, isWill: false)
+            }
         )
         session.access = client
         // [MQTT-3.1.2-7]
-        session.will = packet.will.flatMap { wills.makeWill($0, session: session) }
+        session.will = packet.will.flatMap { wills.makeWill($0, session: session, connectionTime: connectionTime) }
         session.awaitingRelease.beginConnection(now: context.now)
         if session.owner == nil { session.owner = client?.owner }
     }

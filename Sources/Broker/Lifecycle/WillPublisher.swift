@@ -33,12 +33,13 @@ final class WillPublisher {
     }
 
     /// [MQTT-3.1.2-14] [MQTT-3.1.2-15] [MQTT-3.1.3-10] [MQTT3-3.1.2-16] [MQTT3-3.1.2-17]
+    /// - Parameter connectionTime: of the connection's ``RetainedWriter``. The will is stored with it as its time of receipt.
     /// - Returns: nil if the topic is too long with the client's mountpoint.
-    func makeWill(_ will: WillMessage, session: Session) -> Will? {
+    func makeWill(_ will: WillMessage, session: Session, connectionTime: Int64) -> Will? {
         let properties = OutputBuffer()
         will.properties.appendForwarded(to: properties)
         let traits = MessageTraits(
-            receivedAt: context.wall, publisherID: session.id, qos: will.qos.rawValue, isRetained: will.retain)
+            receivedAt: connectionTime, publisherID: session.id, qos: will.qos.rawValue, isRetained: will.retain)
         let mounted = withBytes(will.topic) { topics.withMounted($0, at: session.mountpoint) { $0.map(Array.init) } }
         guard let mounted else {
             context.counters.topicsRefused.add(1)
@@ -127,7 +128,6 @@ final class WillPublisher {
     /// would take it for the newer one. [!MQTT-3.1.2-8]
     private func publish(_ will: Will, of session: Session) -> StorageEffect {
         let publisher = will.message.header.publisher.map { client in
-            // The will was received with its connection's CONNECT.
             let connectedAt = will.message.traits.receivedAt
             return Publisher(
                 client,

@@ -74,8 +74,8 @@ final class Publisher: @unchecked Sendable {
             presentSince: publisher.presentSince, writer: publisher.writer)
     }
 
-    /// The same client, for its will.
-    convenience init(_ publisher: Publisher, writer: RetainedWriter) {
+    /// The same client, for its will or a delayed message.
+    convenience init(_ publisher: Publisher, writer: RetainedWriter?) {
         self.init(
             clientID: publisher.clientID, username: publisher.username, peerHost: publisher.peerHost,
             peerName: publisher.peerName, access: publisher.access, claim: publisher.claim, ruleID: publisher.ruleID,

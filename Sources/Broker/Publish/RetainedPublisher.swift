@@ -41,9 +41,13 @@ final class RetainedPublisher {
         return insert(Message.make(copying: message))
     }
 
+    /// See ``RetainedStore/connectionTime(wall:)``.
+    var connectionTime: Int64 { store.connectionTime(wall: context.wall) }
+
     /// Whether the message is a will whose client has since published on the topic over a later connection.
     func isSuperseded(_ message: MessageView) -> Bool {
-        message.publisher?.writer.flatMap { store.successor(of: $0, on: message.topic) }?.isWill == false
+        message.publisher?.writer.flatMap { store.successor(of: $0, on: message.topic, wall: context.wall) }?.isWill
+            == false
     }
 
     private func delete(by message: MessageView) -> StorageEffect {

@@ -200,8 +200,12 @@ final class SpecialTopics: TopicCheck {
     /// - Returns: nil if the store of delayed messages is full, which is counted.
     @inline(never)
     func delay(_ message: MessageView, until dueAt: Int64) -> StorageEffect? {
+        var publisher = message.publisher
+        // It is late on purpose, so the client's next connection does not supersede it.
+        if message.traits.isRetained, let client = publisher { publisher = Publisher(client, writer: nil) }
         let entry = DelayedMessage(
-            message: Message.make(copying: message), dueAt: dueAt, requiredEpoch: persistence?.requiredEpoch ?? 0)
+            message: Message.make(copying: message, publisher: publisher), dueAt: dueAt,
+            requiredEpoch: persistence?.requiredEpoch ?? 0)
         guard delayed.add(entry) else {
             reportDelayedFull(message)
             return nil

@@ -122,7 +122,8 @@ final class Shard: @unchecked Sendable {
             scheduler: scheduler, persistence: persistence, context: context)
         let refusals = LoginRefusals(log: node.refusals, access: access, context: context)
         let clientAdmission = Admission(
-            refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, review: review,
+            refusals: refusals, router: router, opener: opener, sessions: sessions, wills: wills, retained: retained,
+            review: review,
             delivery: delivery, subscriptions: subscriptions, rules: rules, ruleEvents: ruleEvents,
             systemEvents: systemEvents, persistence: persistence, context: context)
         let authenticator = Authenticator(

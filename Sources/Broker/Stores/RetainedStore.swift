@@ -1,5 +1,6 @@
 import Buffers
 import Cluster
+import Synchronization
 
 /// The retained message of each topic, for the whole node and longer than any session. [MQTT3-3.1.2-7]
 ///
@@ -26,6 +27,8 @@ final class RetainedStore: Sendable {
     }
 
     private let state = Guarded(State())
+    /// Milliseconds since 1970 of the latest change. Written under the lock.
+    private let latestTime = Atomic<Int64>(0)
     /// The most topics that may have one; 0 for no limit.
     private let limit: Int
     /// What all messages together may take in memory; 0 for no limit.
@@ -40,15 +43,41 @@ final class RetainedStore: Sendable {
 
     func hasMessage(on topic: Bytes) -> Bool { state.withLock { Self.find(topic, in: $0.root) != nil } }
 
-    /// The later connection of the same client that has last changed the topic, if `writer` is a will and there is one.
-    func successor(of writer: RetainedWriter, on topic: Bytes) -> RetainedWriter? {
-        state.withLock { Self.successor(of: writer, on: topic, in: $0) }
+    /// The time of a CONNECT for its ``RetainedWriter``: after all changes so far, even if the clock was set back. Takes no lock.
+    func connectionTime(wall: Int64) -> Int64 { max(wall, latestTime.load(ordering: .relaxed) + 1) }
+
+    /// The later connection of the same client that has last changed the topic, if that supersedes a change by `writer`.
+    func successor(of writer: RetainedWriter, on topic: Bytes, wall: Int64) -> RetainedWriter? {
+        state.withLock { Self.successor(of: writer, on: topic, wall: wall, in: $0) }
     }
 
-    private static func successor(of writer: RetainedWriter?, on topic: Bytes, in state: State) -> RetainedWriter? {
-        guard let writer, writer.isWill else { return nil }
-        let last = state.replica?[topic]?.stamp.writer ?? find(topic, in: state.root)?.header.publisher?.writer
-        return last?.supersedes(writer) == true ? last : nil
+    private static func successor(of writer: RetainedWriter?, on topic: Bytes, wall: Int64, in state: State)
+        -> RetainedWriter?
+    {
+        guard let writer, let last = stamp(of: topic, in: state),
+            HybridClock.wall(of: last.time) <= wall + RetainedReplica.largestLead
+        else { return nil }
+        let time = HybridClock.reading(wall: max(wall, state.replica?.latestTime ?? 0))
+        return last.supersedes(RetainedStamp(time: time, origin: writer.origin)) ? last.writer : nil
+    }
+
+    /// A node without a mesh has none for deletions.
+    private static func stamp(of topic: Bytes, in state: State) -> RetainedStamp? {
+        guard state.replica == nil else { return state.replica?[topic]?.stamp }
+        guard let message = find(topic, in: state.root), let writer = message.header.publisher?.writer else {
+            return nil
+        }
+        return RetainedStamp(time: HybridClock.reading(wall: message.traits.receivedAt), origin: writer.origin)
+    }
+
+    /// Runs a change under the lock.
+    private func change<Result>(wall: Int64, _ body: (inout State) -> Result) -> Result {
+        state.withLock { state in
+            let result = body(&state)
+            let latest = state.replica?.latestTime ?? max(wall, latestTime.load(ordering: .relaxed))
+            latestTime.store(latest, ordering: .relaxed)
+            return result
+        }
     }
 
     /// What a level of a topic takes, about: a hundred of them are more than most messages.
@@ -67,11 +96,13 @@ final class RetainedStore: Sendable {
     ) -> Outcome {
         let levels = Self.levels(of: message.view.topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
-        return state.withLock { state in
+        return change(wall: wall) { state in
             withExtendedLifetime(message) {
                 guard let stamp else {
                     let writer = message.header.publisher?.writer
-                    guard Self.successor(of: writer, on: message.view.topic, in: state) == nil else { return .older }
+                    guard Self.successor(of: writer, on: message.view.topic, wall: wall, in: state) == nil else {
+                        return .older
+                    }
                     let outcome = place(message, levels, &state, persist)
                     guard case .stored = outcome, !Self.isLocal(message.view.topic) else { return outcome }
                     return .stored(state.replica?.write(message.view.topic, isDeleted: false, wall: wall, by: writer))
@@ -93,7 +124,7 @@ final class RetainedStore: Sendable {
         let topic = message.view.topic
         let levels = Self.levels(of: topic)
         guard levels.count <= Self.deepest else { return .tooDeep }
-        return state.withLock { state in
+        return change(wall: 0) { state in
             let outcome = place(message, levels, &state, isBounded: false) { true }
             if case .stored = outcome, !Self.isLocal(topic) {
                 let time = HybridClock.reading(wall: message.traits.receivedAt)
@@ -106,7 +137,7 @@ final class RetainedStore: Sendable {
     /// A deletion from an earlier life of the node, which other nodes may not have heard of.
     /// - Returns: false when the topic has a message again, or the node has no mesh.
     func restoreDeletion(of topic: Bytes, stamp: RetainedStamp) -> Bool {
-        state.withLock { state in
+        change(wall: 0) { state in
             guard state.replica != nil, Self.find(topic, in: state.root) == nil else { return false }
             state.replica?.restore(topic, stamp: stamp, isDeleted: true)
             return true
@@ -152,13 +183,13 @@ final class RetainedStore: Sendable {
     ) -> RetainedStamp? {
         let levels = Self.levels(of: topic)
         guard levels.count <= Self.deepest else { return nil }
-        return state.withLock { state in
+        return change(wall: wall) { state in
             if let stamp {
                 guard state.replica?.admit(topic, stamp: stamp, isDeleted: true, wall: wall) == .admitted else {
                     return nil
                 }
             }
-            guard Self.successor(of: writer, on: topic, in: state) == nil else { return nil }
+            guard Self.successor(of: writer, on: topic, wall: wall, in: state) == nil else { return nil }
             let isOwn = stamp == nil && !Self.isLocal(topic)
             let own = isOwn ? state.replica?.write(topic, isDeleted: true, wall: wall, by: writer) : nil
             let wasThere = Self.remove(levels[...], below: state.root, only: nil, &state)

@@ -56,6 +56,9 @@ package struct RetainedReplica {
     /// Topics that are in line to be forgotten; never more than have a message or a tombstone.
     package var queuedCount: Int { tombstones.count }
 
+    /// Milliseconds since 1970 of the latest change that it has made or seen.
+    package var latestTime: Int64 { HybridClock.wall(of: clock.last) }
+
     // MARK: What happens here
 
     /// A client of this node has set or deleted the topic's message.

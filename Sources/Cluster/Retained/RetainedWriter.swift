@@ -21,22 +21,29 @@ package struct RetainedWriter: Equatable, Sendable {
     }
 
     package var isWill: Bool { origin & 1 != 0 }
-    private var client: UInt64 { origin >> Self.clientShift }
+    fileprivate var client: UInt64 { origin >> Self.clientShift }
+    fileprivate var connectedAt: Int64 { Int64(origin >> 1 & Self.timeMask) }
 
-    /// Whether `other` is the will of an earlier connection of the same client.
-    package func supersedes(_ other: RetainedWriter) -> Bool {
-        guard other.isWill, client != 0, client == other.client else { return false }
-        // The times wrap around.
-        let lead = (origin >> 1 &- other.origin >> 1) & Self.timeMask
-        return lead > 0 && lead < Self.timeMask / 2
-    }
+    /// Milliseconds from the CONNECT to that time, of which the low 40 bits count.
+    fileprivate func age(at time: Int64) -> Int64 { ((time &- connectedAt) << 24) >> 24 }
 }
 
 extension RetainedStamp {
+    /// Milliseconds after a CONNECT in which a stalled node may still read packets of the client's previous connection. The
+    /// bound limits the harm if a clock has put two connections in the wrong order.
+    private static let maxOverlap: Int64 = 5000
+
     package var writer: RetainedWriter { RetainedWriter(origin: origin) }
 
-    /// The later change wins, except that a will loses to any change by a later connection of its client.
-    func replaces(_ other: RetainedStamp) -> Bool {
-        writer.supersedes(other.writer) || self > other && !other.writer.supersedes(writer)
+    /// Whether `other` is a will or a late packet of an earlier connection of the same client.
+    package func supersedes(_ other: RetainedStamp) -> Bool {
+        guard writer.client != 0, writer.client == other.writer.client, other.writer.age(at: writer.connectedAt) > 0
+        else { return false }
+        // A CONNECT that is later than its own change was timed by a wrong clock.
+        guard writer.age(at: HybridClock.wall(of: time)) >= -1 else { return false }
+        return other.writer.isWill || writer.age(at: HybridClock.wall(of: other.time)) < Self.maxOverlap
     }
+
+    /// The later change wins, unless the other one supersedes it.
+    func replaces(_ other: RetainedStamp) -> Bool { supersedes(other) || self > other && !other.supersedes(self) }
 }

@@ -62,29 +62,48 @@ import Testing
         #expect(stamp > ahead)
     }
 
-    /// The will is the later change in all cases.
-    @Test(arguments: [
-        (client: "device", connectedAt: Int64(1), willWins: false), (client: "device", connectedAt: 0, willWins: true),
-        (client: "device", connectedAt: -1, willWins: true), (client: "other", connectedAt: 1, willWins: true),
-    ])
-    func `a will loses only to a later connection of its client, in either order`(
-        client: String, connectedAt: Int64, willWins: Bool
-    ) {
-        func stamp(_ client: String, connectedAt: Int64, isWill: Bool, at time: Int64) -> RetainedStamp {
-            let writer = withTopic(client) {
-                RetainedWriter(client: $0, connectedAt: Self.wall + connectedAt, isWill: isWill)
-            }
-            return RetainedStamp(time: HybridClock.reading(wall: Self.wall + time), origin: writer.origin)
+    /// Times count from ``wall``.
+    private func stamp(_ client: String = "device", connectedAt: Int64, at time: Int64, isWill: Bool = false)
+        -> RetainedStamp
+    {
+        let writer = withTopic(client) {
+            RetainedWriter(client: $0, connectedAt: Self.wall + connectedAt, isWill: isWill)
         }
-        let message = stamp(client, connectedAt: connectedAt, isWill: false, at: 10)
-        let will = stamp("device", connectedAt: 0, isWill: true, at: 20)
-        for order in [[message, will], [will, message]] {
-            var replica = RetainedReplica(origin: 1)
-            withTopic("t") { topic in
-                for stamp in order { _ = replica.admit(topic, stamp: stamp, isDeleted: false, wall: Self.wall) }
-                #expect(replica[topic]?.stamp == (willWins ? will : message))
-            }
+        return RetainedStamp(time: HybridClock.reading(wall: Self.wall + time), origin: writer.origin)
+    }
+
+    /// The stamps that are left after each rotation of the list, forwards and backwards.
+    private func winners(of stamps: [RetainedStamp]) -> Set<RetainedStamp?> {
+        let orders = stamps.indices.map { Array(stamps[$0...] + stamps[..<$0]) }
+        return Set(
+            (orders + orders.map { Array($0.reversed()) }).map { order in
+                var replica = RetainedReplica(origin: 1)
+                return withTopic("t") { topic in
+                    for stamp in order { _ = replica.admit(topic, stamp: stamp, isDeleted: false, wall: Self.wall) }
+                    return replica[topic]?.stamp
+                }
+            })
+    }
+
+    @Test func `a will and a late packet lose to their client's next connection, in any order`() {
+        let next = stamp(connectedAt: 100, at: 110)
+        let will = stamp(connectedAt: 0, at: 60_000, isWill: true)
+        #expect(winners(of: [next, stamp(connectedAt: 0, at: 1000), will]) == [next])
+    }
+
+    @Test func `a will replaces the messages of its own and earlier connections, and of other clients`() {
+        let will = stamp(connectedAt: 0, at: 1000, isWill: true)
+        for other in [
+            stamp(connectedAt: 0, at: 10), stamp(connectedAt: -100, at: 10), stamp("other", connectedAt: 5, at: 10),
+        ] {
+            #expect(winners(of: [other, will]) == [will])
         }
+    }
+
+    @Test func `a wrong time of a CONNECT does not block the client's later messages`() {
+        let later = stamp(connectedAt: 0, at: 6000)
+        #expect(winners(of: [stamp(connectedAt: 100, at: 110), later]) == [later])
+        #expect(winners(of: [stamp(connectedAt: 300_000, at: 110), later]) == [later])
     }
 
     @Test func `a clock that is wrong by more than a day is not followed`() {
