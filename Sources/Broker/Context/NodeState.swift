@@ -22,7 +22,7 @@ package enum NodeState: String, CaseIterable, Comparable, Sendable {
     case draining
     /// `rules.require_valid` is set, and its rule files have been invalid since the start.
     case invalidRules = "invalid_rules"
-    /// It has reached no other member since the start, or has lost so many that they may be serving without it.
+    /// It has reached no other member since the start, or has lost so many cores that they may be serving without it.
     case isolated
     /// Sessions are being imported into the session log.
     case importing

@@ -194,9 +194,13 @@ extension ClusterSummary {
         text += Self.sessionLog(of: nodes) + Self.facts(of: nodes)
         text += (changes ?? []).lines { "\($0.text)." }
         text += "Cluster \(name ?? "") (\(id ?? "")), epoch \(figure(epoch)): "
-        text +=
-            quorum == true
-            ? "quorum, changes are possible.\n" : "no quorum, changes are refused; the current state stays active.\n"
+        let outlook =
+            switch missingLeader {
+            case _ where quorum == true: "quorum, changes are possible.\n"
+            case "elsewhere": "this node cannot reach the leader, and refuses changes.\n"
+            default: "no quorum, changes are refused; the current state stays active.\n"
+            }
+        text += outlook
         if let newest = snapshots?.newest, let own = nodes.first(where: \.isSelf) {
             text += "Last snapshot on \(own.node): \(Text.time(newest.time * 1000)).\n"
         }

@@ -143,9 +143,9 @@ private struct Fleet: Sendable {
     }
 
     @Test(arguments: [
-        ("c", "abrs", "abrs", true), ("c", "abrs", "", false), ("c", "ab", "ab", false), ("r", "abcs", "as", false),
+        ("c", "abrs", "abrs", true), ("c", "abrs", "", false), ("c", "ab", "ab", true), ("r", "abcs", "as", false),
     ])
-    func `a node is isolated if the silent nodes may have a quorum and outnumber its side`(
+    func `a node is isolated if the silent nodes may have a quorum`(
         name: String, unlinked: String, silent: String, isIsolated: Bool
     ) {
         var fleet = Fleet()

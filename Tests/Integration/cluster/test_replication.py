@@ -133,6 +133,7 @@ def test_rounds_of_a_fault_under_load_lose_nothing(start_site, fault):
                 load.wait_for_progress(load.receivers[1:] if fault == "cut_off" else None)
                 pause = time.monotonic() - began
             wait_for_nodes(site.nodes, 3)
+            wait_for(lambda victim=victim: victim.ask("status")["ready"], what="that the node serves again")
             load.wait_for_progress()
             messages = load.finish()
         site.wait_until_whole()

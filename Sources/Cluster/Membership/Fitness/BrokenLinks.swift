@@ -1,11 +1,14 @@
 /// The pairs of running nodes that cannot exchange messages, and which nodes have to step back so that all others can. Pure.
 struct BrokenLinks {
+    private let faulty: Set<String>
     private var nodes: [String: NodeFacts] = [:]
     /// By node; symmetric, and without empty sets.
     private var peers: [String: Set<String>] = [:]
 
     /// A link is broken if both ends miss it, which a dead node does not report, or if a Raft stream loses its messages.
-    init(among facts: [NodeFacts]) {
+    /// - Parameter faulty: the nodes that may not serve for another reason.
+    init(among facts: [NodeFacts], faulty: Set<String>) {
+        self.faulty = faulty
         for node in facts { nodes[node.name] = node }
         for node in facts {
             for name in node.unlinked.union(node.meta.sendsTo).union(node.sessions.sendsTo) {
@@ -30,11 +33,12 @@ struct BrokenLinks {
         return losers
     }
 
-    /// The highest steps back first: a node that has no clients anyway, then the one with more broken links, one that has
+    /// The highest steps back first: a node with another fault, one that is not ready, then the one with more broken links, one that has
     /// stepped back already, the one whose part is smaller, and the later name.
     private func rank(_ name: String, _ brokenLinks: Int) -> (Int, Int, Int, Int, String) {
         guard let node = nodes[name] else { preconditionFailure("Only nodes with facts have broken links.") }
         let part = node.sessions.isLeader ? 0 : node.meta.isLeader ? 1 : node.role == .core ? 2 : 3
-        return (node.isOpen ? 0 : 1, brokenLinks, node.verdict.suspended.contains(.serve) ? 1 : 0, part, name)
+        let unavailability = faulty.contains(name) ? 2 : node.isOpen ? 0 : 1
+        return (unavailability, brokenLinks, node.verdict.suspended.contains(.serve) ? 1 : 0, part, name)
     }
 }

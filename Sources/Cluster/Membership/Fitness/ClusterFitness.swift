@@ -1,7 +1,7 @@
 /// What one node may do, and why not.
 package struct Fitness: Sendable, Equatable {
     package let facts: NodeFacts
-    /// What the facts show at this moment, the worst first.
+    /// What the facts show at this moment.
     package let faults: [Fault]
     /// The duties that other nodes can take over.
     package let replaceable: Duties
@@ -40,13 +40,12 @@ package struct ClusterFitness: Sendable, Equatable {
     package init(_ facts: [NodeFacts], members: [String: NodeRole]) {
         var faults: [String: [Fault]] = [:]
         for node in facts { faults[node.name] = Self.faults(of: node, members: members) }
-        let sound = facts.filter { node in
-            node.isMember && faults[node.name, default: []].allSatisfy(Self.isLinkJudged)
+        // Being cut off is a result of broken links, so it does not decide which end steps back.
+        let faulty = faults.filter { $0.value.contains { $0.kind != .cutOff && $0.kind.duties.contains(.serve) } }
+        for (name, peers) in BrokenLinks(among: facts.filter(\.isMember), faulty: Set(faulty.keys)).losers {
+            faults[name]?.append(Fault(.unlinked, peers.joined(separator: ", ")))
         }
-        for (name, peers) in BrokenLinks(among: sound).losers {
-            faults[name]?.insert(Fault(.unlinked, peers.joined(separator: ", ")), at: 0)
-        }
-        let fit = sound.filter { faults[$0.name] == [] && $0.verdict == FitnessVerdict() }
+        let fit = facts.filter { $0.isMember && faults[$0.name] == [] && $0.verdict == FitnessVerdict() }
         fitCores = fit.filter { $0.role == .core && $0.sessions.applied != nil }.map(\.name).sorted()
         for node in facts {
             nodes[node.name] = Fitness(
@@ -64,11 +63,6 @@ package struct ClusterFitness: Sendable, Equatable {
             node.unlinked.union(others.filter(node.isUnheard).map(\.name)).sorted(),
             node.unlinked.union(others.filter { $0.isUnheard(by: node) }.map(\.name)).sorted()
         )
-    }
-
-    /// A node that stops serving for a fault of its own needs no links. Being cut off is a result of broken ones.
-    private static func isLinkJudged(despite fault: Fault) -> Bool {
-        fault.kind == .cutOff || !fault.kind.duties.contains(.serve)
     }
 
     private func replaceableDuties(of node: NodeFacts, by fit: [NodeFacts]) -> Duties {
@@ -105,11 +99,10 @@ package struct ClusterFitness: Sendable, Equatable {
         return faults
     }
 
-    /// The silent nodes could have a quorum, and are at least as many as this side has.
+    /// The silent nodes could have a quorum.
     private static func isIsolated(_ node: NodeFacts, members: [String: NodeRole]) -> Bool {
         guard node.service == .refusing, !node.silent.isEmpty else { return false }
         let silentCores = node.silent.count { members[$0] == .core }
         return 2 * silentCores > members.values.count { $0 == .core }
-            && node.silent.count >= members.count - node.unlinked.count
     }
 }

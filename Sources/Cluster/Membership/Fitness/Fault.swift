@@ -15,7 +15,7 @@ package struct Duties: OptionSet, Sendable {
 
 /// A reason why a node should not have some of its duties.
 package struct Fault: Sendable, Equatable, CustomStringConvertible {
-    /// The names are part of the protocol and of the API.
+    /// The worst first. The names are part of the protocol and of the API.
     package enum Kind: String, Sendable, CaseIterable {
         case diskFailed = "disk_failed"
         case diskFull = "disk_full"
@@ -75,13 +75,13 @@ extension Fault.Kind {
         case .stale: "it is not applying the cluster's changes"
         case .lagging: "its session store is more than 10 seconds behind the leader's"
         case .clock: "its clock is wrong"
-        case .isolated: "it has lost contact with most nodes, which may be serving without it"
+        case .isolated: "it has lost contact with most cores, which may be serving without it"
         }
     }
 
     package var remedy: String {
         switch self {
-        case .diskFailed: "read its log, repair its disk and restart it"
+        case .diskFailed: "check its disk, and read its log output"
         case .diskFull: "free space on its disk"
         case .diskStalled: "check its disk"
         case .unlinked, .cutOff, .isolated:

@@ -138,6 +138,7 @@ final class StatusReporter: Sendable {
         let leader = seen.flatMap { $0.leader.isEmpty ? nil : $0.leader }
         // This node may be the one that is behind.
         let furthest = answers.values.map(\.sequence).reduce(state.sequence, max)
+        let missingLeader = missingLeader(answers: answers)
         let board = context.fitness.snapshot
         let nodes = state.members.values.sorted { $0.name < $1.name }.map { member -> ClusterStatus.Node in
             let role = engine?.members.first { $0.id == member.id }?.role
@@ -148,7 +149,7 @@ final class StatusReporter: Sendable {
             let isRecent = measurement?.fitness.facts.isRecent(for: context.name, isLinked: isAlive) == true
             return ClusterStatus.Node(
                 member: member, isAlive: isAlive, isSelf: member.name == context.name,
-                isLeader: leader == member.name,
+                isLeader: leader == member.name || leader == nil && missingLeader == .elsewhere(member.name),
                 part: engine == nil && member.role == .core ? "core" : part(of: member, role, isAlive: isAlive),
                 lag: said.map { furthest - min(furthest, $0.sequence) },
                 rulesGeneration: said?.rulesGeneration, failure: said.flatMap { $0.failure.isEmpty ? nil : $0.failure },
@@ -161,7 +162,7 @@ final class StatusReporter: Sendable {
             snapshots: self.engine.consensus?.snapshots,
             problem: phase.exclusion?.explanation ?? exclusions.explanation,
             remedy: exclusions.refusalByMember?.refusal.remedy, incompatible: exclusions.incompatibleMembers,
-            missingLeader: missingLeader(answers: answers))
+            missingLeader: missingLeader)
     }
 
     /// - Parameter role: in the replicated log; nil where that does not know the member.
