@@ -34,6 +34,8 @@ final class FaultInjector {
 
     /// Begins up to three faults within the next seconds.
     func schedule(witnesses: Witnesses) {
+        // In addition, because it is often not allowed, and shows most together with a failover.
+        if world.chance(oneIn: 5) { after(world.draw(0...3000)) { [self] in beginWrongClock() } }
         if world.chance(oneIn: 5) {
             return after(world.draw(0...1500)) { [self] in beginSilenceDuringStall(witnesses) }
         }
@@ -69,6 +71,11 @@ final class FaultInjector {
         guard let node = witness.node else { return }
         witness.publish(count: 3)
         begin(.blackout, at: node, for: world.draw(200...1500))
+    }
+
+    private func beginWrongClock() {
+        guard let node = world.pick(world.nodes.filter(\.isSupervised)) else { return }
+        begin(.wrongClock, at: node, for: world.draw(200...10_000))
     }
 
     /// The leader is chosen more often than the others.
