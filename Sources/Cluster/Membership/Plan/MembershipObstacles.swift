@@ -27,7 +27,7 @@ extension MetaFailure {
     }
 
     static func isUnfit(_ name: String, _ reason: String) -> MetaFailure {
-        .conflict(reason: "\(name) cannot vote: \(reason)", next: "sluice ctl cluster status")
+        .conflict(reason: "\(name) is not fit to vote: \(reason)", next: "repair it, or let it leave first")
     }
 
     static func waitsFor(_ name: String) -> MetaFailure {

@@ -24,10 +24,7 @@ struct RemovalCheck {
         let groups = [facts.meta] + [facts.sessions.group].compactMap(\.self)
         guard groups.contains(where: { $0.role(of: member.id) == .voter }) else { return nil }
         guard !heirs.isEmpty else { return quorumObstacle(in: facts.meta) ?? .isOnlyCore(member.name) }
-        // A forced removal does not wait for a core that is joining.
-        if departure != .forced, case let joining = heirs.filter({ !votesEverywhere($0) }), !joining.isEmpty {
-            return .haveNoVote(joining.map(\.name))
-        }
+        if departure != .forced, let obstacle = unreadyHeirs { return obstacle }
         if let obstacle = groups.lazy.compactMap(quorumObstacle).first { return obstacle }
         guard facts.sessions != .leaderless else { return .noSessionLeader }
         let behind = heirs.filter { !hasSessions($0) }
@@ -50,6 +47,13 @@ struct RemovalCheck {
     func successor(in group: GroupMembership) -> UInt64? {
         let voters = heirs.filter { group.role(of: $0.id) == .voter && hasSessions($0) }
         return (voters.first { facts.unfit[$0.id] == nil } ?? voters.first)?.id
+    }
+
+    /// A forced removal does not wait for these.
+    private var unreadyHeirs: MetaFailure? {
+        let joining = heirs.filter { !votesEverywhere($0) }
+        guard joining.isEmpty else { return .haveNoVote(joining.map(\.name)) }
+        return heirs.lazy.compactMap { heir in facts.unfit[heir.id].map { .isUnfit(heir.name, $0) } }.first
     }
 
     private func votesEverywhere(_ core: ClusterMember) -> Bool {
