@@ -1,6 +1,5 @@
 package import Buffers
 import Cluster
-import Dispatch
 package import Logging
 package import RowQueue
 import Sessions
@@ -138,14 +137,15 @@ package final class SessionService: @unchecked Sendable {
     {
         guard folder.hasThreads else { return runner.withLoop(body) }
         guard thread.withLock({ $0 != nil }) else { return nil }
-        let (done, answer) = (DispatchSemaphore(value: 0), Answer<Value>())
+        let done = runtime.makeSemaphore()
+        let answer = Answer<Value>()
         let isPosted = inbox.post(
             .task { loop in
                 let value = body(loop)
                 answer.value.withLock { $0 = value }
                 done.signal()
             })
-        guard isPosted, done.wait(timeout: .now() + .milliseconds(milliseconds)) == .success else { return nil }
+        guard isPosted, done.wait(milliseconds: milliseconds) else { return nil }
         return answer.value.withLock { $0 }
     }
 

@@ -1,5 +1,4 @@
 package import Buffers
-import Dispatch
 package import Logging
 package import RowQueue
 package import Storage
@@ -96,10 +95,10 @@ package final class StateService: StateLogObserver, @unchecked Sendable {
     /// - Returns: nil unless this node leads and answers.
     package func status(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
         guard log.leadership != nil else { return nil }
-        let done = DispatchSemaphore(value: 0)
+        let done = runtime.makeSemaphore()
         let status = Pending<StateStatus?> { done.signal() }
         post { $0.queries.append { status.finish($0.status(of: ruleID, key: key, limit: limit)) } }
-        _ = done.wait(timeout: .now() + .milliseconds(Self.queryTimeout))
+        done.wait(milliseconds: Self.queryTimeout)
         return status.answer ?? nil
     }
 

@@ -1,3 +1,4 @@
+import Cluster
 import Buffers
 import Glibc
 import Listeners
@@ -6,7 +7,7 @@ import Synchronization
 /// Wakes shards a few milliseconds later: while publishers are paused, nothing else may come that would.
 final class WakeTimer: @unchecked Sendable {  // everything under the mutex but the thread, which start and stop own
     private let waiting = Mutex<[ObjectIdentifier: Mailbox]>([:])
-    private let semaphore = DoneSignal()
+    private let semaphore = MonotonicSemaphore()
     private let stopping = Atomic<Bool>(false)
     private var thread: NamedThread?
 

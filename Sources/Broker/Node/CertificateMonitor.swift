@@ -1,3 +1,4 @@
+import Cluster
 import Access
 import Buffers
 import Listeners
@@ -12,7 +13,7 @@ final class CertificateMonitor: @unchecked Sendable {
     private let alarms: CertificateAlarms
     private let listeners: [Listener]
     private let access: AccessControl?
-    private let stopSignal = DoneSignal()
+    private let stopSignal = MonotonicSemaphore()
     private var thread: NamedThread?
 
     init(_ alarms: CertificateAlarms, listeners: [Listener], access: AccessControl?) {

@@ -17,7 +17,7 @@ final class Housekeeper: @unchecked Sendable {
     private unowned let node: BrokerNode
     private let systemTopics: SystemTopics
     private let boundsReport = BoundsReport()
-    private let stopSignal = DoneSignal()
+    private let stopSignal = MonotonicSemaphore()
     /// A task has been posted and has not run, so a blocked shard gets no more.
     private let isTaskPending = Atomic<Bool>(false)
     private var thread: NamedThread?

@@ -109,7 +109,7 @@ package final class ActiveRules: Sendable {
             logger: logger)
         var environment = SinkEnvironment(dataDirectory: options.dataDirectory, hasStore: options.storesRows)
         environment.nodeName = node.services.name
-        environment.time = broker.runtime
+        environment.runtime = broker.runtime
         environment.largestRowBytes = rowSizes.largestRowBytes
         environment.setAlarm = { [alarms = node.alarms] name, message in
             if let message { alarms.activate(name, details: [:], message: message) } else { alarms.deactivate(name) }

@@ -90,7 +90,7 @@ final class LocalArchive: Sendable {
     func listing(_ identity: Identity) throws(ArchiveError) -> (report: NodeReport, files: [ListedFile]) {
         var report = NodeReport(
             node: node, instance: identity.instance, cluster: identity.cluster, isCore: identity.isCore,
-            time: rules.environment.time.read().wall)
+            time: rules.environment.runtime.read().wall)
         let oldest = handles.compactMap { $0.status().oldestAge }.max() ?? .zero
         // A shard may hold rows for a moment.
         report.completeUntil -= Int64(oldest / .milliseconds(1)) + 100

@@ -112,7 +112,7 @@ final class ArchiveKeeper: @unchecked Sendable {
             let isShort = try retention.isShortOfSpace()
             guard isShort || .now >= nextRetention else { return }
             let outcome = try retention.apply(
-                wall: settings.time.read().wall, monotonic: MonotonicClock.milliseconds)
+                wall: settings.runtime.read().wall, monotonic: MonotonicClock.milliseconds)
             nextRetention = .now + min(Self.retentionInterval, settings.retention.maxAge ?? Self.retentionInterval)
             for (cause, deleted) in outcome.deleted { log(deleted, cause) }
             guard outcome.wasShortOfSpace else { return }

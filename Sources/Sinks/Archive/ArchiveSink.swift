@@ -19,7 +19,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         let node: String
         let maxFileBytes: Int
         let copies: Int
-        let time: any TimeSource
+        let runtime: any Runtime
         let setAlarm: SinkEnvironment.AlarmSetter
     }
 
@@ -46,7 +46,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
 
     init(_ settings: Settings, logger: Logger) { (self.settings, self.logger) = (settings, logger) }
 
-    private var wallTime: Int64 { settings.time.read().wall }
+    private var wallTime: Int64 { settings.runtime.read().wall }
 
     package func open() throws(SinkFailure) {
         let parts: Parts

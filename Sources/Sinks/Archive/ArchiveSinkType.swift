@@ -88,7 +88,7 @@ struct ArchiveSinkType: SinkType {
             store: environment.archives,
             node: environment.nodeName, maxFileBytes: values[Fields.rotate][Fields.size].bytes,
             copies: values[Fields.copies],
-            time: environment.time, setAlarm: environment.setAlarm)
+            runtime: environment.runtime, setAlarm: environment.setAlarm)
         var worker = WorkerSettings.file
         worker.isStored =
             environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"

@@ -1,4 +1,5 @@
 import Archive
+import Buffers
 import Dispatch
 import Logging
 import Synchronization
@@ -49,13 +50,13 @@ final class ArchiveUploader: @unchecked Sendable {
 
     /// - Returns: whether all files are uploaded.
     func flush(until deadline: ContinuousClock.Instant) -> Bool {
-        let done = DispatchSemaphore(value: 0)
+        let done = settings.runtime.makeSemaphore()
         queue.async {
             self.run()
             done.signal()
         }
         let milliseconds = Int(max(.zero, deadline - .now) / .milliseconds(1))
-        return done.wait(timeout: .now() + .milliseconds(milliseconds)) == .success
+        return done.wait(milliseconds: milliseconds)
             && (try? upload.pending())?.isEmpty == true
     }
 

@@ -42,8 +42,8 @@ package struct SinkEnvironment: Sendable {
     package let hasStore: Bool
     package let archives: ArchiveStore
     package var nodeName = ""
-    /// The clock of the rows' timestamps.
-    package var time: any TimeSource = SystemRuntime()
+    /// Has the clock of the rows' timestamps.
+    package var runtime: any Runtime = SystemRuntime()
     /// Of a message that the node accepts. A buffer without `max_bytes` holds two such rows at least.
     package var largestRowBytes = 0
     package var setAlarm: AlarmSetter = { _, _ in }

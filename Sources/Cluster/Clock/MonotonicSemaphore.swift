@@ -1,21 +1,31 @@
 import Buffers
 
-/// One thread waits for another to have done something.
-final class DoneSignal: @unchecked Sendable {  // the count is the monitor's
+/// A semaphore whose timeouts go by the monotonic clock. Those of `DispatchSemaphore` end early or late when the system
+/// clock is set.
+///
+/// `@unchecked Sendable`: `count` belongs to the monitor.
+package final class MonotonicSemaphore: TaskSemaphore, @unchecked Sendable {
     private let monitor = Monitor()
     private var count = 0
 
-    func signal() {
+    package init() {}
+
+    package func signal() {
         monitor.withLock {
             count += 1
-            monitor.wakeAll()
+            monitor.wakeOne()
         }
     }
 
-    /// Takes one signal.
-    /// - Returns: false when the time ran out first.
+    package func wait() {
+        monitor.withLock {
+            while count == 0 { monitor.wait() }
+            count -= 1
+        }
+    }
+
     @discardableResult
-    func wait(milliseconds: Int) -> Bool {
+    package func wait(milliseconds: Int) -> Bool {
         let deadline = MonotonicClock.milliseconds + Int64(milliseconds)
         return monitor.withLock {
             while count == 0 {
