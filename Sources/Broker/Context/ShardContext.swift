@@ -10,6 +10,9 @@ import Synchronization
 ///
 /// Confined to the thread that runs the shard's tick, which need not be the same for every tick. [ADR-0020]
 final class ShardContext {
+    /// Milliseconds between two ticks in which another node can take a session by force.
+    private static let handOverStall: Int64 = 900
+
     let index: Int
     let shardCount: Int
     let nodeName: String
@@ -28,6 +31,8 @@ final class ShardContext {
     private(set) var now: Int64 = 0
     /// Milliseconds since 1970 at the start of the tick.
     private(set) var wall: Int64 = 0
+    /// Monotonic milliseconds of the last tick that came after a ``handOverStall``.
+    private var resumedAt = Int64.min
     /// The node is shutting down.
     private(set) var isDraining = false
 
@@ -59,10 +64,14 @@ final class ShardContext {
     @inline(__always) @discardableResult
     func readClock() -> ClockReading {
         let reading = time.read()
+        if now != 0, reading.now - now > Self.handOverStall { resumedAt = reading.now }
         now = reading.now
         wall = reading.wall
         return reading
     }
+
+    /// Whether the shard may still be reading what arrived while it did not run.
+    var hasJustResumed: Bool { resumedAt > now - 1000 }
 
     func adopt(_ zone: MQTTZone) { settings = zone }
 

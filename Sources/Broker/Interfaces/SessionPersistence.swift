@@ -49,7 +49,7 @@ protocol SessionPersistence: OutputHolder, RowStore {
     /// Whether other nodes may have a client's session.
     var hasPeers: Bool { get }
     /// Whether other nodes may have taken over this node's sessions without its knowledge.
-    var isUnverified: Bool { get }
+    var mayHaveLostSessions: Bool { get }
     /// Why a CONNECT cannot have a session at the moment; nil if it can.
     func refusal(of packet: ConnectPacket) -> ReasonCode?
     /// Whether a client that has no session on this node gets a new one without asking the log.

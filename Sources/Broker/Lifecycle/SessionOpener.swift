@@ -58,7 +58,7 @@ final class SessionOpener: @unchecked Sendable {
         guard client.isAwaitingSession else { return }
         if let refusal = persistence?.refusal(of: packet) { return client.refuse(refusal, packet) }
         // It may have waited while the node hung, and its will would pass for that of the client's newest connection.
-        if packet.will?.retain == true, persistence?.isUnverified == true, client.numberIfAbandoned != nil {
+        if packet.will?.retain == true, persistence?.mayHaveLostSessions == true, client.numberIfAbandoned != nil {
             return client.dropAsStale(packet)
         }
         let mayCreate = mayCreate || persistence?.mayCreateSession(for: packet) ?? true

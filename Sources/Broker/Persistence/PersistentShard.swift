@@ -282,7 +282,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
 
     var acceptsClients: Bool { node.acceptsClients }
     var hasPeers: Bool { state.contains(.hasPeers) }
-    var isUnverified: Bool { holder.unverified.isUnverified }
+    var mayHaveLostSessions: Bool { holder.unverified.isUnverified || hasPeers && context.hasJustResumed }
 
     func refusal(of packet: ConnectPacket) -> ReasonCode? {
         state.contains(.unavailable) && !requests.isClean(packet) ? .serverUnavailable : nil
@@ -318,7 +318,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func didEnterShard(_ session: Session) { holder.didEnterShard(session) }
 
     func ifStillHeld(_ session: Session, run task: @escaping () -> Void) {
-        guard let held = HeldSession.of(session), isUnverified, !context.isDraining else {
+        guard let held = HeldSession.of(session), holder.unverified.isUnverified, !context.isDraining else {
             return task()
         }
         holder.unverified.add(epoch: held.epoch, task)
