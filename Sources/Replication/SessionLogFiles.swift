@@ -1,4 +1,5 @@
 package import Buffers
+package import Cluster
 import Consensus
 package import Storage
 
@@ -25,20 +26,22 @@ package struct SessionLogFiles {
     }
 
     /// What a recovery of this core would keep.
-    /// - Returns: the last entry, and whether the store and the Raft log together have all entries up to it.
-    package func reach(id: UInt64, name: String) throws -> (sequence: UInt64, isComplete: Bool) {
-        guard folder.exists(folder.store) else { return (0, false) }
+    /// - Returns: the end of the log, and whether the store and the Raft log together have all entries up to it.
+    package func reach(id: UInt64, name: String) throws -> (end: SessionLogEnd, isComplete: Bool) {
+        guard folder.exists(folder.store) else { return (SessionLogEnd(term: 0, sequence: 0, committed: 0), false) }
         let (machine, _) = try folder.openMachine(at: folder.store, durability: .process) { _ in }
         let position = machine.position
         machine.store.close()
+        var end = SessionLogEnd(term: 0, sequence: position.sequence, committed: position.sequence)
+        guard let last = try lastEntry(id: id, name: name) else { return (end, true) }
         let log = EntryLog(after: nil) {}
-        if folder.exists(folder.raft(of: id)) {
-            try RaftDirectory.replay(configuration(id: id, name: name), into: log)
-        }
-        guard let (lineage, start, _) = log.take(maxBytes: 0) else {
-            return (position.sequence, position.isReplicated || !folder.exists(folder.raft(of: id)))
-        }
-        return (max(log.head, position.sequence), lineage == position.lineage && position.sequence >= start)
+        try RaftDirectory.replay(configuration(id: id, name: name), into: log)
+        guard let (lineage, start, _) = log.take(maxBytes: 0) else { return (end, position.isReplicated) }
+        let isComplete = lineage == position.lineage && position.sequence >= start
+        end.term = last.term
+        end.sequence = max(log.head, position.sequence)
+        // Without a complete store, no other core's data counts as kept.
+        return (isComplete ? end : SessionLogEnd(term: 0, sequence: 0, committed: 0), isComplete)
     }
 
     /// Makes the core the only voter.

@@ -69,13 +69,12 @@ package final class ClusterNode: Sendable {
 
     /// - Parameters:
     ///   - group: called often and from any thread; must not block.
-    ///   - lastDataSequence: the last entry that has added acknowledged data to a store that this node shares with other
-    ///     cores; 0 without such a store, and nil if it is not known. May block.
+    ///   - shared: nil if it is not known. May block.
     package func describeSessions(
-        group: @escaping @Sendable () -> SessionGroupFacts, lastDataSequence: @escaping @Sendable () -> UInt64?
+        group: @escaping @Sendable () -> SessionGroupFacts, shared: @escaping @Sendable () -> SharedSessions?
     ) {
         observer.describeSessions(group)
-        joinGuard.describeSessions(lastDataSequence)
+        joinGuard.describeSessions(shared)
     }
 
     /// - Parameter apply: blocks until the node runs by the current state. A join is complete only afterwards.
@@ -134,14 +133,17 @@ package final class ClusterNode: Sendable {
         try joiner.join(target, discards: discards)
     }
 
-    /// See ``LeaveIntent/begin()``. The caller then hands over the node's data, and calls ``leave(abandons:)``.
+    /// See ``LeaveIntent/begin()``. The caller then hands over the node's data, and calls ``leave(abandons:discards:)``.
     package func beginLeave() throws(MetaFailure) { try leaveIntent.begin() }
 
     /// Follows each ``beginLeave()``. A node that has not left stays a member.
     package func endLeave() { leaveIntent.end() }
 
     /// See ``ClusterLeaver/leave(abandons:)``.
-    package func leave(abandons: Bool = false) throws(MetaFailure) { try leaver.leave(abandons: abandons) }
+    package func leave(abandons: Bool = false, discards: Bool = false) throws(MetaFailure) {
+        if !discards { try joinGuard.checkLeave() }
+        try leaver.leave(abandons: abandons)
+    }
 
     /// Removes another node. Blocks.
     package func forceLeave(_ name: String, mayBeAlive: Bool) throws(MetaFailure) {

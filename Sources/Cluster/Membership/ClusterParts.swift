@@ -56,8 +56,8 @@ package protocol ClusterStorage: AnyObject, Sendable {
     func readExclusion() -> MeshRefusal?
     func writeExclusion(_ refusal: MeshRefusal) throws(ClusterStorageError)
 
-    /// The last entry that the session log had when this core was recovered into that epoch; nil if it was not.
-    func readRecovery(epoch: UInt64) -> UInt64?
+    /// The end of the session log when this core was recovered into that epoch; nil if it was not.
+    func readRecovery(epoch: UInt64) -> SessionLogEnd?
 
     /// The members that the node last knew.
     func readMembers() -> [UInt8]?

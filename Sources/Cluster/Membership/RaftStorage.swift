@@ -161,9 +161,9 @@ package final class RaftStorage: ClusterStorage {
         try write([refusal.rawValue], to: exclusionFile)
     }
 
-    package func readRecovery(epoch: UInt64) -> UInt64? {
-        let numbers = String(decoding: read(recoveryFile) ?? [], as: UTF8.self).split(separator: " ").map { UInt64($0) }
-        return numbers.count == 2 && numbers[0] == epoch ? numbers[1] : nil
+    package func readRecovery(epoch: UInt64) -> SessionLogEnd? {
+        var reader = MetaReader(read(recoveryFile) ?? [])
+        return (try? reader.number()) == epoch ? try? reader.sessionLogEnd() : nil
     }
 
     package func readCopy() -> [UInt8]? { read(copyFile) }
@@ -199,9 +199,8 @@ package final class RaftStorage: ClusterStorage {
     }
 
     /// Makes this node the only core there is, under a new epoch, which keeps the others from ever being a cluster of their own.
-    /// - Parameter sessionSequence: the last entry of its session log.
     /// - Returns: the new epoch.
-    package func recover(name: String, sessionSequence: UInt64) throws(ClusterStorageError) -> UInt64 {
+    package func recover(name: String, sessions: SessionLogEnd) throws(ClusterStorageError) -> UInt64 {
         var (identity, _, _, members) = try inspect(name: name)
         guard var own = members.first(where: { $0.name == name }) else {
             throw ClusterStorageError(
@@ -211,7 +210,10 @@ package final class RaftStorage: ClusterStorage {
         // The epoch first: a crash in between leaves a node that others refuse, not one that they believe.
         // By the clock, so that another node's recovery has another epoch.
         identity.epoch = max(identity.epoch + 1, runtime.unixSeconds)
-        try write(Array("\(identity.epoch) \(sessionSequence)".utf8), to: recoveryFile)
+        var point = MetaWriter()
+        point.number(identity.epoch)
+        point.sessionLogEnd(sessions)
+        try write(point.bytes, to: recoveryFile)
         try keep(identity)
         do throws(ConsensusStartError) {
             try RaftDirectory.recover(configuration(identity, name), members: [own])

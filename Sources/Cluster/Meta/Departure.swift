@@ -8,21 +8,6 @@ package enum Departure: Hashable, Sendable {
     case forced
 }
 
-/// What a core had when `cluster recover` made it the only one. An excluded core that has more would lose that by a join.
-package struct RecoveryPoint: Hashable, Sendable {
-    /// The epoch that the recovery began.
-    package var epoch: UInt64
-    /// The last entry of the session log.
-    package var sessionSequence: UInt64
-    /// See ``MetaState/changeCount``.
-    package var changeCount: UInt64
-}
-
-extension MetaState {
-    /// Rises with each change of the rules, settings and tables.
-    var changeCount: UInt64 { tables.values.reduce(rules.number &+ configurationVersion) { $0 &+ $1.version } }
-}
-
 extension MetaWriter {
     mutating func departure(_ departure: Departure?) {
         switch departure {
@@ -32,12 +17,6 @@ extension MetaWriter {
             byte(2)
             number(sequence)
         case .forced: byte(3)
-        }
-    }
-
-    mutating func recoveries(_ points: [RecoveryPoint]) {
-        list(points) { writer, point in
-            for number in [point.epoch, point.sessionSequence, point.changeCount] { writer.number(number) }
         }
     }
 }
@@ -50,13 +29,6 @@ extension MetaReader {
         case 2: .handedOver(sessionSequence: try number())
         case 3: .forced
         case let other: throw MetaFormatError("unknown departure \(other)")
-        }
-    }
-
-    mutating func recoveries() throws(MetaFormatError) -> [RecoveryPoint] {
-        try list(limit: MetaLimits.recoveries) { reader throws(MetaFormatError) in
-            RecoveryPoint(
-                epoch: try reader.number(), sessionSequence: try reader.number(), changeCount: try reader.number())
         }
     }
 }

@@ -104,7 +104,7 @@ package enum MetaCommand: Hashable, Sendable {
     /// Removes the member, unless its departure has been withdrawn.
     case finishDeparture(id: UInt64, time: UInt64)
     /// Adds a ``RecoveryPoint`` for the current epoch.
-    case recordRecovery(sessionSequence: UInt64)
+    case recordRecovery(SessionLogEnd)
 }
 
 extension MetaCommand {
@@ -201,7 +201,7 @@ extension MetaCommand {
         case .finishDeparture(let id, let time):
             writer.number(id)
             writer.number(time)
-        case .recordRecovery(let sequence): writer.number(sequence)
+        case .recordRecovery(let end): writer.sessionLogEnd(end)
         }
     }
 
@@ -272,7 +272,7 @@ extension MetaCommand {
         case 14: return .setSessionFounder(try reader.number(), expected: try reader.number())
         case 15: return .setDeparture(try reader.departure(), id: try reader.number())
         case 16: return .finishDeparture(id: try reader.number(), time: try reader.number())
-        case 17: return .recordRecovery(sessionSequence: try reader.number())
+        case 17: return .recordRecovery(try reader.sessionLogEnd())
         case 12: return .replaceMember(id: try reader.number(), by: try reader.member(), time: try reader.number())
         default: return .barrier
         }

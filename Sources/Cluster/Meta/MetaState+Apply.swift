@@ -27,7 +27,7 @@ extension MetaState {
         case .setSessionFounder(let founder, let expected): setSessionFounder(founder, expected)
         case .setDeparture(let departure, let id): setDeparture(departure, id)
         case .finishDeparture(let id, let time): finishDeparture(id, time)
-        case .recordRecovery(let sequence): recordRecovery(sequence)
+        case .recordRecovery(let end): recordRecovery(end)
         }
     }
 
@@ -139,9 +139,9 @@ extension MetaState {
         return remove(member.name, id, time)
     }
 
-    private mutating func recordRecovery(_ sessionSequence: UInt64) -> (MetaAnswer, MetaChange) {
+    private mutating func recordRecovery(_ end: SessionLogEnd) -> (MetaAnswer, MetaChange) {
         guard recoveries.last?.epoch != epoch else { return (unchanged, []) }
-        recoveries.append(RecoveryPoint(epoch: epoch, sessionSequence: sessionSequence, changeCount: changeCount))
+        recoveries.append(RecoveryPoint(epoch: epoch, sessions: end, changeCount: changeCount))
         recoveries = recoveries.suffix(MetaLimits.recoveries)
         return (done, [])
     }

@@ -56,7 +56,7 @@ package struct ClusterRecovery {
                 "\(name) was still copying the sessions from another core, so it lacks acknowledged messages\n"
                     + "Next: recover another core, if one is left; to continue without those messages, add --discard")
         }
-        let epoch = try storage.recover(name: name, sessionSequence: reach.sequence)
+        let epoch = try storage.recover(name: name, sessions: reach.end)
         try withSessionLog { try $0.recover(id: id, name: name) }
         return epoch
     }

@@ -40,7 +40,7 @@ struct ClusterLeave {
             if isMember { try cluster.beginLeave() }
             notes = prepare(wasDiscovering: wasDiscovering)
             if isMember { hasCopiedArchives = try handOver() }
-            try cluster.leave(abandons: isImmediate)
+            try cluster.leave(abandons: isImmediate, discards: discards)
         } catch {
             // It may have left earlier, or through a concurrent `--now`.
             let hasLeft = evacuation.status.hasLeft

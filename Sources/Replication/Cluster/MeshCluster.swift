@@ -59,12 +59,7 @@ package final class MeshCluster: Sendable {
     func describe(_ service: SessionService) {
         node.describeSessions(
             group: { [weak service] in service?.client.served?.announcement.group ?? .leaderless },
-            lastDataSequence: { [weak service] in
-                service?.ask { loop in
-                    guard let machine = loop.replica?.machine, machine.position.isReplicated else { return 0 }
-                    return machine.lastDataSequence
-                }
-            })
+            shared: { [weak service] in service?.ask { $0.sharedSessions } ?? nil })
     }
 
     /// Bytes on the lane `replication` that the node in that slot has not acknowledged.
@@ -110,6 +105,11 @@ package final class MeshCluster: Sendable {
         try raft.start()
         member.withLock { $0 = Member(raft: raft, isAlone: true) }
         return raft
+    }
+
+    /// Of the last entry of a member that does not run; nil if its log cannot be read. Blocks on files.
+    func lastTerm(of configuration: RaftConfiguration) -> UInt64? {
+        try? RaftDirectory.inspect(complete(configuration)).lastTerm
     }
 
     private func complete(_ configuration: RaftConfiguration) -> RaftConfiguration {

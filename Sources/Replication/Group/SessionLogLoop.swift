@@ -61,6 +61,16 @@ final class SessionLogLoop {
     /// Why the store or the Raft log does not work on this node.
     var failure: String? { replica?.failure ?? group?.raft.status.failure ?? problem?.reason }
 
+    /// Nil if the Raft log cannot be read. Blocks on files while the core is excluded.
+    var sharedSessions: SharedSessions? {
+        guard let machine = replica?.machine, machine.position.isReplicated, let view else {
+            return SharedSessions(lastDataSequence: 0, term: 0)
+        }
+        let configuration = DataGroup.configuration(id: view.id, name: view.name, directory: folder.raft(of: view.id))
+        let term = group?.raft.status.term ?? service.cluster?.lastTerm(of: configuration)
+        return term.map { SharedSessions(lastDataSequence: machine.lastDataSequence, term: $0) }
+    }
+
     /// It leads without Raft.
     var isServingAlone: Bool { role == .lone && server?.term != nil }
 

@@ -238,6 +238,7 @@ package final class SessionMachine {
         case .importMessage(let position, let note, let body):
             try imports.add(body, note, position: position, source: source)
         case .importDelayed(let key, let value):
+            state.noteData()
             try NodeTable(state: state).grant(delayed: Array(key), value: Array(value), to: run)
         }
     }

@@ -207,7 +207,7 @@ final class LocalStorage: ClusterStorage {
         state.withLock { $0.now = $0.aside.removeValue(forKey: folder) ?? Folder() }
     }
 
-    func readRecovery(epoch: UInt64) -> UInt64? { nil }
+    func readRecovery(epoch: UInt64) -> SessionLogEnd? { nil }
 
     func readMembers() -> [UInt8]? { state.withLock { $0.now.members } }
     func writeMembers(_ bytes: [UInt8]) throws(ClusterStorageError) { state.withLock { $0.now.members = bytes } }

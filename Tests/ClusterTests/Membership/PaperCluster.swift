@@ -61,7 +61,9 @@ struct PaperCluster {
         elect()
         if groups[.meta]!.leaderID != 0, reviewRequests() { return true }
         for kind in order where groups[kind]!.leaderID != 0 {
-            guard let step = plan.next(for: kind) else { continue }
+            var facts = plan.facts
+            if kind == .sessions, state.featureLevel < ClusterFeatures.level { facts.state.departures = [:] }
+            guard let step = MembershipPlan(facts).next(for: kind) else { continue }
             take(step)
             return true
         }

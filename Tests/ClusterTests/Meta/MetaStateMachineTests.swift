@@ -61,7 +61,7 @@ import Testing
                 let all: [Departure?] = [nil, .draining, .handedOver(sessionSequence: id), .forced]
                 command = .setDeparture(all[Int.random(in: all.indices, using: &random)], id: id)
             case 12: command = .finishDeparture(id: id, time: 9)
-            case 13: command = .recordRecovery(sessionSequence: id)
+            case 13: command = .recordRecovery(SessionLogEnd(term: 1, sequence: id, committed: 0))
             default:
                 command = .rollbackRules(
                     to: UInt64.random(in: 0...9, using: &random), expected: nil, time: 6, by: "test")

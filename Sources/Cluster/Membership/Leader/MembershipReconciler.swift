@@ -18,6 +18,8 @@ final class MembershipReconciler: Sendable {
         var absences = AbsenceClock()
         /// The departures that the replicated state cannot hold below ``ClusterFeatures/intents``.
         var localDepartures: [UInt64: Departure] = [:]
+        /// By id, monotonic milliseconds since which a departure has been blocked.
+        var blockedSince: [UInt64: Int64] = [:]
         var lastFailure: MetaFailure?
     }
 
@@ -84,6 +86,7 @@ final class MembershipReconciler: Sendable {
                 try take(step, consensus)
                 return 0
             }
+            try withdrawAbandonedDepartures(plan)
             try removeAbsentReplicants()
             try raiseFeatureLevel()
         } catch {
@@ -130,6 +133,20 @@ final class MembershipReconciler: Sendable {
         }
     }
 
+    /// A request withdraws its own departure, unless it was lost with an earlier leader.
+    private func withdrawAbandonedDepartures(_ plan: MembershipPlan) throws(MetaFailure) {
+        let (known, now) = (plan.facts.state, context.runtime.now)
+        let blocked = known.members.values.filter { member in
+            known.departures[member.id].map { $0 != .draining } == true && plan.progress(of: member).failure != nil
+        }
+        let since = state.withLock { state in
+            state.blockedSince = blocked.reduce(into: [:]) { $0[$1.id] = state.blockedSince[$1.id] ?? now }
+            return state.blockedSince
+        }
+        let timeout = Int64(context.options.joinTimeoutMilliseconds)
+        for id in since.filter({ now - $0.value >= timeout }).keys.sorted() { try record(nil, id: id) }
+    }
+
     private func removeAbsentReplicants() throws(MetaFailure) {
         guard let limit = context.options.autocleanMilliseconds else { return }
         let (all, alive, now) = (context.store.state.members.values, members.alive, context.runtime.now)
@@ -144,7 +161,10 @@ final class MembershipReconciler: Sendable {
 
     /// Once all members run a later version, the cluster uses its features and refuses older nodes.
     private func raiseFeatureLevel() throws(MetaFailure) {
-        guard let level = MembershipPlan.raisedFeatureLevel(context.store.state) else { return }
+        // The session log's leader would be waited for, and does not know of these departures.
+        guard state.withLock({ $0.localDepartures.isEmpty }),
+            let level = MembershipPlan.raisedFeatureLevel(context.store.state)
+        else { return }
         try context.store.change(.raiseFeatureLevel(level))
         context.logger.notice("The cluster's feature level has changed.", metadata: ["cluster.level": "\(level)"])
     }

@@ -67,9 +67,9 @@ final class LeaderRegistration: Sendable {
         let state = store.state
         guard state.epoch > 1, state.featureLevel >= ClusterFeatures.intents,
             state.recoveries.last?.epoch != state.epoch,
-            let sequence = context.storage.readRecovery(epoch: state.epoch)
+            let end = context.storage.readRecovery(epoch: state.epoch)
         else { return }
-        try store.change(.recordRecovery(sessionSequence: sequence))
+        try store.change(.recordRecovery(end))
     }
 
     private func putOwnEntry(_ identity: ClusterIdentity) throws(MetaFailure) {

@@ -5,6 +5,10 @@ extension MetaFailure {
     static let noSessionLeader = conflict(
         reason: "the session log has no leader", next: "start the cores that are down, and try again")
 
+    static let hasOldSessionLeader = refused(
+        reason: "the session log's leader runs version 0.3, which cannot show that the other cores have all sessions",
+        next: "finish the upgrade first")
+
     static func isDown(_ name: String) -> MetaFailure {
         .conflict(reason: "\(name) is unreachable", next: "start it, or run sluice ctl cluster force-leave \(name)")
     }

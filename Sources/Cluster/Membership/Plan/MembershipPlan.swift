@@ -35,10 +35,11 @@ package struct MembershipPlan: Sendable {
     /// The step that the leader of a group takes next.
     package func next(for group: MembershipGroup) -> MembershipStep? {
         if let step = cleanUp(group) { return step }
-        for member in facts.state.members.values.sorted(by: { $0.name < $1.name }) {
-            if case .step(let step) = progress(of: member), step.group == group { return step }
+        let steps = facts.state.members.values.sorted { $0.name < $1.name }.compactMap { member -> MembershipStep? in
+            if case .step(let step) = progress(of: member), step.group == group { step } else { nil }
         }
-        return nil
+        // A removal ends before the next begins, since below level 8 only its end tells the session log.
+        return steps.first { if case .remove = $0 { true } else { false } } ?? steps.first
     }
 
     package func progress(of member: ClusterMember) -> MembershipProgress {
@@ -66,6 +67,9 @@ package struct MembershipPlan: Sendable {
     private func join(_ core: ClusterMember) -> MembershipProgress {
         let votes = facts.meta.role(of: core.id) == .voter
         let sessions = facts.sessions.group
+        if votes, case .unmanaged(let current?) = facts.sessions, !current.contains(core.name) {
+            return .blocked(.isCopying([core.name]))
+        }
         if votes, sessions.map({ $0.role(of: core.id) == .voter }) ?? true { return .done }
         guard facts.alive.contains(core.id) else { return .blocked(.isDown(core.name)) }
         if let change = Self.admit(core, to: facts.meta) { return .step(.change(.meta, change)) }

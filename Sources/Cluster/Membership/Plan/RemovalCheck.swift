@@ -51,6 +51,8 @@ struct RemovalCheck {
 
     /// A forced removal does not wait for these.
     private var unreadyHeirs: MetaFailure? {
+        // It does not tell how far the stores are.
+        if case .unmanaged(.some) = facts.sessions { return .hasOldSessionLeader }
         let joining = heirs.filter { !votesEverywhere($0) }
         guard joining.isEmpty else { return .haveNoVote(joining.map(\.name)) }
         return heirs.lazy.compactMap { heir in facts.unfit[heir.id].map { .isUnfit(heir.name, $0) } }.first

@@ -9,7 +9,7 @@ final class JoinGuard: Sendable {
     static let copyNote = "kept from the cluster "
 
     private struct SessionSource {
-        var lastDataSequence: @Sendable () -> UInt64? = { 0 }
+        var read: @Sendable () -> SharedSessions? = { SharedSessions(lastDataSequence: 0, term: 0) }
     }
 
     private let context: ClusterContext
@@ -33,15 +33,29 @@ final class JoinGuard: Sendable {
 
     func add(_ holding: @escaping Holding) { holdings.withLock { $0.append(holding) } }
 
-    func describeSessions(_ lastDataSequence: @escaping @Sendable () -> UInt64?) {
-        sessions.withLock { $0.lastDataSequence = lastDataSequence }
+    func describeSessions(_ read: @escaping @Sendable () -> SharedSessions?) { sessions.withLock { $0.read = read } }
+
+    /// What cannot be read counts as data that no other core has.
+    private var sharedSessions: SharedSessions {
+        sessions.withLock { $0 }.read() ?? SharedSessions(lastDataSequence: .max, term: .max)
+    }
+
+    /// A core that a recovery has left out would drop its sessions by a leave, and only a join can tell whether the cluster has them.
+    func checkLeave() throws(MetaFailure) {
+        guard phase.exclusion == .oldEpoch, sharedSessions.lastDataSequence != 0 else { return }
+        throw .conflict(
+            reason:
+                "\(context.name) was left out by a recovery, and may have messages that the recovered cluster lacks",
+            next:
+                "sluice ctl cluster join <Node> compares them; to drop its sessions, run sluice ctl cluster leave --discard"
+        )
     }
 
     /// - Parameter offer: of the cluster to be joined; nil while it is not known.
     func check(joining offer: MembershipReply.Cluster?, discards: Bool) throws(MetaFailure) {
         let (current, cluster) = (phase.current, offer?.id)
         if let offer, offer.id == current.identity.clusterID, offer.epoch > current.identity.epoch {
-            return try checkRecovery(offer.recoveries.first { $0.epoch > current.identity.epoch }, discards: discards)
+            return try checkRecovery(offer.recoveries, discards: discards)
         }
         // A removed node has nothing that its own cluster lacks.
         if current.exclusion != nil, cluster == nil || cluster == current.identity.clusterID { return }
@@ -55,7 +69,7 @@ final class JoinGuard: Sendable {
             held.append("rules that were applied by a command")
         }
         if !isCopy, state.settings?.isEmpty == false { held.append("settings") }
-        if sessions.withLock({ $0 }).lastDataSequence() != 0 { held.append("the sessions of its former cluster") }
+        if sharedSessions.lastDataSequence != 0 { held.append("the sessions of its former cluster") }
         held += holdings.withLock { $0 }.compactMap { $0(cluster) }
         guard !held.isEmpty else { return }
         throw .conflict(
@@ -66,17 +80,20 @@ final class JoinGuard: Sendable {
     }
 
     /// The cluster was recovered without this node, which may have been ahead, or may have served on with other such cores.
-    /// - Parameter point: nil if a cluster below ``ClusterFeatures/intents`` has not recorded it.
-    private func checkRecovery(_ point: RecoveryPoint?, discards: Bool) throws(MetaFailure) {
-        guard let point, !discards, context.options.role == .core else { return }
-        var held: [String] = []
-        if sessions.withLock({ $0 }).lastDataSequence() ?? .max > point.sessionSequence {
-            held.append("acknowledged messages or subscriptions")
+    private func checkRecovery(_ recoveries: [RecoveryPoint], discards: Bool) throws(MetaFailure) {
+        guard !discards, context.options.role == .core else { return }
+        let (state, own) = (context.store.state, sharedSessions)
+        // A cluster below ``ClusterFeatures/intents`` has recorded nothing.
+        guard let shared = RecoveryPoint.sharedHistory(term: own.term, own: state.recoveries, cluster: recoveries)
+        else {
+            return
         }
-        if context.store.state.changeCount > point.changeCount { held.append("changes of rules, users or settings") }
+        var held: [String] = []
+        if own.lastDataSequence > shared.sequence { held.append("acknowledged messages or subscriptions") }
+        if state.changeCount > shared.changeCount { held.append("changes of rules, users or settings") }
         guard !held.isEmpty else { return }
         throw .conflict(
-            reason: "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster lacks",
+            reason: "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster may lack",
             next: "to drop them, run sluice ctl cluster join … --discard. To keep them and drop what the other cluster "
                 + "has instead, stop this node, run sluice ctl cluster recover --keep \(context.name), and join the others to it"
         )

@@ -1,0 +1,87 @@
+/// How far a core's session log reaches.
+package struct SessionLogEnd: Hashable, Sendable {
+    /// Raft's term of the last entry; 0 without a Raft log.
+    package var term: UInt64
+    /// The last entry.
+    package var sequence: UInt64
+    /// The last entry that is known to be committed. A later leader may have replaced those after it.
+    package var committed: UInt64
+
+    package init(term: UInt64, sequence: UInt64, committed: UInt64) {
+        self.term = term
+        self.sequence = sequence
+        self.committed = committed
+    }
+}
+
+/// The acknowledged data in a session store that a core shares with others.
+package struct SharedSessions: Sendable {
+    /// The last entry that has added any; 0 without such a store.
+    package var lastDataSequence: UInt64
+    /// Raft's term of the last entry in the core's log.
+    package var term: UInt64
+
+    package init(lastDataSequence: UInt64, term: UInt64) {
+        self.lastDataSequence = lastDataSequence
+        self.term = term
+    }
+}
+
+/// What a core had when `cluster recover` made it the only one. An excluded core that has more would lose that by a join.
+package struct RecoveryPoint: Hashable, Sendable {
+    /// The epoch that the recovery began.
+    package var epoch: UInt64
+    package var sessions: SessionLogEnd
+    /// See ``MetaState/changeCount``.
+    package var changeCount: UInt64
+
+    /// How far the history of a core is known to be that of a recovered cluster.
+    /// - Parameters:
+    ///   - term: of the last entry in the core's session log.
+    ///   - own: the recoveries in the core's history, the oldest first, like the next.
+    /// - Returns: nil if the cluster has recorded no recovery that the core has missed.
+    static func sharedHistory(term: UInt64, own: [RecoveryPoint], cluster: [RecoveryPoint])
+        -> (sequence: UInt64, changeCount: UInt64)?
+    {
+        let common = cluster.last(where: own.contains)?.epoch ?? 0
+        guard let missed = cluster.first(where: { $0.epoch > common }) else { return nil }
+        // Both sides were recovered, each without the other.
+        if let fork = own.first(where: { $0.epoch > common }) {
+            return (min(fork.sessions.committed, missed.sessions.committed), min(fork.changeCount, missed.changeCount))
+        }
+        // The leader of the recovered core's last term had every entry that was committed until then. [Raft §5.4]
+        return (term <= missed.sessions.term ? missed.sessions.sequence : missed.sessions.committed, missed.changeCount)
+    }
+}
+
+extension MetaState {
+    /// Rises with each change of the rules, settings and tables.
+    var changeCount: UInt64 { tables.values.reduce(rules.number &+ configurationVersion) { $0 &+ $1.version } }
+}
+
+extension MetaWriter {
+    mutating func sessionLogEnd(_ end: SessionLogEnd) {
+        for value in [end.term, end.sequence, end.committed] { number(value) }
+    }
+
+    mutating func recoveries(_ points: [RecoveryPoint]) {
+        list(points) { writer, point in
+            writer.number(point.epoch)
+            writer.sessionLogEnd(point.sessions)
+            writer.number(point.changeCount)
+        }
+    }
+}
+
+extension MetaReader {
+    mutating func sessionLogEnd() throws(MetaFormatError) -> SessionLogEnd {
+        SessionLogEnd(term: try number(), sequence: try number(), committed: try number())
+    }
+
+    mutating func recoveries() throws(MetaFormatError) -> [RecoveryPoint] {
+        try list(limit: MetaLimits.recoveries) { reader throws(MetaFormatError) in
+            RecoveryPoint(
+                epoch: try reader.number(), sessions: try reader.sessionLogEnd(), changeCount: try reader.number())
+        }
+    }
+}
