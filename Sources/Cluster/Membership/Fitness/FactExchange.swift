@@ -11,7 +11,8 @@ final class FactExchange: Sendable {
         let facts: NodeFacts
         let encoded: [UInt8]
         /// On this node's monotonic clock.
-        var measuredAt: Int64
+        let measuredAt: Int64
+        var isRelayed = false
     }
 
     private struct State {
@@ -54,7 +55,8 @@ final class FactExchange: Sendable {
         }
         return entries.filter { entry in
             guard entry.facts.name != context.name, let member = members[entry.facts.name] else { return false }
-            return entry.facts.isRecent(for: context.name, isLinked: alive[member.name] == member.id)
+            // Other facts of an unlinked node are from before the link was lost, and the node may be dead.
+            return alive[member.name] == member.id || entry.isRelayed && entry.facts.unlinked.contains(context.name)
         }.sorted { $0.facts.name < $1.facts.name }
     }
 
@@ -99,7 +101,8 @@ final class FactExchange: Sendable {
                 // An idle node's facts do not change.
                 let known = previous.flatMap { $0.encoded == encoded ? $0.facts : nil }
                 let facts = if let known { known } else { try NodeFacts(decoding: encoded) }
-                return Entry(facts: facts, encoded: encoded, measuredAt: askedAt - age)
+                return Entry(
+                    facts: facts, encoded: encoded, measuredAt: askedAt - age, isRelayed: facts.name != peer.text)
             }
             store(entries)
         } catch {

@@ -75,10 +75,6 @@ package struct NodeFacts: Sendable, Equatable {
         self.role = role
     }
 
-    /// Facts that do not know of a lost link are from before the loss, and their node may be dead.
-    /// - Parameter isLinked: whether the reader has a link to this node.
-    func isRecent(for reader: String, isLinked: Bool) -> Bool { isLinked || unlinked.contains(reader) }
-
     /// Whether this node's Raft messages get lost on their way to the other one.
     func isUnheard(by other: NodeFacts) -> Bool {
         meta.sendsTo.contains(other.name) && !other.meta.hears.contains(name)

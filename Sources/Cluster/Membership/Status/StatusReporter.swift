@@ -59,13 +59,19 @@ final class StatusReporter: Sendable {
         return members.alive.values.contains(engine.leaderID) ? engine.leader : nil
     }
 
+    /// With this node. One that has a member's name and another data directory is not that member.
+    private var linkedMembers: Set<String> {
+        let known = context.store.state.members
+        return Set(members.alive.filter { name, id in known[name].map { $0.id == id } ?? true }.keys)
+    }
+
     /// - Parameter answers: by node; they are newer than its facts.
     private func missingLeader(answers: [String: ClusterNodeStatus]) -> MissingLeader {
         let known = context.store.state.members
-        let linked = Set(members.alive.filter { name, id in known[name].map { $0.id == id } ?? true }.keys)
-        let others = context.fitness.current.nodes.values.map(\.facts).filter {
-            $0.isMember && $0.name != context.name && $0.isRecent(for: context.name, isLinked: linked.contains($0.name))
-        }
+        let linked = linkedMembers
+        let board = context.fitness.snapshot(of: context.name, linked: linked)
+        let others = board.measuredAt.keys.compactMap { board.fitness[$0]?.facts }
+            .filter { $0.isMember && $0.name != context.name }
         let leaders =
             answers.values.filter(\.hasQuorum).map(\.leader)
             + others.filter { answers[$0.name] == nil }.compactMap(\.leader)
@@ -89,18 +95,14 @@ final class StatusReporter: Sendable {
 
     /// A node that is alone, excluded, or changing its cluster has no failures to report. May block.
     private var health: ClusterHealth {
-        let (current, others, known, alive) = (
-            phase.current, members.others, context.store.state.members, members.alive
-        )
+        let current = phase.current
+        let others = members.others
         guard current.exclusion == nil, !current.isSwitching, current.identity.joining.isEmpty, !others.isEmpty else {
             return ClusterHealth()
         }
-        let down = others.filter { name in
-            guard let id = alive[name] else { return true }
-            // A node of that name with another data directory is not the member.
-            return known[name].map { $0.id != id } ?? false
-        }
-        return ClusterHealth(downNodes: down, missingLeader: seesQuorum() ? nil : missingLeader(answers: [:]))
+        return ClusterHealth(
+            downNodes: others.subtracting(linkedMembers),
+            missingLeader: seesQuorum() ? nil : missingLeader(answers: [:]))
     }
 
     /// A replicant has no Raft engine and goes by the cores, one at a time. A standby goes by its leader.
@@ -139,21 +141,19 @@ final class StatusReporter: Sendable {
         // This node may be the one that is behind.
         let furthest = answers.values.map(\.sequence).reduce(state.sequence, max)
         let missingLeader = missingLeader(answers: answers)
-        let board = context.fitness.snapshot
+        let board = context.fitness.snapshot(of: context.name, linked: linkedMembers)
         let nodes = state.members.values.sorted { $0.name < $1.name }.map { member -> ClusterStatus.Node in
             let role = engine?.members.first { $0.id == member.id }?.role
             let said = member.name == context.name ? ownStatus : answers[member.name]
             let isAlive = alive[member.name] == member.id
             let measurement = ClusterStatus.Measurement(of: member.name, on: board, now: context.runtime.now)
-            // The link may have ended since the monitor's last tick.
-            let isRecent = measurement?.fitness.facts.isRecent(for: context.name, isLinked: isAlive) == true
             return ClusterStatus.Node(
                 member: member, isAlive: isAlive, isSelf: member.name == context.name,
                 isLeader: leader == member.name || leader == nil && missingLeader == .elsewhere(member.name),
                 part: engine == nil && member.role == .core ? "core" : part(of: member, role, isAlive: isAlive),
                 lag: said.map { furthest - min(furthest, $0.sequence) },
                 rulesGeneration: said?.rulesGeneration, failure: said.flatMap { $0.failure.isEmpty ? nil : $0.failure },
-                load: said?.load, measurement: isRecent ? measurement : nil)
+                load: said?.load, measurement: measurement)
         }
         return ClusterStatus(
             clusterID: state.clusterID, name: state.clusterName, epoch: state.epoch, featureLevel: state.featureLevel,
