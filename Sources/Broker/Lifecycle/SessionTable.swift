@@ -231,6 +231,8 @@ final class SessionTable {
         context.counters.sessionsTerminated.add(1)
         if reason == .cleanStart { context.counters.sessionsDiscarded.add(1) }
         for subscription in session.subscriptions.values { router.remove(subscription) }
+        // Another node may have the session, which only its registration can tell.
+        if persistence?.mayHaveLostSessions == true { wills.publishWill(of: session) }
         persistence?.delete(session)
         releaseMessages(of: session)
         session.removeAllSubscriptions()

@@ -13,6 +13,7 @@ import MQTTCodec
 ///                                     at QoS 2, with one packet identifier, and without waiting; PUBCOMP becomes `answer`
 ///     announce ID TOPIC PAYLOAD       retains it at QoS 0
 ///     disconnect ID | drop ID         with and without DISCONNECT
+///     end ID                          DISCONNECT with a session expiry of 0, without waiting
 ///     client ID                       only has the result
 ///     mark                            `times` counts from here
 final class ClientSteps {
@@ -57,6 +58,10 @@ final class ClientSteps {
             let client = try client(words[0])
             client.send(.disconnect(DisconnectPacket()))
             try world.wait(for: "\(client.id) is disconnected", every: 5) { !client.isConnected }
+        case ("end", 1):
+            var packet = DisconnectPacket()
+            packet.properties.sessionExpiryInterval = 0
+            try client(words[0]).send(.disconnect(packet))
         case ("drop", 1): try client(words[0]).disconnect(for: 0)
         case ("client", 1): break
         default: return nil

@@ -85,6 +85,7 @@ final class SessionHolder {
     func delete(_ session: Session) {
         reportedLost.remove(ObjectIdentifier(session))
         guard let held = release(session) else { return }
+        storeRows(of: held)
         let reason = session.endReason ?? .sessionEnded
         let deletion = { [unowned self] in delete(epoch: held.epoch, reason: reason, sentBelow: held.sentBelow) }
         // The log keeps a waiting will, for the session's next holder.
@@ -96,6 +97,11 @@ final class SessionHolder {
             .delete(
                 epoch: epoch, reason: UInt8(reason.rawValue), sentBelow: sentBelow,
                 reportsDrops: shard.rules.events.wantsDeliveryDropped))
+    }
+
+    /// The log applies the rows of a QoS 2 message only under its session's epoch, so they must precede the command that ends it.
+    private func storeRows(of held: HeldSession) {
+        if held.lastFlowNumber != 0, shard.rules.pending.storesRows { shard.rules.storeRows() }
     }
 
     private func release(_ session: Session) -> HeldSession? {
@@ -247,6 +253,7 @@ final class SessionHolder {
         // The next holder would publish the resent QoS 2 message again, unless its flow is recorded first.
         if let owner = session.pendingFlowShard { return flushBroadcasts(of: owner) }
         if session.leavingWill.take() != nil { save(session) }
+        if let held = HeldSession.of(session) { storeRows(of: held) }
         relay.send(queueOf: session, to: holder)
         writer.append(.handOver(epoch: epoch, client: Array(client), to: holder))
         drop(session)
