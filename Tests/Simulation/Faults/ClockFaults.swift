@@ -11,7 +11,10 @@ final class ClockFaults {
 
     init(in world: World) { self.world = world }
 
-    func allowsWrongClock(on node: SimulatedNode) -> Bool { world.now >= nextAllowedAt && isTimeKnown(without: node) }
+    /// After a recovery, the other cores are members that are not ready.
+    func allowsWrongClock(on node: SimulatedNode) -> Bool {
+        world.now >= nextAllowedAt && isTimeKnown(without: node) && cores.contains { $0 !== node && $0.isReady }
+    }
 
     func setWrong(_ node: SimulatedNode, for duration: Int64) {
         let end = world.now + duration
@@ -24,8 +27,9 @@ final class ClockFaults {
         }
     }
 
+    private var cores: [SimulatedNode] { world.nodes.filter { $0.role == .core && $0.isMember && $0.isBalanced } }
+
     private func isTimeKnown(without node: SimulatedNode) -> Bool {
-        let cores = world.nodes.filter { $0.role == .core && $0.isMember && $0.isBalanced }
-        return cores.contains { $0 !== node } && 2 * cores.count { $0.broker != nil } >= cores.count
+        cores.contains { $0 !== node } && 2 * cores.count { $0.broker != nil } >= cores.count
     }
 }
