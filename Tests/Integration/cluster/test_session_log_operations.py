@@ -4,6 +4,7 @@ import hashlib
 import hmac
 import json
 import os
+import re
 import socket
 import ssl
 import struct
@@ -48,6 +49,8 @@ def test_a_core_votes_when_its_join_returns_and_every_interface_shows_the_log(cl
     assert set(log) == FIELDS and log["voters"] == names and log["failure"] is None
     assert sorted(entry["session_log"]["part"] for entry in status(first)["nodes"]) == ["follower", "leader"]
     assert "Session log" in first.ctl("cluster", "status").stdout
+    facts = re.compile(r"^n\d@\S+ +serving +0 +0 +1/1 +1/1 +ok +0\.0 s +\d\.\d s$", re.MULTILINE)
+    wait_for(lambda: len(facts.findall(first.ctl("cluster", "status").stdout)) == 2, what="the facts of both nodes")
     assert [set(entry["session_log"]) for entry in first.api.get("overview")["nodes"]] == [FIELDS, FIELDS]
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as page:
         assert "\nsluice_session_log_voters 2\n" in page.read().decode()
