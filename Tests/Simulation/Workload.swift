@@ -147,7 +147,7 @@ final class Workload {
         for device in devices {
             if let number = device.awaitedWill {
                 world.report(
-                    .willLost, sentAt: device.vanishedAt,
+                    .willLost,
                     "\(device.id) has no will for connection \(number), which ended at \(device.vanishedAt) ms")
             }
         }

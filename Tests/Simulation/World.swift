@@ -117,8 +117,7 @@ final class World {
     // MARK: Reporting
 
     /// Records a violation. The history goes on, so that it hides no other.
-    /// - Parameter sentAt: of the message that it is about.
-    func report(_ check: Check, sentAt: Int64? = nil, _ detail: @autoclosure () -> String) {
+    func report(_ check: Check, _ detail: @autoclosure () -> String) {
         guard violation == nil, !violations.contains(where: { $0.check == check }) else { return }
         violations.append(Violation(check: check, time: now, detail: detail()))
         trace("FAILED", violations[violations.count - 1].description)

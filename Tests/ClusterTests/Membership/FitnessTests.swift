@@ -267,3 +267,16 @@ private struct Fleet: Sendable {
         #expect(meter.behindMilliseconds == behind && meter.stuckMilliseconds == stuck)
     }
 }
+
+extension Fitness {
+    fileprivate var mayServe: Bool { keeps(.serve) }
+    fileprivate var mayLead: Bool { keeps(.lead) }
+    fileprivate var mayHoldLease: Bool { keeps(.lease) }
+
+    /// Whether the node still has a duty when these facts have lasted for 20 s.
+    private func keeps(_ duty: Duties) -> Bool {
+        var latch = FitnessLatch()
+        for second in 0...Int64(20) { latch.update(faults: faults, replaceable: replaceable, now: second * 1000) }
+        return !latch.verdict.suspended.union(facts.verdict.suspended).contains(duty)
+    }
+}

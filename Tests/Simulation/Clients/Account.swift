@@ -33,7 +33,7 @@ final class Account {
                 if world.isCalm(since: stream.messages[next.number].sentAt - 2000) { countableDrops += 1 }
             } else {
                 world.report(
-                    lossCheck, sentAt: stream.messages[next.number].sentAt,
+                    lossCheck,
                     "\(subscriber) lacks message \(next.number) of \(stream.topic), which \(next.node.name) acknowledged at \(next.at) ms"
                 )
             }

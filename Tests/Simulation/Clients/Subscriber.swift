@@ -91,7 +91,7 @@ class Subscriber: SimulatedClient {
         guard account.add(number, at: world.now) else {
             guard stream.qos != .atLeastOnce else { return }
             return world.report(
-                account.duplicateCheck, sentAt: stream.messages[number].sentAt,
+                account.duplicateCheck,
                 "\(id) got message \(number) of \(stream.topic) twice")
         }
         guard stream.qos != .atMostOnce else { return }

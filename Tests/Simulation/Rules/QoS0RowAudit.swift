@@ -60,7 +60,7 @@ final class QoS0RowAudit {
             })
         else { return }
         world.report(
-            .rowLost, sentAt: lost.time,
+            .rowLost,
             "\(lost.node.name) evaluated QoS 0 message \(lost.number) at \(lost.time) ms, and its row is lost"
         )
     }

@@ -214,7 +214,7 @@ final class RowAudit {
             } else if let acknowledgement = stream(of: row).messages[row.number].acknowledgement {
                 if mayBeDamaged(row) { continue }
                 world.report(
-                    .rowLost, sentAt: stream(of: row).messages[row.number].sentAt,
+                    .rowLost,
                     "\(row), which \(acknowledgement.node.name) acknowledged at \(acknowledgement.at) ms, is neither delivered nor a dead letter"
                 )
             }

@@ -41,7 +41,7 @@ final class RowOrder {
             return
         }
         world.report(
-            .rowTwoIDs, sentAt: message.sentAt,
+            .rowTwoIDs,
             "\(row), first sent to \(message.firstNode.name) at \(message.sentAt) ms, has arrived with two ids")
     }
 

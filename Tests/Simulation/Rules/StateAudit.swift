@@ -54,10 +54,8 @@ final class StateAudit {
             let count = counts[words[1], default: [:]][number, default: 0] + digits >> (4 * place) & 15
             counts[words[1], default: [:]][number] = count
             if words[1] == streams[1].topic, count > 1 {
-                let message = number < streams[1].count ? streams[1].messages[number] : nil
                 world.report(
                     .inputCountedTwice,
-                    sentAt: message?.sentAt,
                     "\(words[1]) \(number) was counted twice")
             }
         }
@@ -74,7 +72,7 @@ final class StateAudit {
         }
         for input in missing {
             world.report(
-                .inputLost, sentAt: input.at,
+                .inputLost,
                 "\(input.topic) \(input.number), acknowledged at \(input.at) ms, is in no result")
         }
     }

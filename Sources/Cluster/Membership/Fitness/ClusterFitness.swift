@@ -11,14 +11,7 @@ package struct Fitness: Sendable, Equatable {
         faults + facts.verdict.faults.filter { fault in !faults.contains { $0.kind == fault.kind } }
     }
 
-    package var mayServe: Bool { may(.serve) }
-    package var mayLead: Bool { may(.lead) }
-    package var mayHoldLease: Bool { may(.lease) }
     package var mayVote: Bool { !reasons.duties.contains(.vote) }
-
-    private func may(_ duty: Duties) -> Bool {
-        !faults.duties.intersection(replaceable).union(facts.verdict.suspended).contains(duty)
-    }
 }
 
 /// Decides from the nodes' facts which of them may serve, vote, lead and hold leases. Pure: nodes with the same facts come
