@@ -1,4 +1,3 @@
-import Cluster
 import Buffers
 import Glibc
 import Listeners

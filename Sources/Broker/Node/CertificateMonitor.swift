@@ -1,4 +1,3 @@
-import Cluster
 import Access
 import Buffers
 import Listeners

@@ -1,6 +1,5 @@
 import Access
 import Buffers
-import Cluster
 import Listeners
 import Logging
 import Synchronization

@@ -22,16 +22,6 @@ package final class SystemRuntime: Runtime {
         func sync<Value>(_ body: () -> Value) -> Value { queue.sync(execute: body) }
     }
 
-    private struct Semaphore: TaskSemaphore {
-        let semaphore = DispatchSemaphore(value: 0)
-
-        func signal() { semaphore.signal() }
-        func wait() { semaphore.wait() }
-        func wait(milliseconds: Int) -> Bool {
-            semaphore.wait(timeout: .now() + .milliseconds(milliseconds)) == .success
-        }
-    }
-
     private struct NoThread: Error {}
 
     package init() {}
@@ -67,5 +57,5 @@ package final class SystemRuntime: Runtime {
         Queue(queue: DispatchQueue(label: name, attributes: isConcurrent ? .concurrent : []))
     }
 
-    package func makeSemaphore() -> any TaskSemaphore { Semaphore() }
+    package func makeSemaphore() -> any TaskSemaphore { MonotonicSemaphore() }
 }

@@ -46,11 +46,7 @@ package final class ClusterClock: Runtime {
     package var now: Int64 { system.now }
     package func random() -> UInt64 { system.random() }
     package func sleep(milliseconds: Int64) { system.sleep(milliseconds: milliseconds) }
-
-    /// The system's semaphores time out by the system clock.
-    package func makeSemaphore() -> any TaskSemaphore {
-        system is SystemRuntime ? MonotonicSemaphore() : system.makeSemaphore()
-    }
+    package func makeSemaphore() -> any TaskSemaphore { system.makeSemaphore() }
 
     package func run(_ name: String, _ body: @escaping @Sendable () -> Void) -> any BackgroundTask {
         system.run(name, body)

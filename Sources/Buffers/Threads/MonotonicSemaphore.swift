@@ -1,5 +1,3 @@
-import Buffers
-
 /// A semaphore whose timeouts go by the monotonic clock. Those of `DispatchSemaphore` end early or late when the system
 /// clock is set.
 ///
