@@ -12,6 +12,8 @@ struct MembershipChanges {
     private enum Stage {
         case waiting
         case catchingUp(term: UInt64)
+        /// A majority of the voters that would remain has not stored this entry yet.
+        case probingForRemoval(index: UInt64, term: UInt64, until: Int64)
         case committing(index: UInt64, term: UInt64)
         /// The transferee does not have all entries yet.
         case drainingForTransfer(until: Int64)
@@ -22,6 +24,8 @@ struct MembershipChanges {
 
     private static let maxRequests = 64
     private static let timeout: Int64 = 60_000
+    /// Milliseconds in which the remaining voters must store an entry before one is removed.
+    private static let probeTimeout: Int64 = 2000
 
     private let id: UInt64
     private let electionTimeout: Int64
@@ -83,6 +87,16 @@ struct MembershipChanges {
             case .finished: return submit(request, member)
             case .aborted: return retry(request, member, "the member could not be brought up to date")
             }
+        case .probingForRemoval(let index, let term, let deadline):
+            guard member.isLeader, member.term == term, case .remove(let removed) = request.change else {
+                return .failure(member.notLeader)
+            }
+            let voters = member.log.membership.members.filter { $0.role == .voter && $0.id != removed }
+            let stored = voters.count {
+                ($0.id == id ? member.writer.storedIndex : member.core.matchIndex(of: $0.id) ?? 0) >= index
+            }
+            if 2 * stored > voters.count { return submit(request, member) }
+            return member.core.now < deadline ? nil : .failure(.refused("the remaining voters do not store entries"))
         case .committing(let index, let term):
             if member.commitIndex >= index, member.log.term(at: index) == term { return .success(()) }
             return member.isLeader && member.term == term ? nil : .failure(.outcomeUnknown)
@@ -110,11 +124,23 @@ struct MembershipChanges {
         guard member.log.term(at: member.commitIndex) == member.term else {
             return retry(request, member, "the leader has not committed an entry yet")
         }
+        let voters = member.log.membership.members.filter { $0.role == .voter }
+        if case .remove(let removed) = request.change, voters.count > 1, voters.contains(where: { $0.id == removed }) {
+            return probe(member)
+        }
         guard case .assign(let id, .voter) = request.change, let match = member.core.matchIndex(of: id),
             match < member.log.lastIndex
         else { return submit(request, member) }
         do { member.handle(try member.core.beginCatchUp(of: id)) } catch { return .failure(member.refusal(error)) }
         stage = .catchingUp(term: member.term)
+        return nil
+    }
+
+    /// A removal applies as soon as it is appended. If the remaining voters could not commit it, the group would stop.
+    private mutating func probe(_ member: RaftMember) -> Outcome? {
+        let submitted = member.submit(.barrier(term: member.term))
+        guard case .success(let index) = submitted else { return submitted.map { _ in } }
+        stage = .probingForRemoval(index: index, term: member.term, until: member.core.now + Self.probeTimeout)
         return nil
     }
 
