@@ -24,6 +24,8 @@ final class SimulatedNode {
     var isSupervised = false
     /// It has joined, and has neither left nor been given up.
     var isMember = false
+    /// A recovery has left it out, so it has no copy of the cluster's data until it joins again.
+    var isLeftOut = false
     /// The load balancer sends it new clients.
     var isBalanced = false {
         didSet { if !isBalanced { world.voters.release(self) } }

@@ -47,6 +47,7 @@ struct Membership {
         }
         world.trace("operator", "\(node.name) is a member")
         (node.isMember, node.isBalanced) = (true, true)
+        node.isLeftOut = false
     }
 
     private func isInCluster(_ node: SimulatedNode) -> Bool {

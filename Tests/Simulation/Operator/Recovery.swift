@@ -17,6 +17,7 @@ struct Recovery {
         }
         let kept = recoverNewest(of: members.filter { $0.role == .core })
         let others = members.filter { kept != nil && $0 !== kept }
+        for node in others { node.isLeftOut = true }
         let membership = Membership(world: world)
         // The other machines are either replaced, or come back as they were.
         let lost = world.chance(oneIn: 2) ? [] : others.filter { _ in !world.chance(oneIn: 3) }
