@@ -60,7 +60,7 @@ package struct Readiness {
         case .draining: "the node's clients are being moved to other nodes"
         case .invalidRules: "its rule files have been invalid since it started, and rules.require_valid is set"
         case .isolated: "it has not reached any other node of its cluster since it started"
-        case .importing: "the sessions of the previous version are being imported"
+        case .importing: "the sessions of a node that has joined or was upgraded are being imported"
         case .catchingUp: "its session store is catching up with the other cores"
         case .noQuorum: "the session log is unavailable"
         case .noSpace: "the cores' disks are full"

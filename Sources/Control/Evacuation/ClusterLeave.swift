@@ -39,7 +39,11 @@ struct ClusterLeave {
             defer { if isMember { cluster.endLeave() } }
             if isMember { try cluster.beginLeave() }
             notes = prepare(wasDiscovering: wasDiscovering)
-            if isMember { hasCopiedArchives = try handOver() }
+            if isMember {
+                hasCopiedArchives = try handOver()
+            } else if !discards {
+                try DataHandover(plane: plane, cluster: cluster).checkNothingIsUnrouted()
+            }
             try cluster.leave(abandons: isImmediate, discards: discards)
         } catch {
             // It may have left earlier, or through a concurrent `--now`.

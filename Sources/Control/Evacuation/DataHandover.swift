@@ -37,6 +37,13 @@ struct DataHandover {
         }
     }
 
+    /// A node that its cluster has excluded cannot hand over anything. On its own, it would route these to no one.
+    func checkNothingIsUnrouted() throws(MetaFailure) {
+        guard cluster.exclusion != nil, node.hasUnroutedMessages else { return }
+        throw refusal(
+            "has acknowledged messages that it has not routed yet", next: "sluice ctl cluster join <Node> routes them")
+    }
+
     /// Waits until the sinks have delivered the rows that are not replicated.
     func deliverLocalRows() throws(MetaFailure) {
         var standstill = Standstill(patience: Self.stallTimeout)

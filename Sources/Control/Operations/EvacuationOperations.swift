@@ -113,7 +113,14 @@ package enum EvacuationOperations {
 
     package static let undrain = ControlOperation<Empty, Done>.change("node.undrain") { plane, _, _ in
         defer { plane.listenerGate.update(plane) }
-        return Done(note: try plane.evacuation.end() ? nil : "it already accepts clients")
+        let wasDrained = try plane.evacuation.end()
+        guard let exclusion = plane.cluster?.exclusion else {
+            return Done(note: wasDrained ? nil : "it already accepts clients")
+        }
+        throw ControlError(
+            .conflict,
+            "the node is not drained, but accepts no clients: \(exclusion.explanation)\nNext: sluice ctl cluster join <Node>"
+        )
     }
 
     package static let rebalance = ControlOperation<RebalanceRequest, Plan>.change(

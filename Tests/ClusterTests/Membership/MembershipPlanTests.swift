@@ -71,6 +71,7 @@ import Testing
     ) throws {
         var random = SplitMix64(seed: seed)
         var cluster = PaperCluster(founder: "n1", level: level)
+        while cluster.step() {}
         let names = (1...9).map { "n\($0)" }
         for _ in 0..<400 {
             let name = names.randomElement(using: &random)!
@@ -87,10 +88,8 @@ import Testing
             }
             let (meta, sessions) = (cluster.groups[.meta]!, cluster.groups[.sessions]!)
             let difference = Set(meta.voters.map(\.id)).symmetricDifference(sessions.voters.map(\.id))
-            let unlisted = sessions.voters.count { cluster.state.members[$0.name]?.id != $0.id }
-            // At level 7 the session log follows a removal, and does not know of it when it promotes a core.
-            try #require(difference.count <= (level == 7 ? 2 : 1), "\(cluster.output.suffix(12))")
-            try #require(unlisted <= (level == 7 ? 1 : 0), "\(cluster.output.suffix(12))")
+            try #require(difference.count <= 1, "\(cluster.output.suffix(12))")
+            try #require(sessions.voters.allSatisfy { cluster.state.members[$0.name]?.id == $0.id })
             try #require(!sessions.voters.isEmpty && sessions.voters.allSatisfy { !cluster.copying.contains($0.name) })
         }
         cluster.slow = []

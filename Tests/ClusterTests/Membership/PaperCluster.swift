@@ -148,7 +148,7 @@ struct PaperCluster {
             groups[kind]!.members.removeAll { $0.id == id }
         case .change(let kind, .transfer(let id)):
             output.append("  \(kind): transfer to \(name(id))")
-            groups[kind]!.leaderID = id ?? 0
+            groups[kind]!.leaderID = id ?? groups[kind]!.voters.first { $0.id != groups[kind]!.leaderID }?.id ?? 0
         }
     }
 

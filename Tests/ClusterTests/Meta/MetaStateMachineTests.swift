@@ -75,7 +75,7 @@ import Testing
 
     @Test(arguments: 1...40 as ClosedRange<UInt64>)
     func `The same commands make the same snapshot, with a snapshot and a restore in between`(_ seed: UInt64) throws {
-        let commands = Self.commands(seed: seed, count: 300)
+        let commands = Self.commands(seed: seed, count: 600)
         let first = MetaStateMachine()
         var second = MetaStateMachine()
         var random = SplitMix64(seed: seed + 1000)

@@ -74,7 +74,8 @@ import Testing
             try stores[0].submit(.barrier, timeoutMilliseconds: 150)
         } throws: { error in
             guard case .refused(let reason, let next)? = error as? MetaFailure else { return false }
-            return reason.contains("leader") && next.contains("recover")
+            // Nothing shows that the cores are lost, so it must not advise a recovery.
+            return reason.contains("leader") && next == "sluice ctl cluster status"
         }
     }
 

@@ -219,7 +219,7 @@ def test_a_rollback_that_is_refused_says_so_as_json(cluster):
 
 def test_a_node_leaves_and_a_dead_one_is_removed(cluster):
     nodes = three(cluster)
-    assert nodes[2].ctl("cluster", "join", nodes[0].mesh, check=False).returncode == 5, "it is in a cluster"
+    assert "is already a member" in nodes[2].ctl("cluster", "join", nodes[0].mesh).stdout
     assert nodes[2].ctl("cluster", "leave").stdout.startswith("Leave the cluster successfully.")
     wait_for(lambda: status(nodes[0])["running_nodes"] == ["n1@127.0.0.1", "n2@127.0.0.1"], 20, "its departure")
     join(nodes[2], nodes[1])

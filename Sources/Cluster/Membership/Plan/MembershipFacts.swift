@@ -50,8 +50,8 @@ package struct MembershipFacts: Sendable {
         self.alive = alive
     }
 
-    /// Whether all nodes know the departures. Otherwise only the cluster's leader does, and the session log's leader learns
-    /// of a removal afterwards.
+    /// Whether all nodes know the departures. Otherwise only the cluster's leader does, and the session log follows
+    /// the cluster's log.
     var sharesDepartures: Bool { state.featureLevel >= ClusterFeatures.intents }
 
     /// The cores without a departure, by name.

@@ -3,7 +3,9 @@ extension MetaFailure {
     private static let watch = "try again; sluice ctl cluster status shows the progress"
 
     static let noSessionLeader = conflict(
-        reason: "the session log has no leader", next: "start the cores that are down, and try again")
+        reason: "the session log has no leader",
+        next: "check the cores, their disks and their links with sluice ctl cluster status; "
+            + "if half of the cores are permanently lost, run sluice ctl cluster recover on a remaining one")
 
     static let hasOldSessionLeader = refused(
         reason: "the session log's leader runs version 0.3, which cannot show that the other cores have all sessions",

@@ -35,14 +35,14 @@ package struct MembershipPlan: Sendable {
     /// The step that the leader of a group takes next.
     package func next(for group: MembershipGroup) -> MembershipStep? {
         if let step = cleanUp(group) { return step }
-        let steps = facts.state.members.values.sorted { $0.name < $1.name }.compactMap { member -> MembershipStep? in
-            if case .step(let step) = progress(of: member), step.group == group { step } else { nil }
+        for member in facts.state.members.values.sorted(by: { $0.name < $1.name }) {
+            if case .step(let step) = progress(of: member), step.group == group { return step }
         }
-        // A removal ends before the next begins, since below level 8 only its end tells the session log.
-        return steps.first { if case .remove = $0 { true } else { false } } ?? steps.first
+        return nil
     }
 
     package func progress(of member: ClusterMember) -> MembershipProgress {
+        if let step = completion(of: member) { return .step(step) }
         if let departure = facts.state.departures[member.id] { return leave(member, departure) }
         return member.role == .core ? join(member) : .done
     }
@@ -56,7 +56,23 @@ package struct MembershipPlan: Sendable {
         guard let group = kind == .meta ? facts.meta : facts.sessions.group,
             let removed = group.members.first(where: { facts.isRemoved($0.id) })
         else { return nil }
-        return .change(kind, removed.id == group.leaderID ? .transfer(to: nil) : .remove(id: removed.id))
+        return Self.drop(removed.id, from: kind, group)
+    }
+
+    private static func drop(_ id: UInt64, from kind: MembershipGroup, _ group: GroupMembership) -> MembershipStep {
+        .change(kind, id == group.leaderID ? .transfer(to: nil) : .remove(id: id))
+    }
+
+    /// The second half of a change that one group has made, whatever the member's intent has become since.
+    private func completion(of member: ClusterMember) -> MembershipStep? {
+        guard let sessions = facts.sessions.group, let role = sessions.role(of: member.id) else { return nil }
+        switch facts.meta.role(of: member.id) {
+        case .standby where role == .voter && facts.alive.contains(member.id):
+            return .change(.meta, .assign(id: member.id, role: .voter))
+        // Without shared departures, this is how the session log's leader learns of one.
+        case nil where !facts.sharesDepartures: return Self.drop(member.id, from: .sessions, sessions)
+        default: return nil
+        }
     }
 
     // MARK: Joining
@@ -75,7 +91,6 @@ package struct MembershipPlan: Sendable {
         if let change = Self.admit(core, to: facts.meta) { return .step(.change(.meta, change)) }
         if let change = sessions.flatMap({ Self.admit(core, to: $0) }) { return .step(.change(.sessions, change)) }
         let promotion = MembershipChange.assign(id: core.id, role: .voter)
-        if sessions?.role(of: core.id) == .voter { return .step(.change(.meta, promotion)) }
         guard votes || hasRoom else { return .done }
         switch facts.sessions {
         case .leaderless: return .blocked(.noSessionLeader)
@@ -97,16 +112,13 @@ package struct MembershipPlan: Sendable {
         }
     }
 
-    /// A core whose vote has changed in the session log, and is about to change in the cluster's log.
+    /// A core whose vote has changed in one group, and is about to change in the other.
     private var halfChanged: String? {
         guard let sessions = facts.sessions.group else { return nil }
         return facts.state.members.values.filter { core in
-            let votes = (meta: facts.meta.role(of: core.id) == .voter, sessions: sessions.role(of: core.id) == .voter)
-            switch facts.state.departures[core.id] {
-            case nil: return votes.sessions && !votes.meta && facts.alive.contains(core.id)
-            case .draining: return false
-            case .handedOver, .forced: return votes.meta && sessions.role(of: core.id) == nil
-            }
+            let hasHandedOver = facts.state.departures[core.id].map { $0 != .draining } ?? false
+            return completion(of: core) != nil
+                || hasHandedOver && facts.meta.role(of: core.id) == .voter && sessions.role(of: core.id) == nil
         }.map(\.name).min()
     }
 
@@ -123,12 +135,15 @@ package struct MembershipPlan: Sendable {
             }
             return remove(member, from: .sessions, sessions, check)
         }
-        guard facts.meta.role(of: member.id) != nil else { return .step(.remove(member)) }
+        guard facts.meta.role(of: member.id) != nil else {
+            let mayBeNeeded = !facts.sharesDepartures && facts.sessions == .leaderless && departure != .forced
+            return mayBeNeeded ? .blocked(.noSessionLeader) : .step(.remove(member))
+        }
         // Once the session log has let it go, the other cores have all that it had.
         let isReleased = sessions.map { $0.role(of: member.id) == nil } ?? false
-        if let obstacle = isReleased ? check.quorumObstacle(in: facts.meta) : check.obstacle {
-            return .blocked(obstacle)
-        }
+        let obstacle =
+            isReleased ? check.quorumObstacle(in: facts.meta) : check.obstacle ?? halfChanged.map(MetaFailure.waitsFor)
+        if let obstacle { return .blocked(obstacle) }
         return remove(member, from: .meta, facts.meta, check)
     }
 

@@ -23,7 +23,7 @@ struct ClusterJoiner: Sendable {
                 "\(member) is already in the same cluster as \(options.name); the link between them is restored"
             ]
         }
-        if try awaitUnfinishedJoin(via: address) { return [] }
+        if try isRepeated(via: address) { return ["\(options.name) is already a member of that cluster"] }
         guard phase.beginJoining() else { throw .isBusy(options.name) }
         defer { phase.endSwitching() }
         // A node that is being admitted here would be left behind.
@@ -44,13 +44,15 @@ struct ClusterJoiner: Sendable {
         return notes
     }
 
-    /// A join that is repeated waits for the first one, if that is into the same cluster.
-    /// - Returns: false if there is none.
-    private func awaitUnfinishedJoin(via address: ClusterAddress) throws(MetaFailure) -> Bool {
+    /// Whether the node is in the cluster at that address. Waits for an earlier join that has not finished.
+    private func isRepeated(via address: ClusterAddress) throws(MetaFailure) -> Bool {
         let identity = phase.identity
-        guard !identity.joining.isEmpty, phase.exclusion != .removed,
+        guard !identity.joining.isEmpty || !members.others.isEmpty, phase.exclusion != .removed,
             case .success(let peer) = context.calls.connect(address.text), peer.clusterID == identity.clusterID
         else { return false }
+        guard !identity.joining.isEmpty else {
+            return phase.current.isIdle && phase.exclusion == nil && members.alive[peer.name.text] == peer.nodeID
+        }
         entry.addSeed(address.text)
         context.calls.wait(milliseconds: context.options.joinTimeoutMilliseconds) {
             let current = phase.current

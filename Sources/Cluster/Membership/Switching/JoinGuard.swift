@@ -95,7 +95,7 @@ final class JoinGuard: Sendable {
         throw .conflict(
             reason: "\(context.name) has \(held.joined(separator: ", and ")) that the recovered cluster may lack",
             next: "to drop them, run sluice ctl cluster join … --discard. To keep them and drop what the other cluster "
-                + "has instead, stop this node, run sluice ctl cluster recover --keep \(context.name), and join the others to it"
+                + "has instead, stop this node, run sluice ctl cluster recover --keep \(context.name) --live, and join the others to it"
         )
     }
 
