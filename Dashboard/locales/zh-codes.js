@@ -13,7 +13,7 @@ const ALARMS = {
   certificate_expiring: "证书将在两周内过期。请用续期后的证书替换该文件。",
   certificate_invalid: "证书已过期或尚未生效，校验它的对端无法连接。请替换该文件，或检查节点的时钟。",
   cluster_excluded:
-    "此节点已被移出集群，其客户端无法与其他节点的客户端通信。请在此节点上运行 sluice ctl cluster join。",
+    "此节点已被移出集群，不再接受客户端。请在此节点上运行 sluice ctl cluster join。",
   cluster_no_quorum: "此节点联系不到 Leader，对规则、设置、用户和成员的更改都会被拒绝。请检查核心节点及其连接。",
   cluster_split: "发现了另一个同名集群，两边的客户端无法互通。请让其中一方的节点离开，再加入另一方。",
   dead_letters_dropped: "死信超出 rules.dead_letters 的上限或无法写入，部分已被丢弃。请重放或清除死信，或调高上限。",

@@ -185,7 +185,7 @@ package final class ClusterNode: Sendable {
     package var plan: MembershipPlan { reconciler.plan }
     /// The same for the session log's leader, which knows its own group best.
     package func plan(sessions: SessionGroupFacts) -> MembershipPlan {
-        MembershipPlan(observer.facts(sessions: sessions))
+        leaveIntent.plan(observer.facts(sessions: sessions))
     }
     /// See ``ClusterMarker/pending``.
     package var isPending: Bool { phase.current.isPending }

@@ -62,7 +62,11 @@ struct PaperCluster {
         if groups[.meta]!.leaderID != 0, reviewRequests() { return true }
         for kind in order where groups[kind]!.leaderID != 0 {
             var facts = plan.facts
-            if kind == .sessions, state.featureLevel < ClusterFeatures.level { facts.state.departures = [:] }
+            if kind == .sessions, state.featureLevel < ClusterFeatures.level {
+                // The session log's leader knows only of its own leave.
+                let leader = groups[kind]!.leaderID
+                facts.state.departures = state.departures[leader] == nil ? [:] : [leader: .draining]
+            }
             guard let step = MembershipPlan(facts).next(for: kind) else { continue }
             take(step)
             return true

@@ -56,11 +56,7 @@ package struct MembershipPlan: Sendable {
         guard let group = kind == .meta ? facts.meta : facts.sessions.group,
             let removed = group.members.first(where: { facts.isRemoved($0.id) })
         else { return nil }
-        return Self.drop(removed.id, from: kind, group)
-    }
-
-    private static func drop(_ id: UInt64, from kind: MembershipGroup, _ group: GroupMembership) -> MembershipStep {
-        .change(kind, id == group.leaderID ? .transfer(to: nil) : .remove(id: id))
+        return .change(kind, removed.id == group.leaderID ? .transfer(to: nil) : .remove(id: removed.id))
     }
 
     /// The second half of a change that one group has made, whatever the member's intent has become since.
@@ -70,7 +66,8 @@ package struct MembershipPlan: Sendable {
         case .standby where role == .voter && facts.alive.contains(member.id):
             return .change(.meta, .assign(id: member.id, role: .voter))
         // Without shared departures, this is how the session log's leader learns of one.
-        case nil where !facts.sharesDepartures: return Self.drop(member.id, from: .sessions, sessions)
+        case nil where !facts.sharesDepartures && member.id != sessions.leaderID:
+            return .change(.sessions, .remove(id: member.id))
         default: return nil
         }
     }
@@ -126,9 +123,13 @@ package struct MembershipPlan: Sendable {
 
     private func leave(_ member: ClusterMember, _ departure: Departure) -> MembershipProgress {
         let check = RemovalCheck(facts, member: member, departure: departure, hasRoom: hasRoom)
-        if departure == .draining { return .blocked(check.obstacle ?? .isDraining(member.name)) }
-        guard member.role == .core else { return .step(.remove(member)) }
         let sessions = facts.sessions.group
+        if departure == .draining {
+            if let obstacle = check.obstacle { return .blocked(obstacle) }
+            guard let sessions, sessions.leaderID == member.id else { return .blocked(.isDraining(member.name)) }
+            return remove(member, from: .sessions, sessions, check)
+        }
+        guard member.role == .core else { return .step(.remove(member)) }
         if let sessions, let role = sessions.role(of: member.id), facts.sharesDepartures {
             if role == .voter, let obstacle = check.obstacle ?? halfChanged.map(MetaFailure.waitsFor) {
                 return .blocked(obstacle)
@@ -136,7 +137,8 @@ package struct MembershipPlan: Sendable {
             return remove(member, from: .sessions, sessions, check)
         }
         guard facts.meta.role(of: member.id) != nil else {
-            let mayBeNeeded = !facts.sharesDepartures && facts.sessions == .leaderless && departure != .forced
+            let isUnsettled = facts.sessions == .leaderless || sessions?.leaderID == member.id
+            let mayBeNeeded = !facts.sharesDepartures && isUnsettled && departure != .forced
             return mayBeNeeded ? .blocked(.noSessionLeader) : .step(.remove(member))
         }
         // Once the session log has let it go, the other cores have all that it had.
@@ -144,6 +146,8 @@ package struct MembershipPlan: Sendable {
         let obstacle =
             isReleased ? check.quorumObstacle(in: facts.meta) : check.obstacle ?? halfChanged.map(MetaFailure.waitsFor)
         if let obstacle { return .blocked(obstacle) }
+        // It would never learn of its removal from the cluster's log, so it transfers the leadership first.
+        if sessions?.leaderID == member.id, departure != .forced { return .blocked(.noSuccessor(of: member.name)) }
         return remove(member, from: .meta, facts.meta, check)
     }
 

@@ -48,12 +48,19 @@ final class LeaveIntent: Sendable {
         if !withdraw() { withdrawInBackground() }
     }
 
+    /// The plan with this node's leave, which the state cannot hold below ``ClusterFeatures/intents``.
+    func plan(_ facts: MembershipFacts) -> MembershipPlan {
+        var facts = facts
+        let id = phase.identity.id
+        if commands.load(ordering: .relaxed) > 0, facts.state.departures[id] == nil {
+            facts.state.departures[id] = .draining
+        }
+        return MembershipPlan(facts)
+    }
+
     private var obstacle: MetaFailure? {
-        var facts = observer.facts
-        guard let member = facts.state.members[context.name] else { return nil }
-        facts.state.departures[member.id] = .draining
-        let failure = MembershipPlan(facts).progress(of: member).failure
-        return failure == .isDraining(member.name) ? nil : failure
+        let failure = plan(observer.facts).progress(ofNode: context.name).failure
+        return failure == .isDraining(context.name) ? nil : failure
     }
 
     private var isAbandoned: Bool {
