@@ -37,13 +37,14 @@ package struct RecoveryPoint: Hashable, Sendable {
 
     /// How far the history of a core is known to be that of a recovered cluster.
     /// - Parameters:
+    ///   - epoch: the core's. The state that it has applied since its start may not have that recovery yet.
     ///   - term: of the last entry in the core's session log.
     ///   - own: the recoveries in the core's history, the oldest first, like the next.
     /// - Returns: nil if the cluster has recorded no recovery that the core has missed.
-    static func sharedHistory(term: UInt64, own: [RecoveryPoint], cluster: [RecoveryPoint])
+    static func sharedHistory(epoch: UInt64, term: UInt64, own: [RecoveryPoint], cluster: [RecoveryPoint])
         -> (sequence: UInt64, changeCount: UInt64)?
     {
-        let common = cluster.last(where: own.contains)?.epoch ?? 0
+        let common = cluster.last { $0.epoch == epoch || own.contains($0) }?.epoch ?? 0
         guard let missed = cluster.first(where: { $0.epoch > common }) else { return nil }
         // Both sides were recovered, each without the other.
         if let fork = own.first(where: { $0.epoch > common }) {

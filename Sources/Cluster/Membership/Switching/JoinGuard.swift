@@ -84,7 +84,9 @@ final class JoinGuard: Sendable {
         guard !discards, context.options.role == .core else { return }
         let (state, own) = (context.store.state, sharedSessions)
         // A cluster below ``ClusterFeatures/intents`` has recorded nothing.
-        guard let shared = RecoveryPoint.sharedHistory(term: own.term, own: state.recoveries, cluster: recoveries)
+        guard
+            let shared = RecoveryPoint.sharedHistory(
+                epoch: phase.identity.epoch, term: own.term, own: state.recoveries, cluster: recoveries)
         else {
             return
         }
