@@ -158,6 +158,10 @@ final class Delivery {
         if qos == 0, !context.settings.queuesQoS0 {
             return drops.dropped(message, as: delivery, session: session, reason: .qos0)
         }
+        // The previous holder gets the message too, unless it is a shared group's, and may have sent it.
+        if context.now < session.servedElsewhereUntil, identifiers.sharedGroup == 0 {
+            return drops.dropped(message, as: delivery, session: session, reason: .sessionReplaced)
+        }
         let copy = publication.copy(of: message)
         enqueue(QueuedMessage(message: copy, qos: qos, isRetained: isRetained, identifiers: identifiers), in: session)
     }

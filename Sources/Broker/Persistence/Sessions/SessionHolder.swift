@@ -10,6 +10,9 @@ import Topics
 final class SessionHolder {
     /// The `reason` of `client.disconnected` for a connection that ended with its node.
     private static let lostReason = "node_down"
+    /// Milliseconds for which a fenced node may still serve its subscribers: twice the time after which ``LeaderLoss``
+    /// disconnects them.
+    private static let overlap = 2 * SessionLogClient.timeout
 
     let unverified: UnverifiedTasks
 
@@ -47,6 +50,7 @@ final class SessionHolder {
     // MARK: Changes
 
     func clientEntered(_ session: Session) -> Bool {
+        session.servedElsewhereUntil = .min
         guard let held = HeldSession.of(session) else {
             hasUnregistered = true
             return session.expiryInterval == 0
@@ -201,6 +205,7 @@ final class SessionHolder {
             session.connectedAt = max(1, image.status.connectedAt)
             if image.status.isPersistent { restoreQueue(of: session, held, image) }
             if let connection = record.connection {
+                if writer.client.state.contains(.hasPeers) { session.servedElsewhereUntil = context.now + Self.overlap }
                 shard.handlers.admission.reportDisconnected(connection, session, reason: Self.lostReason)
             }
             if session.leftAt == 0 || image.status.shard != context.index { save(session) }
