@@ -5,7 +5,7 @@
 package struct StreamName: Hashable, Sendable {
     /// The queue's key in the local log, and the cluster's id in the shared one. In a released name, the definition's hash.
     let scope: UInt64
-    /// A writer moves to higher ranks only, so streams are read by rank. 0 in a released name.
+    /// A writer moves to higher ranks only, which ``StreamScanner`` relies on. 0 in a released name.
     let rank: UInt64
     let action: String
 

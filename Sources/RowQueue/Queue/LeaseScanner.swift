@@ -10,7 +10,7 @@ package final class LeaseScanner {
         let log: any RowLog
         let reader: EntryReader
         let origin: UInt64
-        var scanner = StreamScanner()
+        var scanner: StreamScanner
         var ends: [UInt64: UInt64] = [:]
         /// The rows of restored batches.
         var restored: Set<SavedBatches.Row> = []
@@ -30,7 +30,8 @@ package final class LeaseScanner {
     init(_ sources: QueueLease.Sources, of queue: ActionQueue) {
         self.queue = queue
         func add(_ log: any RowLog, origin: UInt64) {
-            self.sources.append(Source(log: log, reader: EntryReader(log), origin: origin))
+            let scanner = StreamScanner(clusterID: log.isShared ? queue.logs.shared.clusterID : nil)
+            self.sources.append(Source(log: log, reader: EntryReader(log), origin: origin, scanner: scanner))
         }
         if let shared = sources.shared { add(queue.logs.shared, origin: shared.releasedOrigin) }
         if sources.hasLocal { add(queue.logs.local, origin: queue.binding.entry.releasedOrigin) }

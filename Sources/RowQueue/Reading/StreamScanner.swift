@@ -2,6 +2,9 @@ import Storage
 
 /// Lists the rows of a queue's streams in order, without reading them: by rank, and within a rank in the order of their
 /// writing. Confined to one thread.
+///
+/// Nodes install an edit at different times, so a client may move to one that still writes to a lower rank. A row of the
+/// cluster's streams therefore follows the rows of higher ranks that are known to have been written before it.
 struct StreamScanner {
     private struct Cursor {
         let stream: RowStream
@@ -18,7 +21,11 @@ struct StreamScanner {
 
     private static let pageSize = 4096
 
+    private let clusterID: UInt64?
     private var cursors: [Cursor] = []
+
+    /// - Parameter clusterID: for the shared log. Its streams of other scopes may have been imported one after the other.
+    init(clusterID: UInt64? = nil) { self.clusterID = clusterID }
 
     /// Ignores those that it has.
     mutating func add(_ streams: [RowStream]) {
@@ -43,7 +50,8 @@ struct StreamScanner {
         let open = cursors.indices.filter { cursors[$0].next < ends[cursors[$0].stream.id] ?? 0 }
         var rest = open[...]
         while let first = rest.first {
-            let group = rest.prefix { cursors[$0].stream.name.rank == cursors[first].stream.name.rank }
+            let name = cursors[first].stream.name
+            let group = name.scope == clusterID ? rest : rest.prefix { cursors[$0].stream.name.rank == name.rank }
             rest = rest.dropFirst(group.count)
             if merge(Array(group), store, ends, body) { return true }
         }
@@ -56,8 +64,13 @@ struct StreamScanner {
         var pages = group.map { page(of: $0, store, ends, isMerged: group.count > 1) }
         while true {
             var earliest: (slot: Int, order: UInt64)?
+            var maxRank = UInt64.max
             for slot in group.indices {
                 guard let entry = pages[slot].first else { continue }
+                let rank = cursors[group[slot]].stream.name.rank
+                guard rank <= maxRank else { break }
+                // It may be older than any row of a higher rank.
+                if entry.mayBeMoved || cursors[group[slot]].stream.name.scope != clusterID { maxRank = rank }
                 let order = cursors[group[slot]].order(of: entry)
                 if order < earliest?.order ?? .max { earliest = (slot, order) }
             }

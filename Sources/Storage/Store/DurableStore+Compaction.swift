@@ -155,6 +155,7 @@ extension DurableStore {
                 else { continue }
                 if !isBegun { try batch.forceBeginMessage { $0.append(message.body) } }
                 isBegun = true
+                queue.movedEnd = max(queue.movedEnd, target.position + 1)
                 batch.appendTarget(StoreBatch.Target(queue: queue, position: target.position, note: target.note))
             }
             if isBegun { batch.endMessage() }

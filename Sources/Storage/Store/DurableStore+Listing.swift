@@ -6,6 +6,8 @@ package struct ListedMessage: Sendable {
     package let bytes: Int
     /// Rises with the time at which it was stored, or moved by compaction, over all queues.
     package let order: UInt64
+    /// If false, ``order`` is that of its first storing.
+    package let mayBeMoved: Bool
 }
 
 extension DurableStore {
@@ -21,7 +23,8 @@ extension DurableStore {
             queue.entries.forEach(from: position) { position, entry in
                 messages.append(
                     ListedMessage(
-                        position: position, note: entry.note, bytes: Int(entry.length), order: entry.location.rawValue))
+                        position: position, note: entry.note, bytes: Int(entry.length), order: entry.location.rawValue,
+                        mayBeMoved: position < queue.movedEnd))
                 return messages.count < limit
             }
         }

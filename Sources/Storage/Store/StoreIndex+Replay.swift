@@ -139,6 +139,7 @@ extension StoreIndex {
         }
         for position in lost { queue.entries.clear(position..<(position + 1)) { _ in } }
         queue.nextPosition = queue.committed
+        queue.movedEnd = queue.committed
     }
 }
 

@@ -15,6 +15,8 @@ package final class StoredQueue: @unchecked Sendable {
     var entries = QueueEntries()
     /// All positions below have been committed, or were given up.
     var committed: UInt64 = 0
+    /// Compaction has moved no message from this position on. Any that the store had when it was opened may have been moved.
+    var movedEnd: UInt64 = 0
     /// Where its own record lies. Zero: nowhere (yet).
     var record = LogLocation(rawValue: 0)
     var recordSize = 0
