@@ -159,7 +159,8 @@ final class Delivery {
             return drops.dropped(message, as: delivery, session: session, reason: .qos0)
         }
         // The previous holder gets the message too, unless it is a shared group's, and may have sent it.
-        if context.now < session.servedElsewhereUntil, identifiers.sharedGroup == 0 {
+        if session.inheritedAt != nil, identifiers.sharedGroup == 0, persistence?.mayBeServedElsewhere(session) == true
+        {
             return drops.dropped(message, as: delivery, session: session, reason: .sessionReplaced)
         }
         let copy = publication.copy(of: message)

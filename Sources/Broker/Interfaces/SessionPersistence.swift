@@ -68,6 +68,8 @@ protocol SessionPersistence: OutputHolder, RowStore {
     func delete(_ session: Session)
     /// Runs a task at once, or if other nodes may have taken the session over, when it is known that they have not.
     func ifStillHeld(_ session: Session, run task: @escaping () -> Void)
+    /// Whether the node from which an offline session was taken may still be sending to its client.
+    func mayBeServedElsewhere(_ session: Session) -> Bool
     func willLeaveShard(_ session: Session)
     func didEnterShard(_ session: Session)
 

@@ -13,6 +13,11 @@ extension BrokerNode {
         return reading
     }
 
+    /// See ``ClusterFitness/hasBrokenLinks``. Any thread.
+    package func setHasBrokenLinks(_ hasBrokenLinks: Bool) {
+        persistence.hasBrokenLinks.store(hasBrokenLinks, ordering: .relaxed)
+    }
+
     /// Leaves these duties to other nodes, and resumes the rest. One call at a time; never blocks.
     package func suspend(_ duties: Duties) {
         core.queues.shared.mayHoldLease = !duties.contains(.lease)

@@ -24,6 +24,8 @@ final class PersistentNode: SessionLogDelegate, @unchecked Sendable {
     var retainedSync: RetainedSync?
     /// A retained message of another node could not be stored here.
     let missesRetained = Atomic<Bool>(false)
+    /// See ``ClusterFitness/hasBrokenLinks``.
+    let hasBrokenLinks = Atomic<Bool>(false)
 
     private let services: NodeServices
     private let logAlarms: SessionLogAlarms

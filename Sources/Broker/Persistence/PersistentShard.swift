@@ -314,6 +314,7 @@ final class PersistentShard: SessionPersistence, @unchecked Sendable {
     func clientLeft(_ session: Session) { holder.clientLeft(session) }
     func saveRecord(of session: Session) { holder.save(session) }
     func delete(_ session: Session) { holder.delete(session) }
+    func mayBeServedElsewhere(_ session: Session) -> Bool { holder.mayBeServedElsewhere(session) }
     func willLeaveShard(_ session: Session) { holder.willLeaveShard(session) }
     func didEnterShard(_ session: Session) { holder.didEnterShard(session) }
 

@@ -74,8 +74,8 @@ final class Session: @unchecked Sendable {
     private(set) var isPersistent = false
     /// Another node has taken it, and raises the events of its disconnection.
     var isAbandoned = false
-    /// Monotonic milliseconds until which its client may still be connected to the node that it was taken from.
-    var servedElsewhereUntil: Int64 = .min
+    /// Monotonic milliseconds at which it was taken from a fenced node while online; nil once its client has connected.
+    var inheritedAt: Int64?
     /// Takes the messages in place of a client; see ``MessageTail``.
     var tail: TailBuffer?
 

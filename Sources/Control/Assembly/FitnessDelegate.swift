@@ -14,6 +14,8 @@ struct FitnessDelegate: FitnessMonitor.Delegate {
         return reading
     }
 
+    func setHasBrokenLinks(_ hasBrokenLinks: Bool) { plane.node.setHasBrokenLinks(hasBrokenLinks) }
+
     func apply(_ verdicts: [String: FitnessVerdict]) {
         plane.node.suspend(verdicts[plane.nodeName]?.suspended ?? [])
         alarms.update(verdicts)

@@ -13,6 +13,8 @@ final class SessionHolder {
     /// Milliseconds for which a fenced node may still serve its subscribers: twice the time after which ``LeaderLoss``
     /// disconnects them.
     private static let overlap = 2 * SessionLogClient.timeout
+    /// Milliseconds in which the nodes' facts show whether any of them still reaches a fenced node.
+    private static let linkReportDelay: Int64 = 2000
 
     let unverified: UnverifiedTasks
 
@@ -50,7 +52,7 @@ final class SessionHolder {
     // MARK: Changes
 
     func clientEntered(_ session: Session) -> Bool {
-        session.servedElsewhereUntil = .min
+        session.inheritedAt = nil
         guard let held = HeldSession.of(session) else {
             hasUnregistered = true
             return session.expiryInterval == 0
@@ -112,6 +114,11 @@ final class SessionHolder {
         guard let held = HeldSession.of(session) else { return nil }
         (sessions[held.epoch], session.registration) = (nil, nil)
         return held
+    }
+
+    func mayBeServedElsewhere(_ session: Session) -> Bool {
+        guard let age = session.inheritedAt.map({ context.now - $0 }) else { return false }
+        return age < Self.linkReportDelay || age < Self.overlap && node.hasBrokenLinks.load(ordering: .relaxed)
     }
 
     func willLeaveShard(_ session: Session) { if let held = HeldSession.of(session) { sessions[held.epoch] = nil } }
@@ -205,7 +212,7 @@ final class SessionHolder {
             session.connectedAt = max(1, image.status.connectedAt)
             if image.status.isPersistent { restoreQueue(of: session, held, image) }
             if let connection = record.connection {
-                if writer.client.state.contains(.hasPeers) { session.servedElsewhereUntil = context.now + Self.overlap }
+                if writer.client.state.contains(.hasPeers) { session.inheritedAt = context.now }
                 shard.handlers.admission.reportDisconnected(connection, session, reason: Self.lostReason)
             }
             if session.leftAt == 0 || image.status.shard != context.index { save(session) }

@@ -49,6 +49,12 @@ package struct ClusterFitness: Sendable, Equatable {
     /// Nil if the node's facts are unknown.
     package subscript(name: String) -> Fitness? { nodes[name] }
 
+    /// Some member is reached by one node and not by another, so it is running.
+    package var hasBrokenLinks: Bool {
+        let all = nodes.values.map(\.facts).filter(\.isMember)
+        return Set(all.flatMap(\.unlinked)).contains { name in all.contains { !$0.unlinked.contains(name) } }
+    }
+
     /// The members that a node's messages do not reach, and those whose messages do not reach it; sorted.
     package func missingLinks(of node: NodeFacts) -> (outbound: [String], inbound: [String]) {
         let others = nodes.values.map(\.facts)

@@ -12,6 +12,8 @@ package final class FitnessMonitor: Sendable {
         /// Called when a node's verdict has changed.
         /// - Parameter verdicts: of the nodes whose facts are known, by name.
         func apply(_ verdicts: [String: FitnessVerdict])
+        /// Called at each tick with ``ClusterFitness/hasBrokenLinks``.
+        func setHasBrokenLinks(_ hasBrokenLinks: Bool)
     }
 
     /// What one tick hands to the next.
@@ -70,6 +72,7 @@ package final class FitnessMonitor: Sendable {
         let broker = delegate.read()
         let own = judge(broker, &progress)
         if progress.verdicts != previous.verdicts { delegate.apply(progress.verdicts) }
+        delegate.setHasBrokenLinks(context.fitness.current.hasBrokenLinks)
         log(own.verdict, previous: previous.latch.verdict.suspended)
         if progress.ticks.isMultiple(of: Self.ticksPerPoll) { exchange.poll(unlinked: own.unlinked) }
         if own.verdict.suspended.contains(.lead) {
