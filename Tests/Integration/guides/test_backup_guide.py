@@ -68,7 +68,7 @@ def test_a_cluster_is_restored_at_other_addresses_and_under_other_names(cluster,
     for node in moved:
         node.launch()
     for node in moved:
-        wait_for(node.is_running, 20, lambda: node.output)
+        wait_for(node.is_running, 20, lambda node=node: node.output)
     for node in moved[1:]:
         node.ctl("cluster", "join", moved[0].mesh)
     wait_for_nodes(moved, 3)

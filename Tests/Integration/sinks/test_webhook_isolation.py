@@ -116,10 +116,11 @@ def test_a_full_sink_pauses_only_its_own_rules_publishers(sluice, client, faulty
 
 
 @pytest.mark.parametrize("mode", ["disk", "memory"])
-def test_block_keeps_all_rows_of_an_acknowledged_message_and_drops_those_of_a_will(sluice, client, faulty_receiver, mode):
+def test_block_keeps_all_acknowledged_rows_and_drops_those_of_a_will(sluice, client, faulty_receiver, mode):
     is_up = []
     receiver = faulty_receiver(lambda request, number: 200 if is_up else 503)
-    rules = rule(receiver.url, buffer={"mode": mode, "max_bytes": "64KB", "on_full": "block"}, batch={"max_messages": 100})
+    buffer = {"mode": mode, "max_bytes": "64KB", "on_full": "block"}
+    rules = rule(receiver.url, buffer=buffer, batch={"max_messages": 100})
     rules["r.yaml"] = rules["r.yaml"].replace("SELECT clientid, payload.n", "FOREACH payload.items DO clientid, item")
     node = sluice(rules=rules)
     device = client(node, "device", will=Will("r/a", b'{"items": [1]}', qos=1))
