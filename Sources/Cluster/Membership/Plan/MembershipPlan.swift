@@ -35,7 +35,10 @@ package struct MembershipPlan: Sendable {
     /// The step that the leader of a group takes next.
     package func next(for group: MembershipGroup) -> MembershipStep? {
         if let step = cleanUp(group) { return step }
-        for member in facts.state.members.values.sorted(by: { $0.name < $1.name }) {
+        let members = facts.state.members.values.sorted { $0.name < $1.name }
+        // Other changes wait for these, and may repeat a step meanwhile.
+        if let step = members.compactMap(completion).first(where: { $0.group == group }) { return step }
+        for member in members {
             if case .step(let step) = progress(of: member), step.group == group { return step }
         }
         return nil
