@@ -43,6 +43,8 @@ final class OperatorContext {
     let results = OutputBuffer()
     /// What the last statement has selected.
     let rows = RowList()
+    /// See ``StateOperator/windowFilter``.
+    var windowFilter: ((Range<Int64>) -> Bool)?
 
     init(_ rule: StatefulRule, _ evaluation: EvaluationContext) {
         settings = rule.settings

@@ -55,6 +55,13 @@ package final class StateOperator {
         (rule.settings.alarm != nil || rule.settings.emitsEmpty) && stages.logics.first?.keys.count ?? 0 > 0
     }
 
+    /// Gets the span of each window that is to give a row. If it returns false, the window gives none, and the rule's
+    /// filters do not see it.
+    package var windowFilter: ((Range<Int64>) -> Bool)? {
+        get { context.windowFilter }
+        set { context.windowFilter = newValue }
+    }
+
     // MARK: Inputs
 
     /// Fires the timers that are due at the record's time, and then takes the record.

@@ -13,7 +13,7 @@ final class RevisedWindows: InputStage, KeyLogic {
     }
 
     /// Milliseconds for which late inputs gather, so that an upload revises each window once.
-    private static let revisionDelay: Int64 = 2000
+    static let revisionDelay: Int64 = 2000
 
     let keys: KeyStore
     /// The stage of the hops.

@@ -2,7 +2,7 @@ internal import Buffers
 
 /// The values of a window's input, in the operator's arena.
 struct WindowInput {
-    private static let maxAhead: Int64 = 3_600_000
+    static let maxAhead: Int64 = 3_600_000
 
     /// One for each aggregate.
     let arguments: UnsafeMutableBufferPointer<Value>

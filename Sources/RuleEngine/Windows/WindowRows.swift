@@ -37,6 +37,7 @@ final class WindowRows {
         _ window: WindowValues, at time: Int64, isCutShort: Bool = false, revision: Int? = nil,
         source: Bytes = Bytes(start: nil, count: 0)
     ) {
+        guard context.windowFilter?(span(of: window)) ?? true else { return }
         var anonymous = Bytes(start: nil, count: 0)
         do throws(EvaluationError) {
             let clock = context.clock
@@ -72,6 +73,13 @@ final class WindowRows {
             members.append(Member(key: try context.arena.string(name).bytes, value: value))
         }
         return try context.arena.object(members)
+    }
+
+    private func span(of window: WindowValues) -> Range<Int64> {
+        switch shape.kind {
+        case .aligned, .session: window.start..<max(window.start, window.end)
+        case .sliding, .count: window.start..<max(window.start, window.end) + 1
+        }
     }
 
     private func evaluate(_ window: WindowValues, isPartial: Bool, at time: Int64) throws(EvaluationError) {
