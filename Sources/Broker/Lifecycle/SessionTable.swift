@@ -14,6 +14,8 @@ final class SessionTable {
 
     /// A change of the wall clock by more milliseconds than this means that it was set.
     static let clockStep: Int64 = 10_000
+    /// Bounds the time and the memory that the events of a stop take.
+    private static let maxDropsAtStop = 100_000
 
     private let context: ShardContext
     private let registry: ClientRegistry
@@ -243,6 +245,20 @@ final class SessionTable {
 
         wills.publishWill(of: session)
         rules.forgetProcess(of: session.clientID)
+    }
+
+    /// The node stops: reports the messages that offline sessions have only in memory.
+    func dropQueuesInMemory() {
+        assert(context.isDraining, "No client returns to these sessions.")
+        guard rules.events.wantsDeliveryDropped else { return }
+        var left = Self.maxDropsAtStop
+        for session in settled where session.connection == nil {
+            while left > 0, let queued = session.queue.popFirst() {
+                left -= 1
+                let hasExpired = queued.message.traits.expiresAt <= context.wall
+                drops.dropped(queued, session: session, reason: hasExpired ? .expired : .nodeStopped)
+            }
+        }
     }
 
     /// Gives a shared group's message to another member, and drops any other.

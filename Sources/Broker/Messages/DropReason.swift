@@ -4,6 +4,8 @@ enum DropReason: Int, CaseIterable {
     case noLocal, queueFull, expired, qos0, tooLarge
     // The session ended with the message queued or in flight.
     case sessionExpired, sessionEnded, sessionReplaced, cleanStart, kicked, banned
+    /// It was queued only in the memory of a node that stopped.
+    case nodeStopped
 
     var text: StaticString {
         switch self {
@@ -18,6 +20,7 @@ enum DropReason: Int, CaseIterable {
         case .cleanStart: "clean_start"
         case .kicked: "kicked"
         case .banned: "banned"
+        case .nodeStopped: "node_stopped"
         }
     }
 }

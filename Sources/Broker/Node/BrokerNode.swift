@@ -207,8 +207,11 @@ package final class BrokerNode: @unchecked Sendable {
             }
         }
         awaitWills()
-        // What they have sent each other by that.
-        forEachShard { $0.rules.handOver() }
+        // Once the shards have received each other's wills.
+        forEachShard { shard in
+            shard.sessions.dropQueuesInMemory()
+            shard.rules.handOver()
+        }
         core.queues.handOver(milliseconds: 3000, isFinal: true)
         sessionLog?.handOver()
     }

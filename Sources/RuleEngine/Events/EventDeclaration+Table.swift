@@ -86,7 +86,7 @@ extension EventDeclaration {
                     "reason",
                     [
                         "queue_full", "no_local", "expired", "qos0_msg", "too_large", "session_expired",
-                        "session_ended", "session_replaced", "clean_start", "kicked", "banned",
+                        "session_ended", "session_replaced", "clean_start", "kicked", "banned", "node_stopped",
                     ]
                 )
             ],
