@@ -152,7 +152,7 @@ final class WillPublisher {
             } else if context.settings.messageExpiryInterval != .max {
                 view.traits.expiresAt = context.wall + context.settings.messageExpiryInterval
             }
-            return pipeline.publish(Message.make(copying: view), queuing: .unpaced).storage
+            return pipeline.publish(Message.make(copying: view), origin: .will, queuing: .unpaced).storage
         }
     }
 }

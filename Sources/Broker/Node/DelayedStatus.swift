@@ -13,6 +13,8 @@ package struct DelayedStatus: Sendable {
     /// Milliseconds since 1970.
     package let publishedAt: Int64
     package let expectedAt: Int64
+    /// Nil if it does not expire.
+    package let expiresAt: Int64?
 
     init(_ delayed: DelayedMessage) {
         let view = delayed.message.view
@@ -25,6 +27,7 @@ package struct DelayedStatus: Sendable {
         username = JSONWebToken.hidden(inName: delayed.message.header.publisher?.username)
         publishedAt = view.traits.receivedAt
         expectedAt = delayed.dueAt
+        expiresAt = view.traits.hasExpiry ? view.traits.expiresAt : nil
     }
 }
 
@@ -37,6 +40,11 @@ extension BrokerNode {
 
     /// Soonest first.
     package var delayedMessages: [DelayedStatus] { delayed.all.map { DelayedStatus($0) } }
+
+    /// - Parameter id: as ``DelayedStatus/id`` gives it.
+    package func delayedMessage(id: String) -> DelayedStatus? {
+        MessageID(hex: id).flatMap(delayed.message).map(DelayedStatus.init)
+    }
 
     /// - Parameter text: a message's identity as ``DelayedStatus/id`` gives it, or a topic.
     /// Blocks; not for a shard's thread.

@@ -28,11 +28,11 @@ final class RuleDistributor: Sendable {
     /// No message sees only a part of the new rules.
     func install(_ snapshot: RuleSnapshot) {
         let (old, shards) = state.withLock { (exchange(&$0.snapshot, with: snapshot), $0.shards) }
-        let kept = Set(snapshot.rules.map { ObjectIdentifier($0) })
-        let before = Set(old.rules.map { ObjectIdentifier($0) })
+        let kept = Set(snapshot.routed.map { ObjectIdentifier($0) })
+        let before = Set(old.routed.map { ObjectIdentifier($0) })
         router.replaceRules(
-            removed: old.rules.filter { !kept.contains(ObjectIdentifier($0)) && $0.isEnabled },
-            added: snapshot.rules.filter { !before.contains(ObjectIdentifier($0)) && $0.isEnabled })
+            removed: old.routed.filter { !kept.contains(ObjectIdentifier($0)) },
+            added: snapshot.routed.filter { !before.contains(ObjectIdentifier($0)) })
         for shard in shards { shard.execute { $0.install(snapshot) } }
     }
 

@@ -137,7 +137,9 @@ final class DelayedPublisher {
             drops.dropped(message, reason: .banned)
         } else {
             // It was rewritten before the delay. A rule that delays its own result would never release it.
-            return pipeline.publish(withCurrentSession(message), isRewritable: false, chargedTo: producer).storage
+            return pipeline.publish(
+                withCurrentSession(message), origin: .delayed, isRewritable: false, chargedTo: producer
+            ).storage
         }
         return nil
     }

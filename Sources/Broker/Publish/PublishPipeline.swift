@@ -127,14 +127,16 @@ final class PublishPipeline {
 
     /// Publishes a will, a `$SYS` value, or a delayed or injected message.
     /// - Parameters:
+    ///   - origin: for its trace.
     ///   - isRewritable: whether `rewrite` rules apply.
     ///   - queuing: of the message itself. Its derived messages are paced.
     ///   - producer: waits for what the derived messages meet.
     @discardableResult
     func publish(
-        _ message: Message, isRewritable: Bool = true, queuing: Congestion.Queuing = .paced,
-        chargedTo producer: PublishAdmission.Producer? = nil
+        _ message: Message, origin: MessageTracer.Origin? = nil, isRewritable: Bool = true,
+        queuing: Congestion.Queuing = .paced, chargedTo producer: PublishAdmission.Producer? = nil
     ) -> Outcome {
+        if let origin { rules.tracer.note(message.header.id, from: origin) }
         let outer = exchange(&congestion.queuing, with: queuing)
         var outcome = publishOne(message, isRewritable: isRewritable)
         congestion.queuing = outer

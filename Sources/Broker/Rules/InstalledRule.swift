@@ -101,6 +101,9 @@ final class InstalledRule: Sendable {
     /// Those that get a row with the event itself. A stateful rule's actions follow its queue, which holds no publisher up.
     var directWorkers: [SinkHandle] { state == nil ? workers : deadLetter.map { [$0.worker] } ?? [] }
 
+    /// Whether it writes its events to an archive.
+    var archives: Bool { directWorkers.contains { $0.archiveKey != 0 } }
+
     /// Whether its dead letters belong in the shared log: unless all its rows stay on this node.
     var replicatesLetters: Bool {
         state != nil

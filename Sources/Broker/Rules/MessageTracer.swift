@@ -5,6 +5,13 @@ import RuleEngine
 
 /// Collects what the rules do with one published message, for the archives that take it. Confined to its shard. [ADR-0038]
 final class MessageTracer {
+    /// Where a message comes from, unless a client has just published it.
+    enum Origin {
+        case message(SourceMessageID)
+        case delayed
+        case will
+    }
+
     /// A FOREACH may give thousands of rows.
     private static let maxStepBytes = 32 << 10
 
@@ -20,8 +27,8 @@ final class MessageTracer {
     private var takers: [SinkAppender] = []
     private let steps = OutputBuffer(capacity: 1024)
     private var hasOmitted = false
-    /// By the id of a republished message that the rules have not seen yet.
-    private var parents: [MessageID: SourceMessageID] = [:]
+    /// By the id of a message that the rules have not seen yet.
+    private var origins: [MessageID: Origin] = [:]
 
     /// - Parameter pending: the keys of archives whose rules have other actions too, and so may come after other rules.
     @inline(__always)
@@ -32,7 +39,7 @@ final class MessageTracer {
 
     /// Gives the record to the archives that have taken the message.
     func end(_ id: MessageID, at milliseconds: Int64) {
-        let parent = parents.isEmpty ? nil : parents.removeValue(forKey: id)
+        let parent = origins.isEmpty ? nil : takeOrigin(of: id)
         for archive in takers {
             archive.extendLastRow { output in
                 TraceRecord.append(
@@ -41,6 +48,19 @@ final class MessageTracer {
             }
         }
         reset()
+    }
+
+    /// - Returns: the message's parent. Any other origin becomes a step.
+    @inline(never)
+    private func takeOrigin(of id: MessageID) -> SourceMessageID? {
+        let noDetail = Bytes(start: nil, count: 0)
+        switch origins.removeValue(forKey: id) {
+        case .message(let parent): return parent
+        case .delayed: TraceRecord.appendStep(rule: "", .delayed, detail: noDetail, to: steps)
+        case .will: TraceRecord.appendStep(rule: "", .will, detail: noDetail, to: steps)
+        case nil: break
+        }
+        return nil
     }
 
     /// Collects the steps of a dead letter's replay, for the archives that have its message.
@@ -61,8 +81,8 @@ final class MessageTracer {
         hasOmitted = false
     }
 
-    /// When all republished messages have been through the rules.
-    func forgetParents() { if !parents.isEmpty { parents.removeAll(keepingCapacity: true) } }
+    /// When the rules have seen all messages so far.
+    func forgetOrigins() { if !origins.isEmpty { origins.removeAll(keepingCapacity: true) } }
 
     // MARK: Steps
 
@@ -105,7 +125,7 @@ final class MessageTracer {
     }
 
     func note(_ rule: InstalledRule, republished child: MessageView, of parent: MessageID?) {
-        if hasArchives, let parent { parents[child.id] = SourceMessageID(parent) }
+        if hasArchives, let parent { origins[child.id] = .message(SourceMessageID(parent)) }
         guard archives != 0, hasRoom(rule) else { return }
         TraceRecord.appendStep(
             rule: rule.id, action: InstalledAction.republishName, .republished, detail: child.topic, to: steps,
@@ -113,7 +133,10 @@ final class MessageTracer {
     }
 
     /// For a reply or a republished dead letter.
-    func note(_ child: MessageID, madeOf parent: SourceMessageID) { parents[child] = parent }
+    func note(_ child: MessageID, madeOf parent: SourceMessageID) { origins[child] = .message(parent) }
+
+    /// The message is about to be published.
+    func note(_ id: MessageID, from origin: Origin) { if hasArchives { origins[id] = origin } }
 
     @inline(never)
     private func add(

@@ -77,7 +77,9 @@ final class RuleEvaluator {
             set.withMember(position) { finish($0, outcome, event: event, message: message) }
             position += 1
         }
-        if let tracedID { tracer.end(tracedID, at: record.timestamp) }
+        guard let tracedID else { return }
+        for rule in set.disabled { tracer.note(rule, .disabled) }
+        tracer.end(tracedID, at: record.timestamp)
     }
 
     /// Evaluates one rule for the event that the writer has begun.

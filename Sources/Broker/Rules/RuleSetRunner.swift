@@ -23,12 +23,15 @@ final class RuleSetRunner {
     let archives: Bool
     /// The keys of the archives that are written by rules with other actions too.
     let mixedArchives: UInt64
+    /// The disabled rules that would have taken its events, for their traces.
+    let disabled: [InstalledRule]
     /// Its sinks that may ask publishers to wait, and whether one did at that tick.
     private let congestibleSinks: [SinkHandle]
     private var congestion = (tick: -1, isCongested: false)
 
     /// - Parameter mayWait: whether somebody keeps it for as long as messages may wait for it.
-    init(group: RuleGroup, runners: [RuleRunner], mayWait: Bool) {
+    init(group: RuleGroup, runners: [RuleRunner], disabled: [InstalledRule], mayWait: Bool) {
+        self.disabled = disabled
         self.group = group
         self.runners = runners
         self.mayWait = mayWait && runners.allSatisfy(\.mayWait)
@@ -37,7 +40,7 @@ final class RuleSetRunner {
         isStored = !states.isEmpty || runners.contains { $0.rule.directWorkers.contains(where: \.isStored) }
         strictSinks = runners.flatMap(\.rule.directWorkers).filter(\.requiresReplication)
         congestibleSinks = runners.flatMap(\.rule.directWorkers).filter(\.canCongest)
-        archives = runners.contains { $0.rule.directWorkers.contains { $0.archiveKey != 0 } }
+        archives = runners.contains { $0.rule.archives }
         mixedArchives = runners.filter { !$0.rule.onlyArchives }.flatMap(\.rule.directWorkers).reduce(0) {
             $0 | $1.archiveKey
         }

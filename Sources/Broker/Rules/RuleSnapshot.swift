@@ -32,6 +32,14 @@ final class RuleSnapshot: Sendable {
     /// The sinks that the enabled rules use.
     var enabledSinks: [SinkHandle] { rules.filter(\.isEnabled).flatMap(\.workers) }
 
+    var hasArchives: Bool { enabledSinks.contains { $0.archiveKey != 0 } }
+
+    /// The disabled rules that traces name. Without an archive there are none.
+    var tracedDisabled: [InstalledRule] { hasArchives ? rules.filter { !$0.isEnabled && !$0.isArchiveEntry } : [] }
+
+    /// The rules that the router matches topics with.
+    var routed: [InstalledRule] { rules.filter(\.isEnabled) + tracedDisabled }
+
     func rule(_ id: String) -> InstalledRule? { byID[id] }
 
     static let empty = RuleSnapshot(rules: [])

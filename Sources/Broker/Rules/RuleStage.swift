@@ -61,7 +61,7 @@ final class RuleStage {
         watchesAccess = authorizes || events.wantsAuthorization
         presence.isTracked = snapshot.rules.contains { $0.gate?.settings.onChange != nil }
         tracer.generation = snapshot.generation
-        tracer.hasArchives = snapshot.enabledSinks.contains { $0.archiveKey != 0 }
+        tracer.hasArchives = snapshot.hasArchives
     }
 
     /// Runs a topic's rules over a published message, at once or together with the following ones.
@@ -115,7 +115,7 @@ final class RuleStage {
         window.close()
         if deferred.isEmpty {
             repeats.removeAll()
-            tracer.forgetParents()
+            tracer.forgetOrigins()
             presence.forget()
         }
         if !pending.isEmpty { pending.handOver() }

@@ -34,7 +34,11 @@ final class ShardRules {
         let current = Set(snapshot.rules.map { ObjectIdentifier($0) })
         runners = runners.filter { current.contains($0.key) }
         topicSets = [:]
-        bySource = snapshot.bySource.mapValues { makeSet($0) }
+        let disabled = snapshot.tracedDisabled
+        bySource = [:]
+        for (id, rules) in snapshot.bySource {
+            bySource[id] = makeSet(rules, disabled: disabled.filter { $0.compiled.sources.contains(id) })
+        }
         let sinks = snapshot.enabledSinks
         blockingSinks = sinks.filter(\.blocks)
         hasReplies = sinks.contains(where: \.replies)
@@ -54,20 +58,22 @@ final class ShardRules {
     func runner(for rules: [InstalledRule], topic: Bytes) -> RuleSetRunner? {
         let enabled = rules.filter(\.isEnabled)
         guard !enabled.isEmpty, !(ignoresSystemTopics && topic.starts(with: "$SYS/".utf8)) else { return nil }
-        let key = enabled.map { ObjectIdentifier($0) }
+        let disabled = enabled.contains(where: \.archives) ? rules.filter { !$0.isEnabled } : []
+        let key = (enabled + disabled).map { ObjectIdentifier($0) }
         if let known = topicSets[key] { return known }
         // Clients choose the topics, and so the combinations of rules. A set that is not cached ends with its route, so
         // its messages must not wait in the backlog.
         let isCached = topicSets.count < Self.maxTopicSets
-        let made = makeSet(enabled, mayWait: isCached)
+        let made = makeSet(enabled, disabled: disabled, mayWait: isCached)
         if isCached { topicSets[key] = made }
         return made
     }
 
-    func makeSet(_ rules: [InstalledRule], mayWait: Bool = true) -> RuleSetRunner {
+    func makeSet(_ rules: [InstalledRule], disabled: [InstalledRule] = [], mayWait: Bool = true) -> RuleSetRunner {
         // Archives first, so that the other rules' rows can say which archives have their message.
         let rules = rules.filter(\.onlyArchives) + rules.filter { !$0.onlyArchives }
-        return RuleSetRunner(group: RuleGroup(rules.map(\.compiled)), runners: rules.map(runner), mayWait: mayWait)
+        return RuleSetRunner(
+            group: RuleGroup(rules.map(\.compiled)), runners: rules.map(runner), disabled: disabled, mayWait: mayWait)
     }
 
     func runner(of rule: InstalledRule) -> RuleRunner {

@@ -21,6 +21,12 @@ package enum TraceResult: String, Sendable {
     /// From the dead letters, so the row is queued again.
     case replayed
     case dropped
+    /// The rule's FROM matched, but the rule was disabled.
+    case disabled
+    /// Of no rule: the message was published after its delay.
+    case delayed
+    /// Of no rule: the message is a client's will.
+    case will
     /// Stands for steps beyond a record's limit.
     case omitted
 }

@@ -23,21 +23,26 @@ enum ArchiveStatement {
         var conditions = events.compactMap { event in
             onlyRefusals[event].map { "(event != '\(event.rawValue)' OR \($0))" }
         }
-        if !drops.isEmpty { conditions.append(only(drops, of: filters)) }
+        if !drops.isEmpty { conditions.append(only(drops, of: filters, includesRefused: true)) }
         if !outcomes.isEmpty { conditions.append(only(outcomes, of: deliveries)) }
         let from = (triggers + events.map { $0.topics[0] }).map { "\"\($0)\"" }.joined(separator: ", ")
         guard !conditions.isEmpty else { return "SELECT * FROM \(from) WHERE is_not_null(event)" }
         return "SELECT * FROM \(from) WHERE event = 'message.publish' OR (\(conditions.joined(separator: " AND ")))"
     }
 
-    private static func only(_ events: [EventName], of filters: [String]) -> String {
+    /// - Parameter includesRefused: a message with an invalid delay is dropped with `$delayed/…` still in its topic.
+    private static func only(_ events: [EventName], of filters: [String], includesRefused: Bool = false) -> String {
         // A level that SQL text cannot hold matches any level.
         let patterns = filters.map { filter in
             filter.split(separator: "/", omittingEmptySubsequences: false).map {
                 $0.utf8.contains { "'\\".utf8.contains($0) } ? "+" : $0
             }.joined(separator: "/")
         }
-        return
-            "((\(events.map { "event != '\($0.rawValue)'" }.joined(separator: " AND "))) OR \(patterns.map { "topic =~ '\($0)'" }.joined(separator: " OR ")))"
+        func matches(_ prefix: String) -> String {
+            patterns.map { "topic =~ '\(prefix)\($0)'" }.joined(separator: " OR ")
+        }
+        let others = events.map { "event != '\($0.rawValue)'" }.joined(separator: " AND ")
+        let refused = includesRefused ? " OR (reason = 'topic_refused' AND (\(matches("$delayed/+/"))))" : ""
+        return "((\(others)) OR \(matches(""))\(refused))"
     }
 }

@@ -23,7 +23,8 @@ struct TraceCommands: ParsableCommand {
                 [
                     $0.time.map(zone.text) ?? "", $0.node, $0.stage.rawValue,
                     [.rule, .sink].contains($0.stage) ? ShortForm.naming($0.subject) : $0.subject,
-                    $0.outcome + ($0.detail.isEmpty ? "" : ": \($0.detail)"),
+                    $0.outcome + ($0.until.map { " until \(zone.text($0))" } ?? "")
+                        + ($0.detail.isEmpty ? "" : ": \($0.detail)"),
                 ]
             }
             let notes =

@@ -26,6 +26,10 @@ package struct MessageTrace: ControlMessage {
         package var status: Int?
         /// The id of the message that was republished, or that this one was made of.
         package var message: String?
+        /// Of a delayed message: when it is due or was published, in milliseconds since 1970.
+        package var until: Int64?
+        /// A code for the detail, where that is a sentence. Later versions may have others.
+        package var cause: String?
     }
 
     package var id: String
@@ -41,6 +45,8 @@ package struct MessageTrace: ControlMessage {
     package var skippedRules: [String]?
     /// From one node to the one that was asked.
     var queues: [QueueState]?
+    /// The same; nil from version 0.3.
+    var presence: MessagePresence?
 
     /// An action that has undelivered rows on a node.
     struct QueueState: ControlMessage {

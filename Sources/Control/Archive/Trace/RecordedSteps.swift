@@ -133,7 +133,9 @@ struct RecordedSteps {
             // A replayed row may be delivered within the millisecond, before its replay is recorded.
             .sorted { ($0.timestamp, isFinal($0) ? 1 : 0) < ($1.timestamp, isFinal($1) ? 1 : 0) }
         return (records.filter { $0.event == "rules" }.prefix(1) + outcomes).flatMap { record in
-            let known = record.steps.filter { ![nil, .omitted].contains(TraceResult(rawValue: $0.result)) }
+            let known = record.steps.filter {
+                ![nil, .omitted, .delayed, .will].contains(TraceResult(rawValue: $0.result))
+            }
             let steps = known.map {
                 $0.action.isEmpty ? rule($0, of: record, version: versions[$0.rule]) : action($0, of: record)
             }
