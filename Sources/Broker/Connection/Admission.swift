@@ -79,7 +79,11 @@ final class Admission {
     /// - Parameters:
     ///   - packet: nil if it could not be decoded, in which case rules get no event.
     ///   - reference: the Server Reference, for 0x9C and 0x9D. [MQTT5 §4.11]
-    func refuse(_ connection: Connection, _ reason: ReasonCode, _ packet: ConnectPacket?, reference: String? = nil) {
+    ///   - detail: what the client did wrong.
+    func refuse(
+        _ connection: Connection, _ reason: ReasonCode, _ packet: ConnectPacket?, reference: String? = nil,
+        detail: String? = nil
+    ) {
         context.counters.connectsRefused.add(1)
         if reason == .notAuthorized || reason == .badUserNameOrPassword { context.counters.connectsUnauthorized.add(1) }
         var connack = ConnackPacket(sessionPresent: false, reason: reason)
@@ -88,13 +92,18 @@ final class Admission {
         if connection.isV5 || reason.connectReturnCode != nil {
             connection.writer.write(.connack) { connack.encode(to: $0, version: connection.version) }
         }
-        if var packet {
-            // The user name may still be a token.
-            packet.username = JSONWebToken.hidden(inName: packet.username)
-            ruleEvents.clientConnack(
-                connection, packet: packet, expiryInterval: context.settings.expiryInterval(of: packet), reason: reason)
-        }
+        if let packet { reportRefused(connection, reason, packet, detail: detail) }
         connection.close(reason: reason.eventName, code: nil)
+    }
+
+    /// Raises the event of a refused CONNECT, whether or not it gets a CONNACK.
+    func reportRefused(_ connection: Connection, _ reason: ReasonCode, _ packet: ConnectPacket, detail: String?) {
+        var packet = packet
+        // The user name may still be a token.
+        packet.username = JSONWebToken.hidden(inName: packet.username)
+        ruleEvents.clientConnack(
+            connection, packet: packet, expiryInterval: context.settings.expiryInterval(of: packet), reason: reason,
+            detail: detail)
     }
 
     /// Gives the connection its session, and sends CONNACK and then the queued messages. [MQTT-3.2.2-2] [MQTT-3.2.2-3]
@@ -143,12 +152,13 @@ final class Admission {
     }
 
     /// The connection has ended. Its session expires later or ends with it.
-    func leave(_ connection: Connection, reason: String) {
+    func leave(_ connection: Connection, reason: String, detail: String?) {
         guard let session = connection.session, session.connection === connection else { return }
         context.counters.disconnected.add(1)
         if !session.isAbandoned {
             reportDisconnected(
-                connection.summary, session, reason: reason, properties: connection.terms.disconnectProperties)
+                connection.summary, session, reason: reason, detail: detail,
+                properties: connection.terms.disconnectProperties)
         }
         // Its rows must precede those of its next connection, which may be on another shard.
         rules.handOver()
@@ -160,9 +170,11 @@ final class Admission {
 
     /// Raises the events of a connection that has ended, here or with another node.
     func reportDisconnected(
-        _ connection: ConnectionSummary, _ session: Session, reason: String, properties: Properties = Properties()
+        _ connection: ConnectionSummary, _ session: Session, reason: String, detail: String? = nil,
+        properties: Properties = Properties()
     ) {
-        ruleEvents.clientDisconnected(connection, session: session, reason: reason, properties: properties)
+        ruleEvents.clientDisconnected(
+            connection, session: session, reason: reason, detail: detail, properties: properties)
         systemEvents.disconnected(connection, session: session, reason: reason)
     }
 
@@ -245,7 +257,9 @@ final class Admission {
         connack.properties.receiveMaximum = nil
         connection.terms.receiveMaximum = .max
         if writer.writeWithinLimit(.connack, { connack.encode(to: $0, version: version) }) { return true }
-        connection.close(reason: ReasonCode.packetTooLarge.eventName, code: nil)
+        connection.close(
+            reason: ReasonCode.packetTooLarge.eventName, code: nil,
+            detail: "The CONNACK exceeds the client's Maximum Packet Size of \(writer.limits.maximumPacketSize) bytes.")
         return false
     }
 }

@@ -33,30 +33,29 @@ final class ClientRuleEvents {
         }
     }
 
-    func clientDisconnected(_ connection: ConnectionSummary, session: Session, reason: String, properties: Properties) {
+    func clientDisconnected(
+        _ connection: ConnectionSummary, session: Session, reason: String, detail: String?, properties: Properties
+    ) {
         rules.run(.clientDisconnected, clientID: session.clientID) {
             client(connection, session.clientID, session.username) + protocolColumns(connection) + [
-                ("reason", word(Self.eventReason(reason))),
+                ("reason", word(reason)),
                 ("disconn_props", stored(properties)),
                 ("disconnected_at", .integer(Int(rules.context.nowNanoseconds / 1_000_000))), connectedAt(connection),
                 attributes(session.access),
-            ]
+            ] + reasonDetail(detail)
         }
     }
 
-    /// What cannot be parsed has no name of its own in EMQX's events.
-    private static func eventReason(_ reason: String) -> String {
-        reason == ReasonCode.malformedPacket.eventName || reason == ReasonCode.packetTooLarge.eventName
-            ? "internal_error" : reason
-    }
-
     /// - Parameter expiryInterval: in seconds; a refused client has no session to ask.
-    func clientConnack(_ connection: Connection, packet: ConnectPacket, expiryInterval: UInt32, reason: ReasonCode) {
+    func clientConnack(
+        _ connection: Connection, packet: ConnectPacket, expiryInterval: UInt32, reason: ReasonCode,
+        detail: String? = nil
+    ) {
         rules.run(.clientConnack, clientID: packet.clientID) {
             client(connection.summary, packet.clientID, packet.username) + protocolColumns(connection.summary)
                 + agreed(packet, keepAlive: packet.keepAlive, expiryInterval: expiryInterval) + [
                     ("reason_code", word(reason.eventName)), connectedAt(connection.summary),
-                ]
+                ] + reasonDetail(detail)
         }
     }
 
@@ -136,6 +135,11 @@ final class ClientRuleEvents {
             ("topic", text(subscription.filter)),
             ("qos", .integer(Int(subscription.options.qos))), attributes(session.access),
         ]
+    }
+
+    /// Absent rather than undefined, so that `SELECT *` has EMQX's columns for an ordinary event.
+    private func reasonDetail(_ detail: String?) -> Columns {
+        detail.map { [("reason_detail", text($0.bounded))] } ?? []
     }
 
     private func connectedAt(_ connection: ConnectionSummary) -> (name: String, value: StoredValue) {

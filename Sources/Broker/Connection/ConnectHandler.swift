@@ -123,7 +123,9 @@ final class ConnectHandler {
             connection.terms.disconnectProperties = packet.properties
             if packet.reason == .normalDisconnection { session.will = nil }
         }
-        connection.close(reason: packet.reason == .normalDisconnection ? "normal" : packet.reason.eventName, code: nil)
+        connection.close(
+            reason: packet.reason == .normalDisconnection ? "normal" : packet.reason.eventName, code: nil,
+            detail: packet.reason.isError ? "The client gave this reason in its DISCONNECT." : nil)
     }
 
     /// Checks the CONNECT against the node's limits, and sets its client identifier. [MQTT-3.1.3-6] [MQTT3-3.1.3-6]

@@ -273,32 +273,40 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     // MARK: Closing
 
     /// Reports a protocol violation where the version allows it, and closes. [MQTT-4.13.1-1] [MQTT3-4.8.0-1]
-    func fail(_ violation: ProtocolViolation) {
+    /// - Parameter connect: what could be read of the CONNECT that is at fault.
+    func fail(_ violation: ProtocolViolation, connect: ConnectPacket? = nil) {
+        let clientID = session?.clientID ?? (connect ?? terms.connect)?.clientID ?? ""
         context.lines.info(
             "A client violated the protocol.",
             metadata: [
-                "client.id": "\((session?.clientID ?? "").escaped)", "client.peer": "\(endpoints.peerName)",
+                "client.id": "\(clientID.bounded)", "client.peer": "\(endpoints.peerName)",
                 "mqtt.clause": "\(violation.clause)", "error": "\(violation.message.escaped)",
             ])
+        let (code, detail) = (violation.reason, violation.message)
         switch state {
         case .awaitingConnect:
-            guard let version = violation.connackVersion else {
-                return close(reason: violation.reason.eventName, code: nil)
+            writer.version = violation.connackVersion ?? connect?.version ?? version
+            terms.connectedAt = context.wall
+            guard violation.connackVersion == nil else {
+                return handlers.admission.refuse(self, code, connect, detail: detail)
             }
-            writer.version = version
-            refuse(violation.reason, nil)
+            if let connect { handlers.admission.reportRefused(self, code, connect, detail: detail) }
+            close(reason: code.eventName, code: nil)
         // No DISCONNECT precedes CONNACK. [MQTT-3.14.0-1]
-        case .awaitingAuth: refuse(violation.reason, terms.connect)
-        default: close(reason: violation.reason.eventName, code: violation.reason)
+        case .awaitingAuth: handlers.admission.refuse(self, code, terms.connect, detail: detail)
+        // The word is EMQX's. `packet_too_large` remains for a client that finds a packet of the broker too large.
+        default: close(reason: code == .packetTooLarge ? "frame_too_large" : code.eventName, code: code, detail: detail)
         }
     }
 
-    func close(reason: String, code: ReasonCode?) { close(reason: reason, code: code, reference: nil) }
+    func close(reason: String, code: ReasonCode?) { close(reason: reason, code: code, detail: nil) }
 
     /// Sends DISCONNECT to a connected MQTT 5 client, writes the remaining output, and closes. [MQTT-3.14.4-1]
     /// [MQTT-3.14.4-2] The packet has no Reason String or User Property. [MQTT-3.14.2-3] [MQTT-3.14.2-4]
-    /// - Parameter reference: the Server Reference.
-    func close(reason: String, code: ReasonCode?, reference: String?) {
+    /// - Parameters:
+    ///   - reference: the Server Reference.
+    ///   - detail: what the client did wrong, for the event.
+    func close(reason: String, code: ReasonCode?, reference: String? = nil, detail: String? = nil) {
         guard !state.hasEnded else { return }
         // [MQTT-3.14.0-1]
         if let code, isV5, state == .connected {
@@ -308,30 +316,33 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         }
         // Before the client is connected, the output is a CONNACK.
         let tellsReason = state == .connected ? code != nil && isV5 : writer.hasBuffer
-        end(as: tellsReason ? .lingering : .closing, reason: reason)
+        end(as: tellsReason ? .lingering : .closing, reason: reason, detail: detail)
         guard !writer.isDrained else { return closeTransport() }
         handlers.connections.setDeadline(context.now + Self.flushTimeout, of: self)
         writer.scheduleFlush()
     }
 
-    func abort(_ reason: String) {
+    func abort(_ reason: String) { abort(reason, detail: nil) }
+
+    private func abort(_ reason: String, detail: String?) {
         guard state != .closed else { return }
-        if !state.hasEnded { end(as: .closing, reason: reason) }
+        if !state.hasEnded { end(as: .closing, reason: reason, detail: detail) }
         closeTransport()
     }
 
     /// What the client sent before it closed still counts, even if reading was paused: its last messages, and the
     /// DISCONNECT that withdraws its will. It need not have waited for CONNACK. [MQTT5 §3.1.4]
     func peerEnded(_ reason: String) {
+        let detail = transport.failure()
         guard state == .connected || state == .authenticating || state == .awaitingSession,
             !pauseReasons.contains(.backlog)
-        else { return abort(reason) }
+        else { return abort(reason, detail: detail) }
         guard reader.remainder == nil else { return }
-        let remainder = PacketReader.Remainder(reason: reason)
+        let remainder = PacketReader.Remainder(reason: reason, detail: detail)
         transport.readRest(into: remainder.bytes)
         let unread = remainder.bytes.count + reader.pendingBytes
         guard unread > 0, handlers.connections.addAbandoned(self, bytes: unread + writer.backlog) else {
-            return abort(reason)
+            return abort(reason, detail: detail)
         }
         reader.remainder = remainder
         // Its messages are queued in the session, and those of shared groups go to other members.
@@ -347,7 +358,7 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
     }
 
     /// Discards the unread input of a client that has gone.
-    func abortAbandoned() { abort(reader.remainder?.reason ?? "tcp_closed") }
+    func abortAbandoned() { abort(reader.remainder?.reason ?? "tcp_closed", detail: reader.remainder?.detail) }
 
     /// The shard has ended. Breaks the reference cycles without any of the effects of closing.
     func discard() {
@@ -355,14 +366,14 @@ final class Connection: Hashable, TransportDelegate, PacketWriterDelegate, Sessi
         writer.delegate = nil
     }
 
-    private func end(as next: ConnectionState, reason: String) {
+    private func end(as next: ConnectionState, reason: String, detail: String?) {
         let wasConnected = state == .connected
         transition(to: next)
         writer.close()
         reader.discardPending()
         handlers.connections.remove(self)
         if wasConnected, isAnonymous { listener.clientsWithoutLogin.wrappingSubtract(1, ordering: .relaxed) }
-        if wasConnected { handlers.admission.leave(self, reason: reason) }
+        if wasConnected { handlers.admission.leave(self, reason: reason, detail: detail) }
     }
 
     private func closeTransport() {

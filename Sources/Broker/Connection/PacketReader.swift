@@ -7,6 +7,7 @@ final class PacketReader {
     /// What the transport still had when its peer closed.
     struct Remainder {
         let reason: String
+        let detail: String?
         let bytes = OutputBuffer(capacity: 0)
     }
 
@@ -117,7 +118,8 @@ final class PacketReader {
             }
         } catch {
             if let current { context.counters.failed(current) }
-            connection.fail(error)
+            let isConnect = current == .connect && connection.state == .awaitingConnect
+            connection.fail(error, connect: isConnect ? ConnectPacket(startOf: bytes) : nil)
         }
         isParsing = false
         if offset > 0 { markActivity() }

@@ -87,7 +87,8 @@ final class PublishHandler {
     ) throws(ProtocolViolation) {
         guard Int(packet.topicAlias) <= context.settings.maxTopicAlias else {
             throw ProtocolViolation(
-                .topicAliasInvalid, clause: "MQTT-3.3.2-9", "Topic Alias \(packet.topicAlias) exceeds the maximum.")
+                .topicAliasInvalid, clause: "MQTT-3.3.2-9",
+                "Topic Alias \(packet.topicAlias) exceeds the maximum of \(context.settings.maxTopicAlias).")
         }
         if packet.topic.count > 0 {
             try connection.inboundAliases.set(packet)

@@ -155,6 +155,8 @@ final class SocketTransport: Transport {
         table.buffers.wire.removeAll()
     }
 
+    override func failure() -> String? { codec?.ending?.error }
+
     override func hasPeerEnded() -> Bool { socket.hasPeerEnded }
 
     override func isExhausted() -> Bool {

@@ -52,7 +52,7 @@ final class StreamCodec {
         case .closed?: ending = Ending(reason: "normal_closure")
         case .violation(let code)?:
             closeCode = code
-            ending = Ending(reason: "protocol_error", error: "invalid frame, close code \(code.rawValue)")
+            ending = Ending(reason: code == .tooLarge ? "frame_too_large" : "protocol_error", error: frames?.failure)
         }
         return Bytes(rebasing: bytes[..<result.count])
     }

@@ -31,6 +31,16 @@ package struct WebSocketDecoder {
 
     package init(maxFrameSize: Int) { self.maxFrameSize = UInt64(clamping: maxFrameSize) }
 
+    /// The violation that has ended the stream, as a sentence.
+    package var failure: String? {
+        guard case .violation(let code)? = end else { return nil }
+        return switch code {
+        case .tooLarge: "The WebSocket frame size of \(remaining) bytes exceeds the maximum of \(maxFrameSize)."
+        case .unacceptableData: "A WebSocket frame has text; MQTT needs binary frames."
+        case .protocolError, .normal: "A WebSocket frame is invalid."
+        }
+    }
+
     /// Consumes all of `bytes`, or up to the end of the stream, and moves the unmasked MQTT bytes to their front.
     /// - Parameter pongs: receives a frame for each ping; nil leaves pings unanswered.
     /// - Returns: the number of MQTT bytes, and whether the stream has ended after them.

@@ -67,6 +67,20 @@ extension ConnectPacket {
         }
     }
 
+    /// The version, flags and client identifier of a CONNECT that is too large or invalid, to report whose it is.
+    /// - Parameter bytes: from the fixed header on, as far as they have arrived.
+    /// - Returns: nil unless they include a valid client identifier.
+    package init?(startOf bytes: Bytes) {
+        do throws(ProtocolViolation) {
+            guard let header = try FrameHeader.read(bytes, version: .v311) else { return nil }
+            var reader = FieldReader(Bytes(rebasing: bytes[header.headerLength...].prefix(header.remainingLength)))
+            let version = try Self.version(&reader).0
+            let (flags, keepAlive) = (try reader.byte(), try reader.uint16())
+            if version == .v5 { _ = try reader.take(reader.variable()) }
+            self.init(version: version, clientID: try reader.text(), cleanStart: flags & 2 != 0, keepAlive: keepAlive)
+        } catch { return nil }
+    }
+
     private static func version(
         _ reader: inout FieldReader
     ) throws(ProtocolViolation) -> (ProtocolVersion, isBridge: Bool) {

@@ -115,6 +115,9 @@ extension EventDeclaration {
         EventColumn("conn_props", .object, "The CONNECT's properties."),
     ]
 
+    private static let reasonDetail = EventColumn(
+        "reason_detail", .text, optional: true,
+        "What the client did wrong, such as a packet's size and the limit; absent otherwise.")
     private static let connectedAt = EventColumn("connected_at", .integer, "When the client connected (ms).")
 
     private static let clients = [
@@ -135,15 +138,17 @@ extension EventDeclaration {
                     "reason",
                     [
                         "normal", "disconnect_with_will_message", "kicked", "discarded", "takenover",
-                        "keepalive_timeout", "tcp_closed", "server_shutdown", "protocol_error", "internal_error",
-                        "node_down",
+                        "keepalive_timeout", "tcp_closed", "server_shutdown", "node_down", "send_timeout",
+                        "frame_too_large", "malformed_packet", "protocol_error", "topic_name_invalid",
+                        "topic_alias_invalid", "receive_maximum_exceeded", "not_authorized",
                     ]
                 )
             ],
             connection + [
-                EventColumn("reason", .word, "The reason; `internal_error` for a malformed or oversized packet."),
+                EventColumn("reason", .word, "Why it ended; `frame_too_large` if the client sent an oversized packet."),
                 EventColumn("disconn_props", .object, "The DISCONNECT's properties."),
                 EventColumn("disconnected_at", .integer, "When the connection ended (ms)."), connectedAt, attributes,
+                reasonDetail,
             ]),
         EventDeclaration(
             .clientConnack, ["$events/client_connack", "$events/client/connack"],
@@ -151,7 +156,7 @@ extension EventDeclaration {
             words: [("reason_code", ["success", "client_identifier_not_valid", "bad_authentication_method"])],
             connection + agreed + [
                 EventColumn("reason_code", .word, "The name of MQTT 5's reason code, also for older clients."),
-                EventColumn("connected_at", .integer, "When the CONNECT arrived (ms)."),
+                EventColumn("connected_at", .integer, "When the CONNECT arrived (ms)."), reasonDetail,
             ]),
         EventDeclaration(
             .clientPing, ["$events/client/ping"],

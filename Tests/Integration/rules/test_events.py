@@ -104,9 +104,11 @@ def test_each_event_has_the_declared_columns_and_no_other(story):
     for event, declared in declarations().items():
         lines = of(story["published" if event == "message.publish" else "all"], event)
         assert lines, event
+        # No client here violates the protocol: archive/test_archive_timeline.py has those.
+        columns = [column for column in declared["columns"] if column["name"] != "reason_detail"]
         for line in lines:
-            assert set(line) - {"metadata"} == {column["name"] for column in declared["columns"]}, event
-            for column in declared["columns"]:
+            assert set(line) - {"metadata"} == {column["name"] for column in columns}, event
+            for column in columns:
                 check(event, column, line[column["name"]])
 
 

@@ -49,11 +49,11 @@ import Testing
         ),
         (
             .clientDisconnected,
-            "reason clientid username peername sockname proto_name proto_ver disconn_props disconnected_at connected_at client_attrs"
+            "reason clientid username peername sockname proto_name proto_ver disconn_props disconnected_at connected_at client_attrs reason_detail"
         ),
         (
             .clientConnack,
-            "reason_code clientid clean_start username peername sockname proto_name proto_ver keepalive expiry_interval conn_props connected_at"
+            "reason_code clientid clean_start username peername sockname proto_name proto_ver keepalive expiry_interval conn_props connected_at reason_detail"
         ),
         (
             .clientPing,
