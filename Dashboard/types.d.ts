@@ -410,6 +410,8 @@ interface TraceStep {
   generation?: number;
   changed?: boolean;
   message?: string;
+  until?: number;
+  cause?: string;
 }
 interface Trace {
   recorded?: boolean;

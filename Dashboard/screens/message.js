@@ -26,6 +26,32 @@ const NOTES = {
   noPublish: "Its publishing is not in the archive",
 };
 
+/**
+ * The sentence for a step's `cause`; nothing for an unknown one.
+ * @param {TraceStep} step
+ * @returns {Child}
+ */
+function explanation({ cause, message }) {
+  /** @type {Record<string, Child>} */
+  const sentences = {
+    will: t("The client's will"),
+    waiting: t("It is waiting to be published."),
+    expires_first: t("It is waiting, but expires first and will be dropped."),
+    in_queue: t("It is still in the queue, and will not be sent."),
+    retained: t("New subscriptions get it."),
+    empty: t("Its payload is empty, so it deleted the topic's retained message."),
+    replaced: [t("Replaced by"), " ", messageLink(message ?? "")],
+    expired: reason("expired"),
+    removed: t("It was deleted or replaced, or exceeded a limit of the retainer."),
+    restart: t("It may have been lost: a node has stopped or started since, and a crash loses the queues in memory."),
+    unsent: t("The client has been offline since, but the message is not queued, and no drop is recorded."),
+    no_drops: t("No archive records the drops of its topic."),
+    consumed: t("A rule with consume takes its topic, so it may have had no subscribers."),
+    no_outcome: t("A subscription or a link may have ended in transit, or the archive did not record deliveries then."),
+  };
+  return sentences[cause ?? ""];
+}
+
 /** @param {TraceStep} step */
 function detail({ stage, outcome: code, detail: text, generation, changed, message }) {
   if (code === "dropped" && stage === "sink" && text === "queue_full") return t("The action's buffer was full.");
@@ -60,7 +86,8 @@ function stepView(step) {
       { class: "row" },
       badge(step.detail === "no_subscribers" ? "warning" : tone, text),
       step.subject && step.subject !== "republish" && link(step.subject),
-      h("span", {}, detail(step)),
+      step.until && h("span", {}, t("until {time}", { time: timestamp(step.until) })),
+      h("span", {}, explanation(step) ?? detail(step)),
     ),
     h("small", { class: "muted" }, step.time && [timeLabel(step.time), " · "], step.node),
   );
@@ -79,9 +106,15 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
   const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
   const incomplete = missing.length > 0 && notRecorded(t("Not all nodes answered."));
   const unevaluated = skipped?.length !== 0 && notRecorded(t("Not all rules could be evaluated for it."));
+  const unpublished =
+    !steps.some((step) => step.outcome === "published") && h("p", { class: "muted" }, t("It has not been published."));
   const none = (/** @type {string} */ stage, /** @type {string} */ text) =>
     !has(stage) &&
-    (incomplete || unknown || (stage !== "subscriber" && unevaluated) || h("p", { class: "muted" }, text));
+    (incomplete ||
+      unknown ||
+      unpublished ||
+      (stage !== "subscriber" && unevaluated) ||
+      h("p", { class: "muted" }, text));
   /** @type {[string, string, Child][]} */
   const stages = [
     [
