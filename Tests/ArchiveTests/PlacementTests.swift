@@ -8,7 +8,13 @@ private struct ModelCluster {
     /// By node, and by file name.
     var disks: [String: [String: FileEntry]] = [:]
     var leaving: Set<String> = []
-    var copies = 2
+    var copies: Int? = 2
+    /// The nodes that run 0.3.
+    var old: Set<String> = []
+    /// The nodes that have never run the archive.
+    var uninformed: Set<String> = []
+    /// By node, the number of cores that it still believes in.
+    var staleCores: [String: Int] = [:]
 
     static func entry(_ number: Int, of origin: String, isCopy: Bool) throws -> FileEntry {
         let time = SampleArchive.start + Int64(number)
@@ -21,8 +27,10 @@ private struct ModelCluster {
         var report = NodeReport(
             node: node, instance: node, cluster: "1", isCore: node.hasPrefix("c"), time: SampleArchive.start)
         var state = ArchiveState()
-        state.copies = copies
-        report.archives = ["flow": state]
+        state.configuredCopies = copies
+        report.archives = uninformed.contains(node) ? [:] : ["flow": state]
+        let cores = staleCores[node] ?? disks.keys.count { $0.hasPrefix("c") }
+        report.defaultCopies = old.contains(node) ? nil : CopyCount.standard(voters: cores)
         report.isLeaving = leaving.contains(node)
         report.setFiles((disks[node] ?? [:]).values.sorted { $0.name < $1.name })
         return report
@@ -36,7 +44,12 @@ private struct ModelCluster {
         let reports = disks.keys.sorted().map(report)
         var hasChanged = false
         for own in reports {
-            let peers = reports.filter { $0.node != own.node && ($0.isCore || own.isCore) }.map { CopyPlanner.Peer($0) }
+            let peers = reports.filter { $0.node != own.node && ($0.isCore || own.isCore) }.map { report in
+                // 0.3 takes no number from its peers.
+                var report = report
+                if old.contains(own.node) { (report.archives, report.defaultCopies) = (own.archives, nil) }
+                return CopyPlanner.Peer(report)
+            }
             let plan = CopyPlanner(own: own, peers: peers, coreCount: reports.count(where: \.isCore)).plan(own.files)
             for send in plan.sends {
                 #expect(send.target.hasPrefix("c"))
@@ -47,6 +60,26 @@ private struct ModelCluster {
             hasChanged = hasChanged || !plan.sends.isEmpty || !plan.surplus.isEmpty
         }
         return hasChanged
+    }
+
+    /// Cores and a replicant, each with files of three days.
+    static func writing(cores: Int, copies: Int? = nil) throws -> ModelCluster {
+        var cluster = ModelCluster(copies: copies)
+        for node in (1...cores).map({ "c\($0)" }) + ["r1"] {
+            let entries = try (1...3).map { try entry($0, of: node, isCopy: false) }
+            cluster.disks[node] = Dictionary(uniqueKeysWithValues: entries.map { ($0.name.description, $0) })
+        }
+        return cluster
+    }
+
+    /// - Returns: the numbers of holders that the files have once nothing is sent or deleted.
+    mutating func settle() throws -> Set<Int> {
+        var rounds = 0
+        while try round() {
+            rounds += 1
+            try #require(rounds < 4, "copies are sent and deleted without end")
+        }
+        return Set(disks.values.flatMap(\.values).map { holders(of: $0.name) })
     }
 }
 
@@ -81,6 +114,63 @@ private struct ModelCluster {
             #expect(names.allSatisfy { cluster.holders(of: $0) == cluster.copies }, "step \(number)")
             let plan = QueryPlan(reports: cluster.disks.keys.map(cluster.report), objects: [], reader: "c1")
             #expect(plan.scopes.values.flatMap(\.files).sorted() == names.sorted())
+        }
+    }
+
+    @Test func `the default number of copies follows the cores as they join and leave`() throws {
+        var cluster = try ModelCluster.writing(cores: 3)
+        var counts = [try cluster.settle()]
+        for number in 4...7 {
+            cluster.disks["c\(number)"] = [:]
+            counts.append(try cluster.settle())
+        }
+        for number in (4...7).reversed() {
+            cluster.disks["c\(number)"] = nil
+            counts.append(try cluster.settle())
+        }
+        #expect(counts == [[2], [2], [3], [3], [4], [3], [3], [2], [2]])
+    }
+
+    @Test(arguments: [1, 2, 4])
+    func `configured copies hold, also on cores that have never run the archive`(copies: Int) throws {
+        var cluster = try ModelCluster.writing(cores: 3, copies: copies)
+        cluster.uninformed = ["c4", "c5"]
+        for node in cluster.uninformed { cluster.disks[node] = [:] }
+        #expect(try cluster.settle() == [copies])
+        cluster.disks["c1"] = [:]
+        #expect(try cluster.settle() == [copies])
+    }
+
+    @Test func `the default stays 2 until no core runs 0.3`() throws {
+        var cluster = try ModelCluster.writing(cores: 5)
+        cluster.old = ["c2", "c4"]
+        #expect(try cluster.settle() == [2])
+        cluster.old = []
+        #expect(try cluster.settle() == [3])
+        cluster.old = ["c2"]
+        #expect(try cluster.settle().isSubset(of: [2, 3]))
+    }
+
+    @Test(arguments: [3, 7])
+    func `a node that counts other cores causes no endless copying`(cores: Int) throws {
+        var cluster = try ModelCluster.writing(cores: 5)
+        cluster.staleCores = ["c2": cores]
+        #expect(try cluster.settle().count == 2)
+        cluster.staleCores = [:]
+        #expect(try cluster.settle() == [3])
+    }
+
+    @Test(arguments: [(2, nil), (1, 1), (3, 3)] as [(Int, Int?)])
+    func `a state of 0.3 with 2 copies has the default`(stored: Int, configured: Int?) throws {
+        let archive = try SampleArchive()
+        let directory = archive.store.directory(of: "flow")
+        try SmallFile.replace(directory + "/.state", with: Array("copies=\(stored)\n".utf8))
+        #expect(try ArchiveState(in: directory).configuredCopies == configured)
+        for copies in [2, nil] {
+            try RetentionRun(archive: "flow", store: archive.store, policy: .init(), copies: copies, upload: nil).end()
+            let sent = try JSONEncoder().encode(ArchiveState(in: directory))
+            #expect(try JSONDecoder().decode(ArchiveState.self, from: sent).configuredCopies == copies)
+            #expect(String(decoding: sent, as: UTF8.self).contains(#""copies":2"#))
         }
     }
 

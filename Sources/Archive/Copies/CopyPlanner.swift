@@ -50,21 +50,23 @@ package struct CopyPlanner {
 
     package func plan(_ files: [FileEntry]) -> Plan {
         var plan = Plan()
-        for entry in files where entry.version > 0 && !isExpired(entry) { add(entry, to: &plan) }
+        for (archive, entries) in Dictionary(grouping: files, by: \.name.archive).sorted(by: { $0.key < $1.key }) {
+            let count = CopyCount(of: archive, own: own, peers: peers.map(\.report))
+            for entry in entries where entry.version > 0 && !isExpired(entry) { add(entry, count, to: &plan) }
+        }
         plan.sends.sort { ($0.entry.form.rawValue, $1.entry.latest) < ($1.entry.form.rawValue, $0.entry.latest) }
         return plan
     }
 
-    private func add(_ entry: FileEntry, to plan: inout Plan) {
-        let wanted = own.archives[entry.name.archive]?.copies ?? ArchiveState.defaultCopies
+    private func add(_ entry: FileEntry, _ count: CopyCount, to plan: inout Plan) {
         let holders = peers.filter { !$0.report.isLeaving && version(of: entry, on: $0) >= entry.version }
         let ahead = holders.filter { $0.isReachable && precedes($0.report.node, own.node, for: entry) }
         let better = holders.filter { $0.isReachable && version(of: entry, on: $0) > entry.version }
         let intact = (entry.version == .max ? ahead : better).count { $0.files[entry.name]?.version == .max }
-        if entry.isCopy, intact >= wanted { return plan.surplus.append(entry) }
-        if !holders.contains(where: \.isReachable), own.isLeaving || wanted > 1 { plan.unprotected.append(entry) }
+        if entry.isCopy, intact >= count.retained { return plan.surplus.append(entry) }
+        if !holders.contains(where: \.isReachable), own.isLeaving || count.wanted > 1 { plan.unprotected.append(entry) }
         guard better.isEmpty, ahead.isEmpty || own.isLeaving else { return }
-        let missing = wanted - holders.count - (own.isLeaving ? 0 : 1)
+        let missing = count.wanted - holders.count - (own.isLeaving ? 0 : 1)
         let others = peers.filter { $0.isReachable && $0.accepts && version(of: entry, on: $0) < entry.version }
         let damaged = others.filter { $0.files[entry.name]?.isDamaged == true }
         let targets = damaged + targets(for: entry, among: others).prefix(max(0, missing - damaged.count))

@@ -16,6 +16,8 @@ package struct NodeReport: Sendable, Codable {
     package var isLeaving = false
     /// Set by the core that stores it: when the node stopped being a member.
     package var endedAt: Int64?
+    /// For archives without `copies`, by the cores that the node knows. Nil from 0.3.
+    package var defaultCopies: Int?
     package var archives: [String: ArchiveState] = [:]
     package var unfinished: [FileEntry] = []
     /// Nil on the way to a node that has the list with this ``digest``.

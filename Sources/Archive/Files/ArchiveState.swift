@@ -3,10 +3,12 @@ import Glibc
 
 /// What a node remembers of one archive besides its files. Times are milliseconds since 1970.
 package struct ArchiveState: Sendable, Hashable, Codable {
-    package static let defaultCopies = 2
+    /// What 0.3 stores and sends for an archive without `copies`, and so must receive.
+    private static let unsetCopies = 2
 
-    /// As last configured, for when the archive is disabled or removed.
-    package var copies = Self.defaultCopies
+    /// Both make up ``configuredCopies``.
+    private(set) var copies = Self.unsetCopies
+    private var hasSetCopies: Bool?
     /// `max_age` or `max_bytes` has deleted the node's own files between these times. Earlier files of its name are from a
     /// data directory that it no longer has.
     var expiredFrom = Int64.max
@@ -24,6 +26,15 @@ package struct ArchiveState: Sendable, Hashable, Codable {
     var trustedTime: Int64 = 0
 
     package init() {}
+
+    /// As last configured, for when the archive is disabled or removed. Nil for the default, and for a 2 from 0.3.
+    package var configuredCopies: Int? {
+        get { hasSetCopies == true || copies != Self.unsetCopies ? copies : nil }
+        set {
+            copies = newValue ?? Self.unsetCopies
+            hasSetCopies = newValue == nil ? nil : true
+        }
+    }
 
     /// Whether the node has deleted the original of this copy.
     func hasExpired(_ entry: FileEntry) -> Bool { entry.name.start >= expiredFrom && entry.latest <= expiredUntil }
@@ -43,6 +54,7 @@ package struct ArchiveState: Sendable, Hashable, Codable {
             guard parts.count == 2, let value = Int64(parts[1]) else { continue }
             switch parts[0] {
             case "copies": copies = max(1, Int(value))
+            case "has_set_copies": hasSetCopies = value == 0 ? nil : true
             case "expired_from": expiredFrom = value
             case "place": place = value
             case "moved_until": movedUntil = value
@@ -59,6 +71,7 @@ package struct ArchiveState: Sendable, Hashable, Codable {
     func save(in directory: String) throws(ArchiveError) {
         let text = """
             copies=\(copies)
+            has_set_copies=\(hasSetCopies == true ? 1 : 0)
             expired_from=\(expiredFrom)
             expired_until=\(expiredUntil)
             deleted_until=\(deletedUntil)

@@ -31,7 +31,7 @@ package final class RetentionRun {
     private var clock: RetentionClock?
 
     /// - Parameter upload: nil if the archive does not upload.
-    package init(archive: String, store: ArchiveStore, policy: ArchiveRetention, copies: Int, upload: UploadTarget?)
+    package init(archive: String, store: ArchiveStore, policy: ArchiveRetention, copies: Int?, upload: UploadTarget?)
         throws(ArchiveError)
     {
         self.archive = archive
@@ -40,7 +40,7 @@ package final class RetentionRun {
         self.upload = upload
         directory = store.directory(of: archive)
         state = try ArchiveState(in: directory)
-        state.copies = copies
+        state.configuredCopies = copies
     }
 
     /// - Parameters: milliseconds of both clocks.

@@ -1,6 +1,8 @@
+import Archive
 import Cluster
 import ConfigSchema
 import RuleFiles
+import Sinks
 
 /// What `sluice rules apply` would commit to a state, worked out on a copy of it.
 struct RuleApplication {
@@ -27,7 +29,7 @@ struct RuleApplication {
         let sources = all.map(\.source)
         var loadOptions = compiler.loadOptions(in: state)
         loadOptions.isRestricted = options.isRestricted
-        let problems = try Self.check(sources, given: given, loadOptions, compiler)
+        let (definition, problems) = try Self.check(sources, given: given, loadOptions, compiler)
         // Files that were applied earlier do not bring back objects that have been removed since.
         let objects = SubmittedRuleFiles.index(sources).filter { entry in
             guard !given.contains(entry.file) else { return true }
@@ -52,17 +54,31 @@ struct RuleApplication {
         }
         result = RuleEditor.Applied(
             generation: state.rules.number, difference: .init(from: state.rules.objects, to: trial.rules.objects),
-            returned: returned.sorted { $0.key < $1.key }.map(\.value), warnings: problems.map(\.headline))
+            returned: returned.sorted { $0.key < $1.key }.map(\.value),
+            warnings: problems.map(\.headline) + Self.copyWarnings(definition, given: given, in: state))
     }
 
-    /// - Returns: the problems that do not stop the change.
+    /// About the archives in the given files that survive fewer lost cores than the cluster.
+    private static func copyWarnings(_ definition: RuleSetDefinition, given: Set<String>, in state: MetaState)
+        -> [String]
+    {
+        definition.actions.filter { $0.type == ArchiveSink.typeName && given.contains($0.origin.file) }.compactMap {
+            action in
+            action.configuration.archiveCopies
+                .flatMap { CopyCount.warning(archive: action.name, copies: $0, voters: state.plannedVoters) }
+                .map { "\(action.origin): warning: \($0)" }
+        }
+    }
+
+    /// - Returns: what the files define, and the problems that do not stop the change.
     private static func check(
         _ sources: [SourceFile], given: Set<String>, _ options: RuleFileLoader.LoadOptions, _ compiler: RuleCompiler
-    ) throws(ControlError) -> [ConfigProblem] {
+    ) throws(ControlError) -> (RuleSetDefinition, [ConfigProblem]) {
         var options = options
         // Files that were applied earlier may hold literal secrets.
         options.acceptsLiteralSecrets = true
-        let found = RuleFileLoader.load(sources, options).problems
+        let loaded = RuleFileLoader.load(sources, options)
+        let found = loaded.problems
         var problems =
             found.filter { given.contains($0.file) }.refusingLiteralSecrets()
             + found.filter { !given.contains($0.file) }
@@ -82,7 +98,7 @@ struct RuleApplication {
                 .rejected, "nothing was changed, the files are invalid:\n" + ProblemRenderer().render(problems + failed)
             )
         }
-        return problems
+        return (loaded.definition, problems)
     }
 }
 

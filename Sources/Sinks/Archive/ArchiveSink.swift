@@ -18,7 +18,8 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         let store: ArchiveStore
         let node: String
         let maxFileBytes: Int
-        let copies: Int
+        /// Nil for the default, which follows the cluster's cores.
+        package let copies: Int?
         let runtime: any Runtime
         let setAlarm: SinkEnvironment.AlarmSetter
     }

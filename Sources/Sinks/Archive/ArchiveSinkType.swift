@@ -7,7 +7,7 @@ import RuleEngine
 
 /// `actions.archive`, which the short form `archive.<name>` becomes.
 struct ArchiveSinkType: SinkType {
-    private enum Fields {
+    fileprivate enum Fields {
         static let folder = Field(
             "folder", .nonEmptyString, hotReload: true, doc: "Directory in `archive/`; default: the action's name.")
         static let maxAge = Field("max_age", .duration, doc: "Files whose last row is older are deleted.")
@@ -26,8 +26,9 @@ struct ArchiveSinkType: SinkType {
             group: "rotate", FieldSet("rotate", [size]), hotReload: true,
             doc: "When a file is rotated before the end of the hour.")
         static let copies = Field(
-            "copies", .int(1...9), default: ArchiveState.defaultCopies, hotReload: true,
-            doc: "In a cluster, how many nodes have each file, including the one that wrote it.")
+            "copies", .int(1...9), hotReload: true,
+            doc: "In a cluster, how many nodes have each file, including the one that wrote it;"
+                + " defaults to 2, with five cores to 3, and with seven to 4.")
         static let upload = Field(
             "upload", .object(S3Fields.upload), hotReload: true, doc: "Uploads finished files to S3.")
         static let members = Field(
@@ -117,6 +118,11 @@ struct ArchiveSinkType: SinkType {
     private func folder(_ action: SinkConfiguration) -> String {
         ArchiveFileName.encoded(action.values[Fields.folder] ?? action.name)
     }
+}
+
+extension SinkConfiguration {
+    /// The `copies` that an archive action sets.
+    package var archiveCopies: Int? { values[ArchiveSinkType.Fields.copies] }
 }
 
 private final class ArchiveRenderer: RowRenderer {

@@ -75,6 +75,39 @@ def test_a_killed_node_s_rows_are_found_once_and_get_a_new_copy(cluster, client)
     assert query(third) == rows
 
 
+def test_five_cores_have_three_copies_and_a_lower_setting_is_warned_of(cluster, client, tmp_path):
+    rules = {**archives(flow=FLOW), "echo.yaml": republish_rule("echo", "t/#", "echo", payload="seen")}
+    nodes = cores(cluster, "n1", "n2", "n3", "n4", config=KEEPING, rules=rules)
+    writer = nodes[1]
+
+    def spread(pattern: str) -> list:
+        return [node for node in nodes if list(copies(node).glob(pattern))]
+
+    publisher = client(writer)
+    publish(publisher, range(10))
+    writer.ctl("archive", "rotate")
+    wait_for(lambda: len(spread("date=*/*/*.zst")) == 1)
+    nodes.append(cluster("n5", config=KEEPING, rules=rules))
+    join(nodes[4], nodes[0])
+    wait_for_nodes(nodes, 5)
+    wait_for(lambda: len(spread("date=*/*/*.zst")) == len(spread("@trace/*/*/*.zst")) == 2)
+
+    (tmp_path / "few.yaml").write_text(archives(few={"trigger": "u/#", "events": False, "copies": 2})["archive.yaml"])
+    applied = command(nodes[0], "rules", "apply", str(tmp_path / "few.yaml")).stdout
+    assert "few has copies: 2, so it can lose rows with 2 lost cores, while the cluster survives 2" in applied
+    wait_for(lambda: "few has copies: 2" in nodes[0].output)
+
+    publish(publisher, range(10, 20))
+    holding = spread("date=*/*/*.zst")
+    wait_for(lambda: all(copied(node) == list(range(20)) for node in holding))
+    lost = [writer, next(node for node in holding if node is not nodes[0])]
+    for node in lost:
+        node.kill()
+    wait_for(lambda: len(status(nodes[0])["running_nodes"]) == 3)
+    assert numbers(query(nodes[0], "--allow-partial")) == list(range(20))
+    assert nodes[0].output.count("survives fewer lost cores") == 1
+
+
 def test_a_replicant_that_stops_and_a_core_that_leaves_hand_over_all_rows(cluster, client):
     nodes = cores(cluster, "n1", "n2", "n3", config=KEEPING, rules=archives(flow=FLOW))
     added = replicant(cluster, nodes)

@@ -22,6 +22,8 @@ final class ArchiveCopier: Sendable {
         var leavesUntil: ContinuousClock.Instant?
         var isStopped = false
         var lastFailure: String?
+        /// The warnings about `copies` that apply and have been logged.
+        var warnings: Set<String> = []
         var thread: NamedThread?
     }
 
@@ -136,6 +138,7 @@ final class ArchiveCopier: Sendable {
     /// Nil if it has failed.
     private func round(deadline: ContinuousClock.Instant?) -> CopyRounds.Outcome? {
         guard cluster.store.state.clusterID != 0 else { return .init() }
+        warnOfFewCopies()
         do {
             let outcome = try rounds.withLock { rounds in
                 // A node that has never had an archive writes and sends nothing.
@@ -156,6 +159,18 @@ final class ArchiveCopier: Sendable {
         }
     }
 
+    /// Once for each archive, and again if its `copies` or the quorum change.
+    private func warnOfFewCopies() {
+        let voters = cluster.store.state.plannedVoters
+        let warnings = archive.sinks.map(\.archive.settings).compactMap { settings in
+            settings.copies.flatMap { CopyCount.warning(archive: settings.name, copies: $0, voters: voters) }
+        }
+        let logged = state.withLock { exchange(&$0.warnings, with: Set(warnings)) }
+        for warning in warnings where !logged.contains(warning) {
+            logger.warning("An archive survives fewer lost cores than the cluster.", metadata: ["reason": "\(warning)"])
+        }
+    }
+
     private func listing() throws(ArchiveError) -> (report: NodeReport, files: [ListedFile]) {
         // Before the files, so that a final report has them all.
         let (isFinal, leavesUntil) = try state.withLock { state throws(ArchiveError) in
@@ -164,6 +179,7 @@ final class ArchiveCopier: Sendable {
         }
         var listing = try archive.listing(identity)
         listing.report.isFinal = isFinal
+        listing.report.defaultCopies = CopyCount.standard(voters: cluster.store.state.plannedVoters)
         listing.report.isLeaving = leavesUntil.map { .now < $0 } ?? false
         return listing
     }
@@ -184,4 +200,9 @@ final class ArchiveCopier: Sendable {
         else { throw ArchiveError("its disk would have less free space than retention.min_free") }
         return try CopyReceiver(archive.store).receive(chunk)
     }
+}
+
+extension MetaState {
+    /// The cores that vote once all have caught up. Unlike the Raft log's voters, a replicant knows it too.
+    var plannedVoters: Int { min(members.values.count { $0.role == .core }, MembershipPlan.voterLimit) }
 }

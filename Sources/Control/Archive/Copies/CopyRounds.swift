@@ -85,6 +85,7 @@ struct CopyRounds {
             hasher.combine([report.instance, report.digest])
             hasher.combine(report.unfinished.map(\.name))
             hasher.combine(report.archives)
+            hasher.combine(report.defaultCopies)
             hasher.combine([isReachable, report.isLeaving, report.isFinal, sender.accepts(report.node)])
         }
         return hasher.finalize()
@@ -121,7 +122,7 @@ struct CopyRounds {
             }
             alarms.activate(
                 "archive_copies:\(name)", details: ["files": .integer(count)],
-                message: "\(count) files of the archive \(name) have fewer copies than configured; "
+                message: "\(count) files of the archive \(name) have too few copies; "
                     + (reason ?? "start the cores that are down"))
         }
     }
