@@ -15,13 +15,15 @@ final class MemoryBucket: ObjectStorage {
             signing: .init(region: "r", service: "s3", keyID: "id", secret: "secret"))
     }
 
-    func create(_ key: String, from descriptor: Int32, size: Int, sha256: String) throws(ArchiveError) -> String? {
+    func create(_ key: String, _ content: ObjectContent) throws(ArchiveError) -> Bool {
         guard CrashPoint.isReached?() != true else { throw ArchiveError("crashed before the request") }
-        var bytes = [UInt8](repeating: 0, count: size)
-        guard pread(descriptor, &bytes, size, 0) == size else { throw ArchiveError("the file is short") }
-        objects[key] = objects[key] ?? (bytes, sha256)
+        var bytes = [UInt8](repeating: 0, count: content.size)
+        guard pread(content.descriptor, &bytes, content.size, 0) == content.size else {
+            throw ArchiveError("the file is short")
+        }
+        objects[key] = objects[key] ?? (bytes, content.sha256)
         guard CrashPoint.isReached?() != true else { throw ArchiveError("crashed before the answer") }
-        return objects[key]?.sha256
+        return objects[key]?.sha256 == content.sha256
     }
 
     func read(_ key: String, _ range: Range<Int>) throws(ArchiveError) -> [UInt8] {

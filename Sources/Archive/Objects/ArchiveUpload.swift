@@ -1,5 +1,3 @@
-import Buffers
-import Cryptography
 import Glibc
 
 /// Uploads finished files, each once. After a crash at any step it can run again. Confined to one thread.
@@ -41,26 +39,10 @@ package struct ArchiveUpload {
             store.noteDamage(of: listed)
             return .damaged
         }
-        let hash = try Self.hash(of: file)
-        let key = target.key(of: listed.file.name)
-        guard try storage.create(key, from: file.descriptor, size: file.size(), sha256: hash) == hash else {
-            return .conflict
-        }
+        defer { withExtendedLifetime(file) {} }
+        guard try storage.create(target.key(of: listed.file.name), ObjectContent(file)) else { return .conflict }
         // If a crash loses the marker, the next attempt finds the object.
         _ = try FileHandle(target.markerPath(of: listed.file), O_WRONLY | O_CREAT | O_NOFOLLOW)
         return .uploaded
-    }
-
-    private static func hash(of file: FileHandle) throws(ArchiveError) -> String {
-        let hasher = IncrementalHash(.sha256)
-        let buffer = OutputBuffer()
-        defer { withExtendedLifetime(buffer) {} }
-        var offset = 0
-        repeat {
-            try file.read(1 << 20, at: offset, into: buffer)
-            hasher.add(buffer.bytes)
-            offset += buffer.count
-        } while !buffer.isEmpty
-        return hasher.finish().hexadecimal
     }
 }

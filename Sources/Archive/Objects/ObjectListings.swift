@@ -7,9 +7,9 @@ package final class ObjectListings: Sendable {
         let dates: ClosedRange<String>
         let token: Int
         let fetchedAt: ContinuousClock.Instant
-        let files: Result<[FileEntry], ArchiveError>
+        let files: [FileEntry]
 
-        var hasExpired: Bool { .now - fetchedAt > ((try? files.get()) == nil ? .seconds(10) : .seconds(60)) }
+        var hasExpired: Bool { .now - fetchedAt > .seconds(60) }
     }
 
     private static let maxListings = 16
@@ -34,14 +34,11 @@ package final class ObjectListings: Sendable {
             listings.removeAll(where: \.hasExpired)
             return listings.last { $0.place == place && $0.token == token && $0.dates.contains(dates) }
         }
-        if let known, target.isEnabled { return try known.files.get().filter(filter.mayMatch) }
-        let start = ContinuousClock.now
-        let files = Result { () throws(ArchiveError) in try Self.fetch(prefix, dates, target, try connect()) }
-        // Only a slow failure is remembered, so that each page of a query does not wait for it again.
-        if case .failure(let error) = files, .now - start < .seconds(1) { throw error }
+        if let known, target.isEnabled { return known.files.filter(filter.mayMatch) }
+        let files = try Self.fetch(prefix, dates, target, try connect())
         let listing = Listing(place: place, dates: dates, token: token, fetchedAt: .now, files: files)
         listings.withLock { $0 = ($0 + [listing]).suffix(Self.maxListings) }
-        return try files.get().filter(filter.mayMatch)
+        return files.filter(filter.mayMatch)
     }
 
     private static func fetch(

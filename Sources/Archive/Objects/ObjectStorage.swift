@@ -1,10 +1,10 @@
 import Buffers
 
-/// A bucket. Each call blocks.
+/// A bucket. Each call blocks. An error is one object's, unless it ``ArchiveError/concernsBucket``.
 package protocol ObjectStorage: AnyObject {
     /// Stores a file, unless an object has its key.
-    /// - Returns: the SHA-256 of the object that has the key afterwards; nil if that is not known.
-    func create(_ key: String, from descriptor: Int32, size: Int, sha256: String) throws(ArchiveError) -> String?
+    /// - Returns: whether the object that has the key afterwards has that content.
+    func create(_ key: String, _ content: ObjectContent) throws(ArchiveError) -> Bool
     /// - Parameter range: not empty, and within the object.
     func read(_ key: String, _ range: Range<Int>) throws(ArchiveError) -> [UInt8]
     /// A page of the objects after a key, in the order of their keys. It may be empty although more follow.

@@ -1,164 +1,143 @@
-import Buffers
 import Cryptography
-import Glibc
-import HTTPClient
 import RuleEngine
 
-/// The requests that an archive makes to S3, signed by libcurl. Each call blocks. Confined to one thread.
-///
-/// libcurl 7.88 signs the URL as it is given. So paths and parameters are percent-encoded here in upper case, and
-/// parameters are sorted and each has an `=`.
+/// An archive's bucket at an S3 service. Each call blocks. Confined to one thread.
 package final class S3Client: ObjectStorage {
-    private struct Response {
-        let status: Int
-        let body: [UInt8]
-        let storedHash: String?
+    /// What a key holds, compared with a file.
+    private enum Occupant {
+        case none, sameContent, otherContent
+        /// The credentials may neither read nor list.
+        case unknown(S3Failure)
     }
 
-    private static let hashHeader = "x-amz-meta-sha256"
-    private static let emptyHash = HashFunction.sha256.hash([]).hexadecimal
-    /// A slower transfer counts as timed out.
-    private static let minBytesPerSecond = 32 << 10
-    private static let maxListBytes = 8 << 20
-
-    private let target: UploadTarget
-    private let isCancelled: () -> Bool
-    private let loop: HTTPLoop
-    private let connector: HTTPConnector
+    /// False once the service has accepted an upload only without `If-None-Match`.
+    package var hasConditionalWrites = true
+    private let connection: S3Connection
+    private let retries: S3Retries
 
     /// - Parameter isCancelled: polled during a request.
     package init(_ target: UploadTarget, isCancelled: @escaping () -> Bool = { false }) throws(ArchiveError) {
-        guard target.isEnabled else { throw ArchiveError("its connector is disabled") }
-        self.target = target
-        self.isCancelled = isCancelled
-        do { loop = try HTTPLoop() } catch { throw ArchiveError(error.reason) }
-        connector = HTTPConnector(target.endpoint, on: loop)
+        guard target.isEnabled else { throw ArchiveError(ofBucket: "its connector is disabled") }
+        connection = try S3Connection(target, isCancelled: isCancelled)
+        retries = S3Retries(
+            target.isForReading ? .reading : .uploading,
+            health: target.isForReading ? target.readHealth : BucketHealth(), isCancelled: isCancelled)
     }
 
-    deinit {
-        connector.close()
-        loop.shutDown()
-    }
-
-    // MARK: ObjectStorage
-
-    package func create(_ key: String, from descriptor: Int32, size: Int, sha256: String) throws(ArchiveError)
-        -> String?
+    private func retrying<Value>(for key: String?, _ attempt: () throws(S3Failure) -> Value) throws(ArchiveError)
+        -> Value
     {
-        let headers = ["Content-Type: application/zstd", "If-None-Match: *", "\(Self.hashHeader): \(sha256)"]
-        let response = try send("PUT", path(key), headers, bytes: size, upload: (descriptor, sha256))
-        guard response.status == 412 else { return try check(response, sha256) }
-        let existing = try send("GET", path(key), ["Range: bytes=0-0"], bytes: 1)
-        return try check(existing, existing.storedHash)
+        try retries.run(for: key) { hasTimedOut throws(S3Failure) in
+            connection.hasTimedOut = hasTimedOut
+            return try attempt()
+        }
     }
+
+    // MARK: Reading
 
     package func read(_ key: String, _ range: Range<Int>) throws(ArchiveError) -> [UInt8] {
-        let header = "Range: bytes=\(range.lowerBound)-\(range.upperBound - 1)"
-        let response = try send("GET", path(key), [header], bytes: range.count)
-        guard try check(response, response.status) == 206 || range.lowerBound == 0, response.body.count == range.count
-        else {
-            throw ArchiveError("the server did not return the requested range")
+        try retrying(for: key) { () throws(S3Failure) in
+            let response = try connection.get(key, range)
+            guard response.status == 206 || range.lowerBound == 0, response.body.count == range.count else {
+                let isCutOff = response.body.count < range.count
+                throw S3Failure(isCutOff ? .transient : .object, "the server did not return the requested range")
+            }
+            return response.body
         }
-        return response.body
     }
 
     package func list(prefix: String, after key: String, token: String?) throws(ArchiveError) -> (
         objects: [(key: String, size: Int)], next: String?
     ) {
-        let continuation = token.map { "continuation-token=\(Self.encoded($0))&" } ?? ""
-        let query = "/?\(continuation)list-type=2&prefix=\(Self.encoded(prefix))&start-after=\(Self.encoded(key))"
-        let response = try send("GET", query, [], bytes: Self.maxListBytes)
-        let xml = try check(response, response.body[...])
-        let next = Self.text(of: "NextContinuationToken", in: xml)
-        guard let isTruncated = Self.text(of: "IsTruncated", in: xml), isTruncated != "true" || next != nil else {
+        var parameters = ["prefix": prefix, "start-after": key]
+        parameters["continuation-token"] = token
+        let xml = try retrying(for: nil) { () throws(S3Failure) in try connection.list(parameters) }
+        let next = xml.text(of: "NextContinuationToken")
+        guard let isTruncated = xml.text(of: "IsTruncated"), isTruncated != "true" || next != nil else {
             throw ArchiveError("the server's response is not a list of objects")
         }
-        let objects = Self.elements("Contents", in: xml).compactMap { object in
-            Self.text(of: "Key", in: object).map { ($0, Self.text(of: "Size", in: object).flatMap { Int($0) } ?? 0) }
+        let objects = xml.elements("Contents").compactMap { object in
+            object.text(of: "Key").map { ($0, object.text(of: "Size").flatMap { Int($0) } ?? 0) }
         }
         return (objects, isTruncated == "true" ? next : nil)
     }
 
-    // MARK: Requests
+    // MARK: Uploading
 
-    private func path(_ key: String) -> String {
-        "/"
-            + key.split(separator: "/", omittingEmptySubsequences: false).map { Self.encoded(String($0)) }.joined(
-                separator: "/")
-    }
-
-    private static func encoded(_ text: String) -> String { ByteEncodings.percentEncoded(text) }
-
-    /// - Parameter bytes: the most that it sends or receives.
-    private func send(
-        _ method: String, _ path: String, _ headers: [String], bytes: Int,
-        upload: (descriptor: Int32, sha256: String)? = nil
-    ) throws(ArchiveError) -> Response {
-        var options = HTTPTransfer.Options()
-        options.method = method
-        options.connectTimeout = target.connectTimeout
-        options.maxResponseBytes = (upload == nil ? bytes : 0) + 65_536
-        options.awsSigning = target.signing
-        let lines = headers + ["x-amz-content-sha256: \(upload?.sha256 ?? Self.emptyHash)"]
-        let timeout = target.requestTimeout + .seconds(path.hasPrefix("/?") ? 0 : bytes / Self.minBytesPerSecond)
-        var result: Result<Response, ArchiveError>?
-        do throws(HTTPTransfer.StartError) {
-            let transfer = try HTTPTransfer(connector, options)
-            transfer.url.append(target.url + path)
-            lines.flatMap { $0.utf8 + [0] }.withUnsafeBytes { transfer.headers.append(lines: $0) }
-            transfer.completion = { result = Self.result(of: $0) }
-            if let upload {
-                try transfer.start(file: upload.descriptor, size: bytes, timeout: timeout)
-            } else {
-                try transfer.start(body: nil, timeout: timeout)
+    /// Some services refuse `If-None-Match` and others ignore it, so each attempt first checks that the key is free. Where the
+    /// condition works, it also stops a writer that takes the key in between.
+    package func create(_ key: String, _ content: ObjectContent) throws(ArchiveError) -> Bool {
+        try retrying(for: key) { () throws(S3Failure) in
+            let before = try occupant(of: key, content)
+            switch before {
+            case .sameContent: return true
+            case .otherContent: return false
+            case .none, .unknown: break
             }
-            while result == nil, !isCancelled() { loop.run(until: MonotonicClock.nanoseconds + 100_000_000) }
-            withExtendedLifetime(transfer) {}
-        } catch { throw ArchiveError("the request cannot be started: \(error)") }
-        guard let result else { throw ArchiveError("the request was cancelled") }
-        return try result.get()
-    }
-
-    /// A server may refuse an upload and close the connection before it has all bytes.
-    private static func result(of response: HTTPResponse) -> Result<Response, ArchiveError> {
-        guard let status = response.status, response.failure == nil || status >= 300 else {
-            return .failure(ArchiveError(response.failure?.reason ?? "no response"))
+            if hasConditionalWrites, let isStored = try putConditionally(key, content) { return isStored }
+            if case .unknown(let denial) = before { throw denial }
+            // If this fails too, the condition may not have been the cause.
+            hasConditionalWrites = true
+            try connection.put(key, content, headers: Self.headers(of: content))
+            hasConditionalWrites = false
+            return true
         }
-        return .success(Response(status: status, body: Array(response.body), storedHash: response.header(hashHeader)))
     }
 
-    private func check<Value>(_ response: Response, _ value: Value) throws(ArchiveError) -> Value {
-        guard !(200..<300).contains(response.status) else { return value }
-        // The server's message is left out, since it may repeat the request.
-        let code = Self.text(of: "Code", in: response.body[...])?.prefix(64).filter { $0.isLetter || $0.isNumber } ?? ""
-        let hint =
-            switch (response.status, code) {
-            case (_, "NoSuchBucket"): "; create the bucket, or correct upload.bucket"
-            case (_, "RequestTimeTooSkewed"): "; correct this machine's clock"
-            case (301, _), (_, "AuthorizationHeaderMalformed"): "; check the connector's host and region"
-            case (401, _), (403, _): "; check the connector's access_key_id and secret_access_key, and its permissions"
-            default: ""
-            }
-        throw ArchiveError(
-            "HTTP \(response.status)" + (code.isEmpty ? "" : " \(code)") + hint, code: code == "NoSuchKey" ? ENOENT : 0)
-    }
-
-    // MARK: S3's XML
-
-    private static func elements(_ name: String, in xml: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
-        var rest = xml
-        var found: [ArraySlice<UInt8>] = []
-        while let opening = rest.firstRange(of: "<\(name)>".utf8),
-            let closing = rest[opening.upperBound...].firstRange(of: "</\(name)>".utf8)
-        {
-            found.append(rest[opening.upperBound..<closing.lowerBound])
-            rest = rest[closing.upperBound...]
+    /// - Returns: whether the object has the content; nil if the service may have refused the condition.
+    private func putConditionally(_ key: String, _ content: ObjectContent) throws(S3Failure) -> Bool? {
+        do throws(S3Failure) {
+            try connection.put(key, content, headers: Self.headers(of: content) + ["If-None-Match: *"])
+            return true
+        } catch {
+            if error.kind == .object, error.status == 501 || error.status == 400 { return nil }
+            guard error.status == 412 else { throw error }
         }
-        return found
+        switch try occupant(of: key, content) {
+        case .sameContent: return true
+        case .otherContent: return false
+        case .none: throw S3Failure(.transient, "HTTP 412, although there is no such object")
+        case .unknown(let denial): throw denial
+        }
     }
 
-    /// The keys of archives have no character that XML escapes.
-    private static func text(of name: String, in xml: ArraySlice<UInt8>) -> String? {
-        elements(name, in: xml).first.map { String(decoding: $0, as: UTF8.self) }
+    /// A bucket with Object Lock demands `Content-MD5`.
+    private static func headers(of content: ObjectContent) -> [String] {
+        [
+            "Content-MD5: \(ByteEncodings.base64(content.md5))", "Content-Type: application/zstd",
+            "\(S3Connection.hashHeader): \(content.sha256)",
+        ]
+    }
+
+    private func occupant(of key: String, _ content: ObjectContent) throws(S3Failure) -> Occupant {
+        do throws(S3Failure) {
+            let found = try connection.get(key, 0..<1)
+            return found.storedHash == content.sha256 || content.has(found.entityTag) ? .sameContent : .otherContent
+        } catch {
+            if error.status == 404, error.kind != .bucket { return .none }
+            // The object is empty.
+            if error.status == 416 { return .otherContent }
+            // A cold object cannot be read. Nor can a missing one, by a key that may list only below a prefix.
+            guard error.isDenial else { throw error }
+            return try listedOccupant(of: key, content, denial: error)
+        }
+    }
+
+    private func listedOccupant(of key: String, _ content: ObjectContent, denial: S3Failure) throws(S3Failure)
+        -> Occupant
+    {
+        let listing: S3XML
+        do throws(S3Failure) { listing = try connection.list(["prefix": key]) } catch {
+            guard error.isDenial else { throw error }
+            guard denial.code != "InvalidObjectState" else { throw denial }
+            return .unknown(denial)
+        }
+        guard let object = listing.elements("Contents").first(where: { $0.text(of: "Key") == key }) else {
+            return .none
+        }
+        if content.has(object.text(of: "ETag")) { return .sameContent }
+        // The tag of an encrypted object is not its MD5.
+        guard object.text(of: "Size") != String(content.size) else { throw denial }
+        return .otherContent
     }
 }

@@ -14,6 +14,9 @@ package struct UploadTarget: Sendable {
     package var requestTimeout = Duration.seconds(30)
     /// False while its connector is disabled: nothing is uploaded or read.
     package var isEnabled = true
+    private(set) var isForReading = false
+    /// Shared by the node's searches.
+    let readHealth = BucketHealth()
 
     /// The PEM file that it presents to the service.
     package var clientCertificateFile: String? {
@@ -30,9 +33,10 @@ package struct UploadTarget: Sendable {
         self.signing = signing
     }
 
-    /// With the timeouts of a query, for which somebody waits.
+    /// With the timeouts and retries of a query, for which somebody waits.
     package var forReading: UploadTarget {
         var target = self
+        target.isForReading = true
         target.connectTimeout = min(connectTimeout, .seconds(5))
         target.requestTimeout = min(requestTimeout, .seconds(10))
         return target

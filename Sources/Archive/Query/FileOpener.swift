@@ -17,9 +17,10 @@ final class FileOpener {
     /// Without matches.
     var page = ArchivePage()
     private let sources: SearchSources
-    /// By archive. After one failure, its other objects are not tried.
+    /// By archive. After a failure of the whole bucket, its other objects are not tried.
     private var storages: [String: Result<any ObjectStorage, ArchiveError>] = [:]
     private var objects: [RemoteObject] = []
+    private var failedObjects: Set<ArchiveFileName> = []
 
     init(_ sources: SearchSources) { self.sources = sources }
 
@@ -83,7 +84,9 @@ final class FileOpener {
 
     private func object(_ entry: FileEntry) throws(ArchiveError) -> RemoteObject {
         let archive = entry.name.archive
-        guard let target = sources.targets[archive] else { throw ArchiveError("the archive is not open on this node") }
+        guard let target = sources.targets[archive] else {
+            throw ArchiveError(ofBucket: "the archive is not open on this node")
+        }
         let storage = storages[archive] ?? Result { () throws(ArchiveError) in try sources.connect(target) }
         storages[archive] = storage
         let object = RemoteObject(entry, in: target, storage: try storage.get())
@@ -93,7 +96,9 @@ final class FileOpener {
 
     /// Whether a read of the file is worth trying.
     func isReachable(_ file: OpenFile) -> Bool {
-        if file.local == nil, case .failure = storages[file.name.archive] { false } else { true }
+        guard file.local == nil else { return true }
+        if case .failure = storages[file.name.archive] { return false }
+        return !failedObjects.contains(file.name)
     }
 
     // MARK: Problems
@@ -106,15 +111,23 @@ final class FileOpener {
                 ? report(damage: error.description, of: name, local: local)
                 : add("\(local.file.path) cannot be read: \(error)", name)
         }
+        guard error.concernsBucket else {
+            failedObjects.insert(name)
+            return add("\(location(of: name)) cannot be read: \(error)", name)
+        }
         storages[name.archive] = .failure(error)
         add("the uploaded files of \(name.archive) cannot be read: \(error)", name)
     }
 
     func report(damage: String, of name: ArchiveFileName, local: ListedFile?) {
-        let place = local?.file.path ?? sources.targets[name.archive]?.location(of: name) ?? name.description
+        let place = local?.file.path ?? location(of: name)
         let isCopy = local?.entry.isCopy ?? true
         if let local, !page.unreadable.contains(name) { sources.store.noteDamage(of: local) }
         add("\(place) \(isCopy ? "from" : "on") \(name.node): \(damage)", name)
+    }
+
+    private func location(of name: ArchiveFileName) -> String {
+        sources.targets[name.archive]?.location(of: name) ?? name.description
     }
 
     private func add(_ sentence: String, _ name: ArchiveFileName) {

@@ -9,6 +9,7 @@ import threading
 import urllib.error
 import urllib.parse
 import urllib.request
+from collections.abc import Callable
 from pathlib import Path
 from xml.sax.saxutils import escape
 
@@ -32,6 +33,10 @@ def uploading(port: int, secret="S3_SECRET", bucket=BUCKET, connector=None, **ar
     return {"archive.yaml": to_yaml({"version": 1, "connectors": {"s3": {"store": store}}, "archive": {"flow": flow}})}
 
 
+def entity_tag(body: bytes) -> str:
+    return f'"{hashlib.md5(body).hexdigest()}"'
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -40,6 +45,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
     def answer(self, status, body=b"", headers=()):
+        if self.fault in ("cut", "cut without length"):
+            return self.cut_off(status, body, has_length=self.fault == "cut")
         self.server.store.sent += len(body)
         self.send_response(status)
         for name, value in [("Content-Length", len(body)), *headers]:
@@ -47,8 +54,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def refuse(self, status, code):
-        self.answer(status, f"<Error><Code>{code}</Code></Error>".encode())
+    def refuse(self, status, code, headers=()):
+        self.answer(status, f"<Error><Code>{code}</Code></Error>".encode(), headers)
+
+    def cut_off(self, status: int, body: bytes, has_length: bool) -> None:
+        """Ends the connection after half of the body."""
+        self.send_response(status)
+        self.send_header(*(("Content-Length", str(len(body))) if has_length else ("Connection", "close")))
+        self.end_headers()
+        self.wfile.write(body[: len(body) // 2])
+        self.close_connection = True
 
     def is_signed(self, url, body) -> bool:
         """As AWS, which encodes the path and the parameters itself."""
@@ -71,14 +86,28 @@ class Handler(http.server.BaseHTTPRequestHandler):
         store, url = self.server.store, urllib.parse.urlsplit(self.path)
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
         bucket, _, key = urllib.parse.unquote(url.path)[1:].partition("/")
-        if store.is_down:
+        store.requests.append((self.command, key))
+        self.fault = store.fault(self, key)
+        is_conditional = self.headers["If-None-Match"] == "*" and store.has_conditions
+        if store.is_down or self.fault == "reset":
             self.close_connection = True
+        elif self.fault == "silence":
+            self.rfile.read(1)
+            self.close_connection = True
+        elif isinstance(self.fault, tuple):
+            self.refuse(*self.fault)
         elif not self.is_signed(url, body):
             self.refuse(403, "SignatureDoesNotMatch")
         elif bucket != BUCKET:
             self.refuse(404, "NoSuchBucket")
-        elif self.command == "PUT" and key in store.stored and self.headers["If-None-Match"] == "*":
+        elif self.command == "PUT" and key in store.stored and is_conditional:
             self.refuse(412, "PreconditionFailed")
+        elif (
+            self.command == "PUT"
+            and self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode()
+        ):
+            # As a bucket with Object Lock.
+            self.refuse(400, "InvalidRequest")
         elif self.command == "PUT":
             store.stored[key] = (body, self.headers["x-amz-meta-sha256"])
             self.answer(200)
@@ -92,10 +121,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def list(self, query):
         store = self.server.store
-        after = base64.b64decode(query.get("continuation-token", "")).decode() or query["start-after"]
+        after = base64.b64decode(query.get("continuation-token", "")).decode() or query.get("start-after", "")
         keys = [key for key in sorted(store.stored) if key.startswith(query["prefix"]) and key > after]
         page = keys[: store.page_size]
-        parts = [f"<Contents><Key>{escape(k)}</Key><Size>{len(store.stored[k][0])}</Size></Contents>" for k in page]
+        parts = [
+            f"<Contents><Key>{escape(k)}</Key><Size>{len(body)}</Size><ETag>{entity_tag(body)}</ETag></Contents>"
+            for k in page
+            for body, _ in [store.stored[k]]
+        ]
         more = str(page != keys).lower()
         if page != keys:
             parts.append(
@@ -109,10 +142,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class SmallS3:
-    """One bucket in memory. `sent` counts the bytes of its answers' bodies."""
+    """One bucket in memory. `sent` counts the bytes of its answers' bodies.
+
+    `fault(request, key)` may give the arguments of `Handler.refuse`, "reset", "silence", "cut" or "cut without length".
+    """
 
     def __init__(self, page_size=2):
         self.stored, self.sent, self.is_down, self.page_size = {}, 0, False, page_size
+        self.fault: Callable[[Handler, str], tuple | str | None] = lambda request, key: None
+        self.requests: list[tuple[str, str]] = []
+        self.has_conditions = True
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.store, self.port = self, self.server.server_address[1]
         threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
