@@ -64,7 +64,7 @@ struct RuleApplication {
     {
         definition.actions.filter { $0.type == ArchiveSink.typeName && given.contains($0.origin.file) }.compactMap {
             action in
-            action.configuration.archiveCopies
+            ArchiveSink.copies(of: action.configuration)
                 .flatMap { CopyCount.warning(archive: action.name, copies: $0, voters: state.plannedVoters) }
                 .map { "\(action.origin): warning: \($0)" }
         }

@@ -120,9 +120,9 @@ struct ArchiveSinkType: SinkType {
     }
 }
 
-extension SinkConfiguration {
+extension ArchiveSink {
     /// The `copies` that an archive action sets.
-    package var archiveCopies: Int? { values[ArchiveSinkType.Fields.copies] }
+    package static func copies(of action: SinkConfiguration) -> Int? { action.values[ArchiveSinkType.Fields.copies] }
 }
 
 private final class ArchiveRenderer: RowRenderer {

@@ -24,7 +24,7 @@ def s3():
 def write_files(broker, publisher, numbers) -> None:
     for number in numbers:
         publisher.publish("t/1", str(number), qos=1)
-        broker.ctl("archive", "rotate")
+        broker.ask("archive rotate")
 
 
 def row_keys(s3) -> list[str]:
