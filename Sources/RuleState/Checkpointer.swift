@@ -16,7 +16,7 @@ final class Checkpointer {
     private let queues: StateQueues
     private let body = OutputBuffer()
     private var end: UInt64 = 0
-    private var inFlight: (token: UInt32, outcome: Pending<Bool>)?
+    private var inFlight: (token: UInt32, outcome: Pending<Bool>, changes: RowLogBatch)?
     /// The position of the first checkpoint of the rewrite that is under way.
     private var rewriteStart: UInt64?
     private var removedInputs: UInt64 = 0
@@ -28,6 +28,9 @@ final class Checkpointer {
 
     var isInFlight: Bool { inFlight != nil }
     var hasAnswer: Bool { inFlight?.outcome.answer != nil }
+
+    /// Whether the checkpoint in flight passes a test of its bytes.
+    func hasInFlight(where test: (Bytes) -> Bool) -> Bool { inFlight.map { test($0.changes.commands.bytes) } ?? false }
 
     /// Restores all checkpoints.
     /// - Returns: the offset of the next record in the first block of inputs; nil if they are not all on disk yet.
@@ -46,7 +49,7 @@ final class Checkpointer {
 
     /// - Returns: whether a checkpoint has been confirmed since the last call.
     func takeConfirmation() throws(StateQueues.Interruption) -> Bool {
-        guard let (token, outcome) = inFlight, let isCommitted = outcome.answer else { return false }
+        guard let (token, outcome, _) = inFlight, let isCommitted = outcome.answer else { return false }
         inFlight = nil
         let entry = try queues.withQueue(queues.checkpoints) { [end] in $0.list($1, from: end, limit: 1).first }
         guard isCommitted, entry?.position == end, entry?.note == token else { throw .outdated }
@@ -75,25 +78,30 @@ final class Checkpointer {
             rewriteStart = nil
         }
         changes.remove(exchange(&removedInputs, with: cursor.position)..<cursor.position, from: queues.inputs)
-        append(results: state.results.bytes, to: changes, through: body)
-        state.results.removeAll()
+        append(state.notes, after: NoteBlock.marker, blockBytes: NoteBlock.bytes, to: changes) { _ = $0.counted() }
+        append(state.results, after: [], blockBytes: Self.resultBlockBytes, to: changes) { _ = StateResult(&$0) }
         let batch = RowLogBatch()
         batch.add(changes, if: queues.checkpoints, endsAt: end)
         written += 1
-        inFlight = (token, queues.submit(batch))
+        inFlight = (token, queues.submit(batch), changes)
     }
 
-    /// In blocks that a shard can take without delaying its clients.
-    private func append(results: Bytes, to changes: RowLogBatch, through block: OutputBuffer) {
+    /// Moves records to the result queue, in blocks that a shard can take without delaying its clients.
+    private func append(
+        _ records: OutputBuffer, after head: [UInt8], blockBytes: Int, to changes: RowLogBatch,
+        skip: (inout StoredReader) -> Void
+    ) {
+        defer { records.removeAll() }
         let queue = queues.name.queue(.results)
-        var input = StoredReader(results)
+        var input = StoredReader(records.bytes)
         while !input.isAtEnd {
             let rest = input.rest
-            while !input.isAtEnd, rest.count - input.rest.count < Self.resultBlockBytes { _ = StateResult(&input) }
-            block.removeAll()
-            block.append(littleEndian: queues.context.runtime.random())
-            block.append(Bytes(rebasing: rest.dropLast(input.rest.count)))
-            changes.append(block.bytes, to: queue)
+            while !input.isAtEnd, rest.count - input.rest.count < blockBytes { skip(&input) }
+            body.removeAll()
+            body.append(littleEndian: queues.context.runtime.random())
+            body.append(head)
+            body.append(Bytes(rebasing: rest.dropLast(input.rest.count)))
+            changes.append(body.bytes, to: queue)
         }
     }
 }

@@ -16,6 +16,8 @@ final class ResultFeed {
     private var position: UInt64 = 0
     private var retryAt: Int64 = 0
     private var ruleMissingSince: Int64?
+    /// The batch in flight has waited for its rule in vain.
+    private var isDropping = false
     /// All committed results have been acted on.
     private(set) var isIdle = false
 
@@ -37,6 +39,7 @@ final class ResultFeed {
             inFlight = nil
             try finish(batch, answer, now: now)
         }
+        guard inFlight == nil else { return .max }
         guard now >= retryAt else { return retryAt }
         let next = try queues.span(of: queues.results, from: position, bytes: Self.batchBytes)
         isIdle = next == nil
@@ -45,23 +48,29 @@ final class ResultFeed {
         guard try queues.read(next, of: queues.results, { blocks.append(Array($0.body)) }) else { return now + 1 }
         let batch = ResultBatch(
             state: queues.name, log: queues.context.log, queueID: queues.results, positions: next, blocks: blocks)
+        hand(batch, toActions: !batch.hasOnlyNotes)
+        return .max
+    }
+
+    private func hand(_ batch: ResultBatch, toActions: Bool) {
         let outcome = Pending<ResultBatch.Outcome>(wake: queues.context.wake)
         inFlight = (batch, outcome)
         queues.context.actions.add(outcome, of: queues.name)
-        queues.context.host.act(on: batch, done: outcome.finish)
-        return .max
+        let host = queues.context.host
+        if toActions { host.act(on: batch, done: outcome.finish) } else { host.discard(batch, done: outcome.finish) }
     }
 
     private func finish(_ batch: ResultBatch, _ outcome: ResultBatch.Outcome, now: Int64) throws(StateQueues
         .Interruption)
     {
         lacksRule = outcome == .noRule && now - (ruleMissingSince ?? now) >= Self.ruleTimeout
+        let wasDropping = exchange(&isDropping, with: false)
         switch outcome {
         case .unknown: throw .outdated
         case .postponed: retryAt = now + Self.retryInterval
         case .committed:
             position = batch.positions.upperBound
-            ruleMissingSince = nil
+            if !wasDropping, !batch.hasOnlyNotes { ruleMissingSince = nil }
         case .noRule:
             let since = ruleMissingSince ?? now
             ruleMissingSince = since
@@ -78,7 +87,7 @@ final class ResultFeed {
             "Results of a removed rule were dropped, because its actions are gone.",
             metadata: ["rule.id": "\(queues.name.ruleID)", "rule.results": "\(count)"])
         // If that fails, they are dropped again after the next load.
-        batch.remove { _ in }
-        position = batch.positions.upperBound
+        isDropping = true
+        hand(batch, toActions: false)
     }
 }

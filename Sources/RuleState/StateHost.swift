@@ -6,6 +6,8 @@ package import RuleEngine
 package protocol StateHost: AnyObject, Sendable {
     /// Has a shard run the rule's actions, and remove the results in the batch that stores their effects.
     func act(on results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void)
+    /// Has a shard record the notes of results that no action gets, and remove the results.
+    func discard(_ results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void)
     /// Whether results wait for a rule that is gone.
     func setMissing(_ isMissing: Bool, rule id: String)
     /// Filters have held back so many more rows.
@@ -28,7 +30,7 @@ package struct ResultBatch: Sendable {
     let log: SharedRowLog
     let queueID: UInt64
     let positions: Range<UInt64>
-    /// Each has a random number and then ``StateResult``s.
+    /// Each has a random number and then ``StateResult``s, or is a ``NoteBlock``.
     let blocks: [[UInt8]]
 
     /// - Parameter body: gets each result with an id that is the same whenever it is read. Its low 16 bits are zero.
@@ -44,6 +46,11 @@ package struct ResultBatch: Sendable {
             }
         }
     }
+
+    package var hasOnlyNotes: Bool { blocks.allSatisfy(NoteBlock.isOne) }
+
+    /// The notes that no result has.
+    package func forEachNote(_ body: (StateNote) -> Void) { for block in blocks { NoteBlock.forEach(in: block, body) } }
 
     /// Changes whenever this node becomes the leader.
     package var leadership: Int? { log.leadership }

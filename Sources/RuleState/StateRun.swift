@@ -105,6 +105,11 @@ final class StateRun {
             ? 0 : max(0, try queues.size(of: queues.inputs).bytes - (cursor.takenBytes - checkpointedBytes))
     }
 
+    /// Whether the results or notes that the log has not confirmed pass a test of their bytes.
+    func hasUnconfirmed(where test: (Bytes) -> Bool) -> Bool {
+        test(state.notes.bytes) || test(state.results.bytes) || checkpointer.hasInFlight(where: test)
+    }
+
     /// For a change that no input has made.
     /// - Returns: the number of the checkpoint that will hold it.
     func requestCheckpoint() -> Int {
@@ -188,6 +193,7 @@ final class StateRun {
         } else if place != (cursor.position, cursor.offset) {
             checkpointDue = min(checkpointDue, time.now + (state.isClosed ? 0 : Self.tickInterval))
         }
+        if !state.notes.isEmpty { checkpointDue = min(checkpointDue, time.now + Self.inputInterval) }
         if progress == .refused || !state.results.isEmpty || cursor.takenBytes - checkpointedBytes >= limit / 4 {
             checkpointDue = time.now
         }

@@ -1,6 +1,7 @@
 package import Buffers
 package import Logging
 package import RowQueue
+package import RuleEngine
 package import Storage
 import Synchronization
 
@@ -94,12 +95,19 @@ package final class StateService: StateLogObserver, @unchecked Sendable {
     /// Blocks for up to three seconds.
     /// - Returns: nil unless this node leads and answers.
     package func status(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
+        ask { $0.status(of: ruleID, key: key, limit: limit) }
+    }
+
+    /// Blocks like ``status(of:key:limit:)``, and is nil when that is.
+    package func place(of id: StateTraceID, in ruleID: String) -> StatePlace? { ask { $0.place(of: id, in: ruleID) } }
+
+    private func ask<Answer: Sendable>(_ query: @escaping @Sendable (StateWorker) -> Answer?) -> Answer? {
         guard log.leadership != nil else { return nil }
         let done = runtime.makeSemaphore()
-        let status = Pending<StateStatus?> { done.signal() }
-        post { $0.queries.append { status.finish($0.status(of: ruleID, key: key, limit: limit)) } }
+        let pending = Pending<Answer?> { done.signal() }
+        post { $0.queries.append { pending.finish(query($0)) } }
         done.wait(milliseconds: Self.queryTimeout)
-        return status.answer ?? nil
+        return pending.answer ?? nil
     }
 
     /// Ends all that a rule remembers of a key. Blocks for up to three seconds.

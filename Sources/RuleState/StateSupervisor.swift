@@ -43,6 +43,9 @@ final class StateSupervisor {
 
     var isActive: Bool { channel != nil }
 
+    /// Nil until they exist.
+    var queues: StateQueues? { run?.queues ?? StateQueues(name, ids: ids, context) }
+
     /// Whether its rule is of a kind whose keys outlast an edit, or is not known yet.
     var mayHaveKeys: Bool { (channel?.rule ?? loadedRule).map { $0.inherits(from: $0) } != false && !isOrphan }
 

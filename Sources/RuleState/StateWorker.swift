@@ -95,6 +95,11 @@ final class StateWorker {
     }
 
     /// Nil unless this node leads.
+    func place(of id: StateTraceID, in ruleID: String) -> StatePlace? {
+        isLeading ? TraceProbe(id).place(in: supervisors.filter { $0.name.ruleID == ruleID }) : nil
+    }
+
+    /// Nil unless this node leads.
     func status(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
         guard isLeading else { return nil }
         var status = StateStatus()

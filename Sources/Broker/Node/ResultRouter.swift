@@ -41,10 +41,7 @@ final class ResultRouter: StateHost {
         let isCurrent = current?.isEnabled == true && current?.state?.name == results.state
         let ended = isCurrent ? nil : state.withLock { $0.ended[results.state] }
         guard let rule = ended ?? current else { return done(.noRule) }
-        let shards = rules.shards
-        guard !shards.isEmpty else { return done(.postponed) }
-        // Always the same one, which keeps a rule's results in order.
-        shards[Int(stableHash(text: rule.id) % UInt64(shards.count))].execute { shard in
+        execute(for: results, done) { shard in
             let admission = shard.admission
             let leadership = results.leadership
             let test = { admission.obstacle(to: admission.demand(sinks: rule.workers), of: .results(ruleID: rule.id)) }
@@ -54,6 +51,25 @@ final class ResultRouter: StateHost {
                 Self.run(results, rule, on: shard, done)
             }
         }
+    }
+
+    func discard(_ results: ResultBatch, done: @escaping @Sendable (ResultBatch.Outcome) -> Void) {
+        execute(for: results, done) { shard in
+            let recorder = Self.recordNotes(of: results, on: shard)
+            results.forEach { result, _ in if let note = result.note { recorder.recordDrop(note) } }
+            recorder.finish()
+            shard.rules.storeRows()
+            Self.remove(results, after: [], on: shard, done)
+        }
+    }
+
+    /// Always on the same shard, which keeps a rule's results in order.
+    private func execute(
+        for results: ResultBatch, _ done: (ResultBatch.Outcome) -> Void, _ task: @escaping @Sendable (Shard) -> Void
+    ) {
+        let shards = rules.shards
+        guard !shards.isEmpty else { return done(.postponed) }
+        shards[Int(stableHash(text: results.state.ruleID) % UInt64(shards.count))].execute(task)
     }
 
     func setMissing(_ isMissing: Bool, rule id: String) {
@@ -86,6 +102,7 @@ final class ResultRouter: StateHost {
         let event = ResultEvent()
         let none = Bytes(start: nil, count: 0)
         stage.presence.beginResults(of: results.leadership, now: stage.context.uptimeNanoseconds)
+        let recorder = recordNotes(of: results, on: shard)
         results.forEach { result, id in
             let source = result.source
             // A window has no client or topic. Its key keeps its rows in order, and lets other keys' go in parallel.
@@ -104,18 +121,37 @@ final class ResultRouter: StateHost {
             let message = MessageView(
                 topic: source.topic, properties: none, payload: none, traits: traits,
                 id: MessageID(high: id.high, low: id.low), publisher: source.isOwn ? runner.publisher : nil)
-            stage.evaluator.act(on: result, runner, as: record, event: event, message: message)
+            let note = result.note
+            if let note { record.messageID = SourceMessageID(note.subject.id) }
+            func act() { stage.evaluator.act(on: result, runner, as: record, event: event, message: message) }
+            if let note { recorder.record(note, act: act) } else { act() }
         }
+        recorder.finish()
         stage.presence.endResults()
         let derived = shard.pipeline.publishDeferred()
         shard.admission.charge(derived.obstacle, to: .results(ruleID: rule.id))
         stage.pending.awaitCommit(replicated: rule.workers.contains(where: \.requiresReplication))
         stage.storeRows()
+        remove(results, after: derived.storage, on: shard, done)
+    }
+
+    private static func recordNotes(of results: ResultBatch, on shard: Shard) -> StateRecorder {
+        let stage = shard.rules
+        let recorder = StateRecorder(
+            ruleID: results.state.ruleID, on: stage, now: stage.context.nowNanoseconds / 1_000_000)
+        results.forEachNote(recorder.record)
+        return recorder
+    }
+
+    private static func remove(
+        _ results: ResultBatch, after storage: StorageEffect, on shard: Shard,
+        _ done: @escaping @Sendable (ResultBatch.Outcome) -> Void
+    ) {
         guard let persistence = shard.persistence else { return results.remove { done($0 ? .committed : .unknown) } }
         // The results stay, and are acted on again.
-        guard !derived.storage.contains(.noRoom) else { return done(.unknown) }
+        guard !storage.contains(.noRoom) else { return done(.unknown) }
         persistence.after(
-            derived.storage,
+            storage,
             run: {
                 persistence.remove(results)
                 persistence.whenCommitted { done($0 ? .committed : .unknown) }

@@ -2,6 +2,7 @@ package import Dispatcher
 package import Logging
 package import NodeConfig
 package import RowQueue
+package import RuleEngine
 package import RuleFiles
 package import RuleState
 package import Sinks
@@ -257,6 +258,11 @@ package final class ActiveRules: Sendable {
     /// - Returns: nil unless this node leads the session log.
     package func stateStatus(of ruleID: String, key: String?, limit: Int) -> StateStatus? {
         ruleState.status(of: ruleID, key: key, limit: limit)
+    }
+
+    /// Blocks. See ``StateService/place(of:in:)``.
+    package func statePlace(of id: StateTraceID, in ruleID: String) -> StatePlace? {
+        ruleState.place(of: id, in: ruleID)
     }
 
     /// Blocks. See ``StateService/forget(_:of:)``.

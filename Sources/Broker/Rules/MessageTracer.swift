@@ -66,10 +66,15 @@ final class MessageTracer {
     /// Collects the steps of a dead letter's replay, for the archives that have its message.
     /// - Returns: the steps, in the form of ``TraceRecord/appendStep(rule:action:_:attempts:status:detail:to:reference:)``.
     func recordReplay(for archives: UInt64, _ body: () -> Void) -> [UInt8] {
+        collect(for: archives, body) { Array($0) }
+    }
+
+    /// Gives `use` the steps that `body` takes outside the evaluation of a message.
+    func collect<Result>(for archives: UInt64, _ body: () -> Void, _ use: (Bytes) -> Result) -> Result {
         if archives != 0 { begin(pending: archives) }
         body()
         defer { reset() }
-        return Array(steps.bytes)
+        return use(steps.bytes)
     }
 
     @inline(__always)
@@ -124,8 +129,8 @@ final class MessageTracer {
         add(rule, DeadLetter.sink(ofRule: rule.id), id == nil ? .dropped : .deadLetter, detail) { id?.append(to: $0) }
     }
 
-    func note(_ rule: InstalledRule, republished child: MessageView, of parent: MessageID?) {
-        if hasArchives, let parent { origins[child.id] = .message(SourceMessageID(parent)) }
+    func note(_ rule: InstalledRule, republished child: MessageView, of parent: SourceMessageID) {
+        if hasArchives, parent != .none { origins[child.id] = .message(parent) }
         guard archives != 0, hasRoom(rule) else { return }
         TraceRecord.appendStep(
             rule: rule.id, action: InstalledAction.republishName, .republished, detail: child.topic, to: steps,

@@ -127,7 +127,7 @@ final class Republisher {
             repeats.note(id, as: .init(key: key, requiredEpoch: writer.record.requiredEpoch))
         }
         presence.note(republished: id, of: parent, clientID: writer.record.clientID)
-        withExtendedLifetime(child) { writer.tracer.note(rule, republished: child.view, of: parent?.id) }
+        withExtendedLifetime(child) { writer.tracer.note(rule, republished: child.view, of: writer.record.messageID) }
         deferred.append(child, from: republish, isChained: isChained)
     }
 

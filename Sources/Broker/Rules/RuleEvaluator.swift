@@ -147,9 +147,10 @@ final class RuleEvaluator {
         guard inputs.channel.rule.takesMatch(&context.random) else { return countSampled(runner, rows: rows.count) }
         do throws(EvaluationError) {
             try pending.stateInputs.add(
-                rows, of: event, writer.record, message: message, to: inputs, in: context,
+                rows, of: event, writer.record, message: message, archives: tracer.archives, to: inputs, in: context,
                 templates: writer.templates(for: runner.rule))
-            countPassed(runner, rows: rows.count, event: event, message: message)
+            runner.counters.passed.add(1)
+            tracer.note(runner.rule, .passed, rows.count > 0 ? StateStep.inputDetail : "")
         } catch { failures.statementFailed(error, runner, event: event, message: message) }
     }
 

@@ -12,6 +12,8 @@ final class ShardRules {
     private(set) var installs = 0
     /// Whether a sink of the rules has `reply`.
     private(set) var hasReplies = false
+    /// The sinks that are archives.
+    private(set) var archives: [SinkHandle] = []
 
     private let ignoresSystemTopics: Bool
     private let pending: PendingRows
@@ -42,6 +44,9 @@ final class ShardRules {
         let sinks = snapshot.enabledSinks
         blockingSinks = sinks.filter(\.blocks)
         hasReplies = sinks.contains(where: \.replies)
+        archives = sinks.reduce(into: []) { found, sink in
+            if sink.archiveKey != 0, !found.contains(where: { $0 === sink }) { found.append(sink) }
+        }
         let used = Set(sinks.map { ObjectIdentifier($0) })
         appenders = appenders.filter { used.contains($0.key) }
         strictSinks = snapshot.rules.filter(\.isEnabled).flatMap(\.directWorkers).filter(\.requiresReplication)

@@ -19,9 +19,10 @@ final class StateInputs {
     var mayRefuse: Bool { !channels.isEmpty && channels.contains(where: \.refusesMessages) }
 
     /// Queues what a rule has selected of an event.
+    /// - Parameter archives: the keys of those that have the event's message.
     /// - Throws: also if the log cannot take it.
     func add(
-        _ values: RowList, of event: any EventColumns, _ record: RowEvent, message: MessageView?,
+        _ values: RowList, of event: any EventColumns, _ record: RowEvent, message: MessageView?, archives: UInt64,
         to writer: InputWriter,
         in context: EvaluationContext, templates: TemplateContext
     ) throws(EvaluationError) {
@@ -39,6 +40,10 @@ final class StateInputs {
         source.topic = record.topic
         source.hops = hops
         source.isOwn = hops > 0 && message?.publisher.map { $0.ruleID ?? $0.clientID } == channel.name.ruleID
+        if archives != 0 {
+            let id = StateTraceID(high: record.messageID.high, low: record.messageID.low)
+            source.trace = StateTrace(id, archives: archives)
+        }
         if writer.isEmpty { writers.append(writer) }
         if isAwaited { areAwaited = true }
         try writer.append(

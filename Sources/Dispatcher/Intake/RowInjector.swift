@@ -7,7 +7,7 @@ import Synchronization
 
 /// Queues rows for one version of a sink from outside the shards: dead letters, and an archive's trace records. Any thread.
 ///
-/// `@unchecked Sendable`: the appender, ``traceUse`` and ``recent`` are used under `lock`.
+/// `@unchecked Sendable`: the appender and ``recent`` are used under `lock`.
 final class RowInjector: @unchecked Sendable {
     /// What has become of the rows of one call.
     struct Injection {
@@ -23,7 +23,7 @@ final class RowInjector: @unchecked Sendable {
     static let recordsRuleID = "@trace"
 
     /// The `place` of these rows among a rule's uses of the sink. They do not count as the rule's own rows.
-    private static let place = Int(Int32.min)
+    static let place = Int(Int32.min)
 
     private let version: SinkVersion
     private let inbox: SinkInbox
@@ -31,7 +31,6 @@ final class RowInjector: @unchecked Sendable {
     private let runtime: any Runtime
     private let lock = Mutex(())
     private lazy var appender = SinkAppender(version, inbox, queue, runtime: runtime)
-    private lazy var traceUse = use(ruleID: Self.recordsRuleID, undefinedAs: .text, payloadEncoding: .utf8)
     /// What has gone to the shared log so lately that the queue's view may lack it.
     private var recent = Deque<(at: Int64, bytes: Int)>()
 
@@ -57,7 +56,7 @@ final class RowInjector: @unchecked Sendable {
 
     /// Queues the records, if there are any, and empties them. Only within ``inject(_:)``.
     func append(records: OutputBuffer, at milliseconds: Int64, to appender: SinkAppender) {
-        if !records.isEmpty { appender.append(records: records.bytes, use: traceUse, at: milliseconds) }
+        if !records.isEmpty { appender.append(records: records.bytes, at: milliseconds) }
         records.removeAll()
     }
 

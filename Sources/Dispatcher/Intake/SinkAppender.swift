@@ -41,6 +41,9 @@ package final class SinkAppender {
     private var lastFrame: Int?
     /// The last value of ``lastID`` whose row has failed without an outcome to come.
     private var failedID: DeliveryID?
+    private lazy var recordsUse = inbox.withBuffer {
+        $0.uses.index(of: UseKey(ruleID: RowInjector.recordsRuleID, place: RowInjector.place))
+    }
 
     init(_ version: SinkVersion, _ inbox: SinkInbox, _ queue: ActionQueue, runtime: any Runtime) {
         self.inbox = inbox
@@ -127,11 +130,14 @@ package final class SinkAppender {
     }
 
     /// Appends an archive's frame that has trace records and no row.
-    func append(records: Bytes, use: RuleUse, at milliseconds: Int64) {
+    /// - Returns: true if there was nothing to hand over.
+    @discardableResult
+    package func append(records: Bytes, at milliseconds: Int64) -> Bool {
+        let wasClean = !isDirty
         let header = RowHeader(
             targetLength: 0, headersLength: 0, bodyLength: records.count + 1, orderKey: 0,
             eventMilliseconds: milliseconds,
-            id: lastID, use: use.index)
+            id: lastID, use: recordsUse)
         withOutput { output in
             let mark = output.count
             output.reserve(RowHeader.size)
@@ -140,6 +146,7 @@ package final class SinkAppender {
             output.append(records)
             output.endFrame(at: mark, header)
         }
+        return wasClean
     }
 
     /// For frames that ``encoder`` makes of other frames.

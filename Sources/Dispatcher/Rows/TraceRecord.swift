@@ -29,6 +29,8 @@ package enum TraceResult: String, Sendable {
     case will
     /// Stands for steps beyond a record's limit.
     case omitted
+    /// Of a rule's state; see ``StateStep``.
+    case counted, timed, ignored, row, ended
 }
 
 /// Writes the lines of an archive's trace files. All have the same keys and types and no null, like the rows. It does not
@@ -67,13 +69,30 @@ package enum TraceRecord {
         _ id: SourceMessageID, at milliseconds: Int64, generation: Int?, parent: SourceMessageID = .none, steps: Bytes,
         to output: OutputBuffer
     ) {
+        append(
+            id, at: milliseconds, event: generation == nil ? "outcome" : "rules", generation: generation ?? 0,
+            parent: parent, steps: steps, to: output)
+    }
+
+    /// - Parameter steps: a ``StateStep``, and those of the actions if it has given them a row.
+    package static func append(state id: SourceMessageID, at milliseconds: Int64, steps: Bytes, to output: OutputBuffer)
+    {
+        append(id, at: milliseconds, event: "state", generation: 0, parent: .none, steps: steps, to: output)
+    }
+
+    @inline(__always)
+    private static func append(
+        _ id: SourceMessageID, at milliseconds: Int64, event: StaticString, generation: Int, parent: SourceMessageID,
+        steps: Bytes, to output: OutputBuffer
+    ) {
         output.append(#"{"timestamp":"# as StaticString)
         output.append(decimal: Int(milliseconds))
         output.append(#","id":""# as StaticString)
         id.append(to: output)
-        output.append((generation == nil ? #"","event":"outcome""# : #"","event":"rules""#) as StaticString)
-        output.append(#","generation":"# as StaticString)
-        output.append(decimal: generation ?? 0)
+        output.append(#"","event":""# as StaticString)
+        output.append(event)
+        output.append(#"","generation":"# as StaticString)
+        output.append(decimal: generation)
         output.append(#","parent":""# as StaticString)
         if parent != .none { parent.append(to: output) }
         output.append(#"","steps":["# as StaticString)

@@ -58,7 +58,8 @@ final class AlarmLogic: InputStage, InheritingLogic {
     // MARK: Inputs
 
     func take(_ input: StateInput) throws(EvaluationError) {
-        guard scope.allows(input.key) else { return }
+        let message = InputSource.trace(in: input.source)
+        guard scope.allows(input.key) else { return noteIgnored(message, .unwatched) }
         var values = StoredReader(input.values)
         let row = ValueCodec.skip(&values)
         let mark = values.isAtEnd ? .true : try ValueCodec.read(&values, in: context.arena)
@@ -71,9 +72,11 @@ final class AlarmLogic: InputStage, InheritingLogic {
         let lacksDuration = hasOwnDurations && reading.holds && reading.duration == 0
         longestDuration = max(longestDuration, reading.duration)
         guard let slot = keys.index.find(input.key) else {
-            guard reading.holds else { return }
+            guard reading.holds else { return noteIgnored(message, .none) }
             guard !lacksDuration else { throw AlarmReading.badDuration }
+            join(message, &fresh)
             try store(fresh, of: input.key, at: nil)
+            note(message, .started, in: fresh)
             if deadline(fresh) == fresh.base, let slot = keys.index.find(input.key) { expire(slot, isClosing: false) }
             return
         }
@@ -94,11 +97,23 @@ final class AlarmLogic: InputStage, InheritingLogic {
         }
         guard ends else {
             if state.isFiring { state.base = context.clock.running }
-            return try store(state, of: input.key, at: slot)
+            join(message, &state)
+            try store(state, of: input.key, at: slot)
+            return note(message, state.isFiring ? .firing : .running, in: state)
         }
         fresh.duration = state.duration
-        if alarm.isSilence { try store(fresh, of: input.key, at: slot) } else { keys.remove(slot) }
+        if alarm.isSilence {
+            join(message, &fresh)
+            try store(fresh, of: input.key, at: slot)
+        } else {
+            keys.remove(slot)
+        }
+        if state.isFiring || !alarm.isSilence {
+            join(message, &state)
+            note(message, .cleared, in: state)
+        }
         rows.resolved(state, reason: nil, key: input.key, at: context.clock.now)
+        if alarm.isSilence { note(message, .started, in: fresh) }
     }
 
     /// Whether the condition still holds. The terms that the message does not decide keep their values.
@@ -110,6 +125,31 @@ final class AlarmLogic: InputStage, InheritingLogic {
         state.terms = terms
         return reading.holds || formula.holds(terms)
     }
+
+    // MARK: Traces
+
+    /// Has the archives of a message record the alarm's rows.
+    @inline(__always)
+    private func join(_ message: StateTrace?, _ state: inout AlarmState) {
+        guard let message else { return }
+        let id = state.trace?.id ?? context.notes.makeID(at: context.clock.now)
+        state.trace = StateTrace(id, archives: message.archives | (state.trace?.archives ?? 0))
+    }
+
+    @inline(__always)
+    private func note(_ message: StateTrace?, _ label: StateNote.Label, in state: AlarmState) {
+        guard let message else { return }
+        var note = context.note(.timed, about: message, label)
+        note.link = state.trace?.id
+        if label == .started || label == .running { note.due = dueTime(of: deadline(state)) }
+        context.notes.add(note)
+    }
+
+    private func noteIgnored(_ message: StateTrace?, _ label: StateNote.Label) {
+        if let message { context.notes.add(context.note(.ignored, about: message, label)) }
+    }
+
+    func holds(_ id: StateTraceID) -> Bool { keys.slots.contains { AlarmState(keys.state(of: $0)).trace?.id == id } }
 
     // MARK: Timers
 

@@ -6,6 +6,14 @@ struct AlarmRows {
     enum Reason: String {
         case expired, forgotten
         case ruleChanged = "rule_changed"
+
+        var ending: StateNote.Ending {
+            switch self {
+            case .expired: .expired
+            case .forgotten: .forgotten
+            case .ruleChanged: .ruleChanged
+            }
+        }
     }
 
     let context: OperatorContext
@@ -13,18 +21,25 @@ struct AlarmRows {
 
     /// A row that fails counts as sent, so that its end is too.
     func firing(_ state: AlarmState, as kind: StoredFilters.RowKind, key: Bytes, at time: Int64) -> GateVerdict {
-        emit(.string("firing"), state, as: kind, reason: nil, key: key, at: time)
+        let note = state.trace.map { context.note(.row, about: $0, kind == .reminder ? .reminder : .firing) }
+        return emit(.string("firing"), state, as: kind, reason: nil, key: key, at: time, note: note)
     }
 
     /// The end of a firing alarm passes the filters if its `firing` has.
     func resolved(_ state: AlarmState, reason: Reason?, key: Bytes, at time: Int64) {
-        guard alarm.resolves, state.isFiring else { return }
-        guard state.verdict == .passes else { return context.counters.held[state.verdict, default: 0] += 1 }
-        _ = emit(.string("resolved"), state, as: .end, reason: reason, key: key, at: time)
+        var note = state.trace.map { context.note(.row, about: $0, state.isFiring ? .resolved : .cleared) }
+        note?.ending = reason?.ending ?? .message
+        guard alarm.resolves, state.isFiring else {
+            if let note { context.notes.add(note.changed(to: .ended)) }
+            return
+        }
+        guard state.verdict == .passes else { return context.countHeld(state.verdict, note: note) }
+        _ = emit(.string("resolved"), state, as: .end, reason: reason, key: key, at: time, note: note)
     }
 
     private func emit(
-        _ alert: Value, _ state: AlarmState, as kind: StoredFilters.RowKind, reason: Reason?, key: Bytes, at time: Int64
+        _ alert: Value, _ state: AlarmState, as kind: StoredFilters.RowKind, reason: Reason?, key: Bytes,
+        at time: Int64, note: StateNote?
     ) -> GateVerdict {
         let arena = context.arena
         do throws(EvaluationError) {
@@ -39,9 +54,10 @@ struct AlarmRows {
             add("since", .integer(Int(state.since)))
             if alarm.reminderInterval != nil { add("reminder", .integer(kind == .reminder ? state.reminders : 0)) }
             if let reason { add("reason", try arena.string(reason.rawValue)) }
-            return try context.emit(try arena.object(members), as: kind, at: time, key: key, source: state.source)
+            return try context.emit(
+                try arena.object(members), as: kind, at: time, key: key, source: state.source, note: note)
         } catch {
-            context.reject(error, at: time, key: key, source: state.source, values: state.row)
+            context.reject(error, at: time, key: key, source: state.source, values: state.row, row: note)
             return .passes
         }
     }

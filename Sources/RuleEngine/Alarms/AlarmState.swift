@@ -2,7 +2,7 @@ internal import Buffers
 
 /// The state of an alarm's key. Times without outages are those of ``StateClock/running``.
 ///
-///     firing · base · since · source · row · [marker · terms · duration · row time · reminders · held · row kind]
+///     firing · base · since · source · row · [marker · terms · duration · row time · reminders · held · row kind · [trace]]
 ///
 /// The part in brackets is left out if it has only defaults. Release 0.3.0 ignores it.
 struct AlarmState {
@@ -37,6 +37,8 @@ struct AlarmState {
     /// What the filters have made of its first `firing` row.
     var verdict = GateVerdict.passes
     var rowKind = RowKind.current
+    /// What its rows and its end are recorded under, once it has had an archived message.
+    var trace: StateTrace?
 
     init(startingAt clock: StateClock, source: Bytes, row: Bytes, duration: Int64) {
         base = clock.running
@@ -61,6 +63,7 @@ struct AlarmState {
         reminders = Int(input.integer(UInt32.self))
         verdict = Self.verdicts.dropFirst(Int(input.byte())).first ?? .passes
         rowKind = RowKind(rawValue: input.byte()) ?? .outdated
+        if !input.isAtEnd { trace = StateTrace(&input) }
     }
 
     /// How far the alarm has come: its timer runs, its `firing` is held back, or that has been sent.
@@ -75,7 +78,7 @@ struct AlarmState {
         output.append(littleEndian: since)
         ValueCodec.append(text: source, to: output)
         output.append(row)
-        guard terms != nil || duration != 0 || rowTime != nil || rowKind != .current else { return }
+        guard terms != nil || duration != 0 || rowTime != nil || rowKind != .current || trace != nil else { return }
         output.append(Self.marker)
         output.append(flag: terms != nil)
         if let terms {
@@ -88,5 +91,6 @@ struct AlarmState {
         output.append(littleEndian: UInt32(clamping: reminders))
         output.append(UInt8(Self.verdicts.firstIndex(of: verdict) ?? 0))
         output.append(rowKind.rawValue)
+        trace?.append(to: output)
     }
 }

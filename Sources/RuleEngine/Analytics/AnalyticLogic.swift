@@ -51,12 +51,16 @@ final class AnalyticLogic: InputStage, InheritingLogic {
         }
         try store(cells, of: input.key, at: slot, lastInput: now)
         if let failure { throw failure }
-        guard try context.evaluate(program.output, event, at: now) else { return }
+        guard try context.evaluate(program.output, event, at: now) else {
+            if let note = context.note(.noRow, source: input.source) { context.notes.add(note) }
+            return
+        }
         if !reader.isAtEnd {
             context.rows.replace(at: 0, with: try merged(try ValueCodec.read(&reader, in: arena), context.rows[0]))
         }
         guard let next else {
-            try context.emit(context.rows[0], at: now, key: input.key, source: input.source)
+            let note = context.note(.row, source: input.source)
+            try context.emit(context.rows[0], at: now, key: input.key, source: input.source, note: note)
             return
         }
         buffer.removeAll()

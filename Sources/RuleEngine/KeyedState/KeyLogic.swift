@@ -41,10 +41,13 @@ protocol KeyLogic: TimedKeys {
     /// - Returns: false if it has stopped for a checkpoint, and has to be called again.
     func prepare(isCurrent: Bool) -> Bool
     func describe(_ slot: Int) -> KeyDescription
+    /// Whether it has the message, the window or the alarm with this id. Takes time in proportion to the keys.
+    func holds(_ id: StateTraceID) -> Bool
 }
 
 extension KeyLogic {
     func prepare(isCurrent: Bool) -> Bool { true }
+    func holds(_ id: StateTraceID) -> Bool { false }
 }
 
 /// A logic whose keys outlast an edit that changes the fingerprint. [ADR-0050]

@@ -15,6 +15,8 @@ final class KeyStore {
         case retainedHops, orderedInputs
         /// See ``StoredAliases``. It counts towards no bound.
         case aliases
+        /// See ``WindowTraces``. It counts towards no bound either, so that an archive changes no window.
+        case traces
 
         var isFilter: Bool { (Self.changes.rawValue...Self.deadbands.rawValue).contains(rawValue) }
     }

@@ -43,6 +43,10 @@ final class OperatorContext {
     let results = OutputBuffer()
     /// What the last statement has selected.
     let rows = RowList()
+    let notes: StateNotes
+    /// Set while keys end before their time.
+    var ending = StateNote.Ending.none
+    private lazy var notedSource = OutputBuffer()
     /// See ``StateOperator/windowFilter``.
     var windowFilter: ((Range<Int64>) -> Bool)?
 
@@ -51,12 +55,14 @@ final class OperatorContext {
         self.evaluation = evaluation
         filters = settings.filters.isOpen ? nil : StoredFilters(rule, evaluation)
         stores = filters?.stores ?? []
+        // A copy, like the one for the store of traces, so that tracing does not change what the rule draws.
+        notes = StateNotes(evaluation.random)
     }
 
     var arena: Arena { evaluation.arena }
 
     var needsCheckpoint: Bool {
-        var bytes = results.count
+        var bytes = results.count + notes.buffer.count
         for store in stores { bytes += store.changedBytes }
         return bytes >= Self.checkpointBytes
     }
@@ -68,10 +74,18 @@ final class OperatorContext {
         return store
     }
 
+    func makeTraceStore() -> KeyStore {
+        let store = KeyStore(.traces, seed: evaluation.random)
+        stores.append(store)
+        return store
+    }
+
     // MARK: Bounds
 
     /// Filters have bounds of their own.
-    private var usedBytes: Int { stores.reduce(derivedBytes) { $1.role.isFilter ? $0 : $0 + $1.bytes } }
+    private var usedBytes: Int {
+        stores.reduce(derivedBytes) { $1.role.isFilter || $1.role == .traces ? $0 : $0 + $1.bytes }
+    }
 
     func hasRoom(for bytes: Int) -> Bool { bytes <= 0 || usedBytes + bytes <= settings.maxBytes }
 
@@ -111,24 +125,61 @@ final class OperatorContext {
 
     /// Adds a result, unless a filter holds the row back.
     @discardableResult
-    func emit(_ row: Value, as kind: StoredFilters.RowKind = .ordinary, at time: Int64, key: Bytes, source: Bytes)
-        throws(EvaluationError) -> GateVerdict
-    {
+    func emit(
+        _ row: Value, as kind: StoredFilters.RowKind = .ordinary, at time: Int64, key: Bytes, source: Bytes,
+        note: StateNote?
+    ) throws(EvaluationError) -> GateVerdict {
         if let verdict = try filters?.admit(row, as: kind, defaultKey: key, at: time), verdict != .passes {
-            if kind != .retry { counters.held[verdict, default: 0] += 1 }
+            if kind != .retry { countHeld(verdict, note: note) }
             return verdict
         }
         counters.results += 1
-        StateResult.append(at: time, source: source, key: key, error: nil, to: results) {
+        StateResult.append(at: time, source: adding(note, to: source), key: key, error: nil, to: results) {
             ValueCodec.append(row, to: results)
         }
         return .passes
     }
 
-    func reject(_ error: EvaluationError, at time: Int64, key: Bytes, source: Bytes, values: Bytes) {
+    func countHeld(_ verdict: GateVerdict, note: StateNote?) {
+        counters.held[verdict, default: 0] += 1
+        if let note { notes.add(note.changed(to: .heldBack, cause: verdict.option)) }
+    }
+
+    /// - Parameter row: the note of the row that has failed; nil if the source's message has.
+    func reject(
+        _ error: EvaluationError, at time: Int64, key: Bytes, source: Bytes, values: Bytes, row: StateNote? = nil
+    ) {
+        let note = (row ?? note(.rejected, source: source))?.changed(to: .rejected, cause: error.name)
+        let source = adding(note, to: source)
         counters.rejected[StateRejection(rawValue: error.name)?.rawValue ?? StateCounters.failed, default: 0] += 1
         StateResult.append(at: time, source: source, key: key, error: error, to: results) { results.append(values) }
     }
+
+    // MARK: Traces
+
+    func note(_ kind: StateNote.Kind, about subject: StateTrace, _ label: StateNote.Label = .none) -> StateNote {
+        var note = StateNote(kind, about: subject, at: clock.now)
+        (note.position, note.label) = (Int64(counters.inputs), label)
+        return note
+    }
+
+    /// Nil unless the source's message is archived.
+    @inline(__always)
+    func note(_ kind: StateNote.Kind, source: Bytes, _ label: StateNote.Label = .none) -> StateNote? {
+        guard let message = InputSource.trace(in: source) else { return nil }
+        return note(kind, about: message, label)
+    }
+
+    /// Valid until the next call.
+    @inline(__always)
+    private func adding(_ note: StateNote?, to source: Bytes) -> Bytes {
+        guard let note else { return source }
+        notedSource.removeAll()
+        InputSource.append(source, with: note, to: notedSource)
+        return notedSource.bytes
+    }
+
+    // MARK: Reports
 
     /// What reports call a function of the statement, which may hold a secret.
     func name(of function: StateFunction, number: Int, at span: Range<Int>, in statement: CompiledRule) -> String {

@@ -1,7 +1,19 @@
 package import Buffers
 
 /// The message that an input stems from. The bytes are borrowed.
+///
+///     hops · is own · client · topic · [flags · properties · [appendix]]
+///
+/// Release 0.3.0 ignores the appendix, and takes two undefined values for none.
 package struct InputSource {
+    /// An appendix's first byte.
+    private enum Appendix: UInt8 {
+        /// Of an input whose message is archived: a ``StateTrace``.
+        case trace = 1
+        /// Of a result: a ``StateNote``.
+        case note
+    }
+
     package var clientID = Bytes(start: nil, count: 0)
     package var topic = Bytes(start: nil, count: 0)
     /// How many rules have republished it.
@@ -10,6 +22,8 @@ package struct InputSource {
     package var isOwn = false
     /// The columns `flags` and `pub_props` as ``ValueCodec`` writes them; empty unless an action needs them.
     var properties = Bytes(start: nil, count: 0)
+    /// Set by the writer of an input whose message is archived. ``trace(in:)`` reads it.
+    package var trace: StateTrace?
 
     package init() {}
 
@@ -39,6 +53,55 @@ package struct InputSource {
         output.append(flag: isOwn)
         ValueCodec.append(text: clientID, to: output)
         ValueCodec.append(text: topic, to: output)
+    }
+
+    // MARK: Traces
+
+    /// Nil unless the stored source is that of an archived message.
+    @inline(__always)
+    static func trace(in source: Bytes) -> StateTrace? {
+        let size = 1 + StateTrace.storedBytes
+        guard source.count > size, source[source.count - size] == Appendix.trace.rawValue,
+            case var input = StoredReader(InputSource(source).appendix), input.byte() == Appendix.trace.rawValue
+        else { return nil }
+        return StateTrace(&input)
+    }
+
+    /// Ends a source.
+    /// - Returns: the number of bytes.
+    func appendTrace(afterProperties hasProperties: Bool, to output: OutputBuffer) -> Int {
+        guard let trace else { return 0 }
+        let start = output.count
+        Self.begin(.trace, afterProperties: hasProperties, in: output)
+        trace.append(to: output)
+        return output.count - start
+    }
+
+    /// Appends a stored source with a note as its appendix.
+    static func append(_ stored: Bytes, with note: StateNote, to output: OutputBuffer) {
+        let source = InputSource(stored)
+        source.append(to: output)
+        output.append(Bytes(rebasing: source.properties.dropLast(source.appendix.count)))
+        begin(.note, afterProperties: !source.properties.isEmpty, in: output)
+        note.append(to: output)
+    }
+
+    fileprivate var note: StateNote? {
+        guard !properties.isEmpty, case let appendix = appendix, appendix.first == Appendix.note.rawValue else {
+            return nil
+        }
+        return StateNote(Bytes(rebasing: appendix.dropFirst()))
+    }
+
+    private var appendix: Bytes {
+        var input = StoredReader(properties)
+        for _ in 0..<2 where !input.isAtEnd { _ = ValueCodec.skip(&input) }
+        return input.hasFailed ? Bytes(start: nil, count: 0) : input.rest
+    }
+
+    private static func begin(_ appendix: Appendix, afterProperties hasProperties: Bool, in output: OutputBuffer) {
+        if !hasProperties { for _ in 0..<2 { ValueCodec.append(.undefined, to: output) } }
+        output.append(appendix.rawValue)
     }
 }
 
@@ -123,6 +186,9 @@ package struct StateResult {
         output.append(counted: error.name)
         output.append(counted: error.explanation)
     }
+
+    /// Nil unless it stems from an archived message.
+    package var note: StateNote? { source.note }
 
     /// The key, or its text if it is one text. A key that is a client id or a topic thus hashes as that does.
     package var orderKey: Bytes {

@@ -149,14 +149,18 @@ package final class StatefulRule: Sendable {
             for first in stride(from: 0, to: values.count, by: layout.width) {
                 let start = output.count
                 StateInput(.event, at: context.nowNanoseconds / 1_000_000).appendHead(to: output)
+                var traceBytes = 0
                 try output.appendCounted { () throws(EvaluationError) in
                     source.append(to: output)
-                    guard settings.needsProperties, kind == .lag || kind == .filter else { return }
-                    ValueCodec.append(try event.value(of: .flags, in: context), to: output)
-                    ValueCodec.append(try event.value(of: .pubProps, in: context), to: output)
+                    let hasProperties = settings.needsProperties && (kind == .lag || kind == .filter)
+                    if hasProperties {
+                        ValueCodec.append(try event.value(of: .flags, in: context), to: output)
+                        ValueCodec.append(try event.value(of: .pubProps, in: context), to: output)
+                    }
+                    traceBytes = source.appendTrace(afterProperties: hasProperties, to: output)
                 }
                 try layout.append(values, from: first, source, templates, to: output)
-                guard output.count - start <= StateInput.maxBytes else {
+                guard output.count - start - traceBytes <= StateInput.maxBytes else {
                     throw StateRejection.limit.error("the input is larger than 64 KB; select less of the message")
                 }
             }

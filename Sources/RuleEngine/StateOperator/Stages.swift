@@ -4,6 +4,7 @@ struct Stages {
     private(set) var first: (any InputStage)?
     private(set) var analytic: AnalyticLogic?
     private(set) var alarm: AlarmLogic?
+    private(set) var windowTraces: WindowTraces?
     /// Those whose keys reports list, from the last stage to the first.
     private(set) var logics: [any KeyLogic] = []
     /// In the order in which they are emptied when the rule ends. Without the filters.
@@ -29,6 +30,7 @@ struct Stages {
         switch shape.kind {
         case .aligned(let hop, let hops):
             let windows = AlignedWindows(shape, hop: hop, hops: hops, output: output, context)
+            windowTraces = windows.rows.traces
             guard let period = context.settings.revisionPeriod else { return prepend(WindowLogic(windows, context)) }
             let logic = RevisedWindows(windows, period: period, context)
             timers = [logic.retained]
@@ -42,6 +44,7 @@ struct Stages {
         case .session(let maxLength, let timeout):
             ordered = SessionWindows(shape, maxLength: maxLength, timeout: timeout, output: output, context)
         }
+        windowTraces = ordered.rows.traces
         logics = [ordered]
         timers = [ordered]
         prepend(InputOrder(shape, before: ordered, context))

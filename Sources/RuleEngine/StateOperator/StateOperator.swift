@@ -13,7 +13,7 @@ package final class StateOperator {
     let context: OperatorContext
     let stages: Stages
     private let firstStage: (any InputStage)?
-    /// Those of the stages, and then those of the filters.
+    /// Those of the stages, and then those of the filters and the traces.
     private let timers: [(keys: KeyStore, logic: any TimedKeys)]
     private let stores: [KeyStore]
     /// Whether the stages have been prepared, and whether that was at the current time. Nil if they have not.
@@ -32,12 +32,16 @@ package final class StateOperator {
         self.detectsOutages = detectsOutages
         stages = Stages(rule, context)
         firstStage = stages.first
-        timers = (stages.timers + (context.filters?.tables ?? [])).map { ($0.keys, $0) }
+        var timed = stages.timers + (context.filters?.tables ?? [])
+        if let traces = stages.windowTraces { timed.append(traces) }
+        timers = timed.map { ($0.keys, $0) }
         stores = context.stores
     }
 
     /// The ``StateResult``s so far. The owner takes them away, together with a checkpoint.
     package var results: OutputBuffer { context.results }
+    /// The ``StateNote``s that no result has, each counted. The owner takes them away with the results.
+    package var notes: OutputBuffer { context.notes.buffer }
     package var counters: StateCounters { context.counters }
     package var now: Int64 { context.clock.now }
     /// Whether the last record was `close`, or there has been none.
@@ -76,6 +80,8 @@ package final class StateOperator {
         case .tick, .resume: break
         case .event: take(input)
         case .close:
+            context.ending = .ruleChanged
+            defer { context.ending = .none }
             guard expireKeys(isClosing: true) else { return false }
             context.clock.startedAt = 0
             wasPreparedCurrent = nil
@@ -140,7 +146,8 @@ package final class StateOperator {
         do throws(EvaluationError) {
             if let firstStage { return try firstStage.take(input) }
             let row = try ValueCodec.value(input.values, in: context.arena)
-            try context.emit(row, at: now, key: input.key, source: input.source)
+            try context.emit(
+                row, at: now, key: input.key, source: input.source, note: context.note(.row, source: input.source))
         } catch {
             context.reject(error, at: now, key: input.key, source: input.source, values: input.values)
         }
@@ -152,6 +159,8 @@ package final class StateOperator {
     /// - Returns: whether the rule had it.
     package func forget(_ key: String) -> Bool {
         var isKnown = false
+        context.ending = .forgotten
+        defer { context.ending = .none }
         for timer in stages.timers {
             let slots = timer.keys.slots.filter { StateReport.text(ofKey: timer.key(of: $0), context) == key }
             // Entries of one key have names that begin with their time.
@@ -169,6 +178,10 @@ package final class StateOperator {
         }
         return context.filters?.forget(key) == true || isKnown
     }
+
+    /// Whether it has a message that waits for its turn, an open window or an alarm with this id. Takes time in proportion
+    /// to the keys.
+    package func holds(_ id: StateTraceID) -> Bool { stages.logics.contains { $0.holds(id) } }
 
     // MARK: Checkpoints
 

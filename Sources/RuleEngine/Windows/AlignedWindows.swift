@@ -21,6 +21,12 @@ struct AlignedWindows {
 
     func window(endingAt end: Int64) -> Range<Int64> { grid.boundary(end - 1, plus: 1 - hops)..<end }
 
+    /// The key and the end of the window whose row has this id, unless the key has no open window with an archived message.
+    func window(with id: StateTraceID) -> (key: Bytes, end: Int64)? {
+        guard id.high <= StateClock.maxTime else { return nil }
+        return rows.traces.key(of: id).map { ($0, grid.boundary(Int64(id.high), plus: hops)) }
+    }
+
     /// The end of the first window of a rule whose only key exists without any input.
     var firstEmptyEnd: Int64? {
         context.settings.emitsEmpty && shape.keyCount == 0 ? grid.hop(at: context.clock.now).upperBound : nil

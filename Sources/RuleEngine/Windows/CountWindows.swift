@@ -6,7 +6,7 @@ final class CountWindows: OrderedWindows {
     private let context: OperatorContext
     private let length: Int
     private let aggregates: HopAggregates
-    private let rows: WindowRows
+    let rows: WindowRows
 
     init(_ shape: WindowShape, length: Int, output: CompiledRule, _ context: OperatorContext) {
         self.context = context
@@ -27,16 +27,24 @@ final class CountWindows: OrderedWindows {
         let time = max(written, known.map(keys.deadline) ?? 0)
         context.scratch.removeAll()
         context.scratch.append(littleEndian: time)
-        aggregates.append(
-            hop, start: hop.map(HopLayout.start) ?? time, adding: values, of: input, at: time, to: context.scratch)
+        let start = hop.map(HopLayout.start) ?? time
+        aggregates.append(hop, start: start, adding: values, of: input, at: time, to: context.scratch)
         keys.set(input.key, at: known, state: context.scratch.bytes, deadline: time)
+        if let message = InputSource.trace(in: input.source) {
+            rows.traces.count(message, of: input.key, as: .count, start: start)
+        }
         guard completes, let slot = known ?? keys.index.find(input.key) else { return }
-        rows.emit(window(slot), at: now, source: input.source)
+        let window = window(slot)
+        rows.emit(window, at: now, source: input.source, note: rows.traces.takeNote(window, as: .count))
         remove(slot)
     }
 
     func expire(_ slot: Int, isClosing: Bool) {
-        rows.emit(window(slot), at: min(dueTime(of: keys.deadline(of: slot)), context.clock.now), isCutShort: true)
+        let window = window(slot)
+        var note = rows.traces.takeNote(window, as: .count)
+        note?.ending = .expired
+        rows.emit(
+            window, at: min(dueTime(of: keys.deadline(of: slot)), context.clock.now), isCutShort: true, note: note)
         remove(slot)
     }
 

@@ -2,9 +2,14 @@ internal import Buffers
 
 /// Windows that need each key's inputs in order of time.
 protocol OrderedWindows: KeyLogic {
+    var rows: WindowRows { get }
     /// Changes nothing if it rejects the input.
     /// - Parameter now: the time of the rows that it gives.
     func add(_ values: WindowInput, of input: StateInput, at time: Int64, now: Int64) throws(EvaluationError)
+}
+
+extension OrderedWindows {
+    func holds(_ id: StateTraceID) -> Bool { rows.traces.key(of: id) != nil }
 }
 
 /// The stage before sliding, session and count windows. With `window.time` or a delay, it holds each input until `grace`
@@ -83,6 +88,10 @@ final class InputOrder: InputStage, KeyLogic {
         input.key = ValueCodec.text(&reader)
         input.values = reader.rest
         return input
+    }
+
+    func holds(_ id: StateTraceID) -> Bool {
+        keys.slots.contains { InputSource.trace(in: input(in: $0).source)?.id == id }
     }
 
     func describe(_ slot: Int) -> KeyDescription {

@@ -67,6 +67,10 @@ final class RevisedWindows: InputStage, KeyLogic {
         let isLate =
             span.upperBound + grace <= now
             || !isNew && keys.index.find(RetainedHops.name(span.upperBound, input.key, in: name)) == nil
+        if let message = InputSource.trace(in: input.source) {
+            windows.rows.traces.count(
+                message, of: input.key, at: time, in: windows, revisedAt: isLate ? now + Self.revisionDelay : nil)
+        }
         guard isNew || isLate else { return }
         for hops in 1...windows.hops {
             let end = windows.grid.boundary(time, plus: hops)
@@ -91,7 +95,8 @@ final class RevisedWindows: InputStage, KeyLogic {
         let (window, isCutShort) = retained.window(endingAt: pending.end, of: key)
         if window.count > 0 || !isClosing && windows.emitsEmpty(endingAt: pending.end) {
             windows.rows.emit(
-                window, at: min(keys.deadline(of: slot), context.clock.now), isCutShort: isCutShort, revision: revision)
+                window, at: min(keys.deadline(of: slot), context.clock.now), isCutShort: isCutShort, revision: revision,
+                note: windows.rows.traces.note(window, on: windows.grid))
         }
         let idleSince = window.count > 0 ? pending.end : pending.idleSince
         if !isClosing,
@@ -112,6 +117,10 @@ final class RevisedWindows: InputStage, KeyLogic {
             let end = windows.grid.boundary(start, plus: hops)
             if let slot = keys.index.find(RetainedHops.name(end, key, in: name)) { expire(slot, isClosing: true) }
         }
+    }
+
+    func holds(_ id: StateTraceID) -> Bool {
+        windows.window(with: id).flatMap { keys.index.find(RetainedHops.name($0.end, $0.key, in: name)) } != nil
     }
 
     func describe(_ slot: Int) -> KeyDescription {

@@ -7,7 +7,7 @@ final class SessionWindows: OrderedWindows {
     private let maxLength: Int64
     private let timeout: Int64
     private let aggregates: HopAggregates
-    private let rows: WindowRows
+    let rows: WindowRows
 
     init(_ shape: WindowShape, maxLength: Int64, timeout: Int64, output: CompiledRule, _ context: OperatorContext) {
         self.context = context
@@ -34,6 +34,8 @@ final class SessionWindows: OrderedWindows {
         context.scratch.append(littleEndian: end)
         aggregates.append(hop, start: start, adding: values, of: input, at: time, to: context.scratch)
         keys.set(input.key, at: slot, state: context.scratch.bytes, deadline: end)
+        guard let message = InputSource.trace(in: input.source) else { return }
+        rows.traces.count(message, of: input.key, as: .session, start: start)
     }
 
     func expire(_ slot: Int, isClosing: Bool) {
@@ -41,7 +43,8 @@ final class SessionWindows: OrderedWindows {
     }
 
     private func close(_ slot: Int, at time: Int64) {
-        rows.emit(window(slot), at: time)
+        let window = window(slot)
+        rows.emit(window, at: time, note: rows.traces.takeNote(window, as: .session))
         aggregates.lists?.remove(of: hop(slot), key: key(of: slot))
         keys.remove(slot)
     }

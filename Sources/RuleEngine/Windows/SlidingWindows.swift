@@ -13,7 +13,7 @@ final class SlidingWindows: OrderedWindows {
     private let extent: Extent
     private let layout: SlidingTotals.Layout
     private let chunks: ChunkStore
-    private let rows: WindowRows
+    let rows: WindowRows
     /// By slot; nil until they are needed.
     private var totals: [SlidingTotals?] = []
     private let buffer = OutputBuffer()
@@ -56,10 +56,26 @@ final class SlidingWindows: OrderedWindows {
         totals.add(values.arguments, at: log.append(arguments, at: time, of: input.key, in: chunks, through: buffer))
         context.derivedBytes += layout.bytesPerInput
         store(log, at: slot)
+        if let message = InputSource.trace(in: input.source) { count(message, of: input.key, in: log) }
         guard case .count(let length, let interval) = extent, log.count == length, log.total % interval == 0 else {
             return
         }
-        rows.emit(window(slot, endingAt: log.lastTime), at: now, source: input.source)
+        let window = window(slot, endingAt: log.lastTime)
+        let note = rows.traces.takeNote(window, as: .count, measure: Int64(log.total))
+        rows.emit(window, at: now, source: input.source, note: note)
+    }
+
+    /// Notes the log's newest input. Windows are measured by their start, or by the number of their last input.
+    private func count(_ message: StateTrace, of key: Bytes, in log: InputLog) {
+        let time = log.lastTime
+        switch extent {
+        case .time(let length):
+            rows.traces.count(message, of: key, as: .sliding, start: time, end: time + length, windows: 0, last: time)
+        case .count(let length, let interval):
+            let last = log.total + length - 1
+            let windows = last / interval - (max(log.total, length) - 1) / interval
+            rows.traces.count(message, of: key, as: .count, start: 0, windows: windows, last: Int64(last))
+        }
     }
 
     /// Gives the row of the window that ends at this time.
@@ -69,10 +85,13 @@ final class SlidingWindows: OrderedWindows {
         do throws(EvaluationError) { try removeInputs(of: slot, before: end) } catch {
             return context.reject(error, at: now, key: input.key, source: input.source, values: input.values)
         }
-        rows.emit(window(slot, endingAt: end), at: now, source: input.source)
+        let window = window(slot, endingAt: end)
+        let note = rows.traces.takeNote(window, as: .sliding, measure: window.start)
+        rows.emit(window, at: now, source: input.source, note: note)
     }
 
     func expire(_ slot: Int, isClosing: Bool) {
+        rows.traces.end(key(of: slot))
         log(slot).removeAll(of: key(of: slot), in: chunks)
         context.derivedBytes -= log(slot).count * layout.bytesPerInput
         if slot < totals.count { totals[slot] = nil }

@@ -49,6 +49,13 @@ final class WindowLogic: InputStage, KeyLogic {
     func take(_ input: StateInput) throws(EvaluationError) {
         let values = try WindowInput(input.values, shape, in: context.arena)
         let time = shape.hasTime ? try eventTime(values) : arrivalTime(input.time)
+        try add(values, of: input, at: time)
+        guard let message = InputSource.trace(in: input.source) else { return }
+        windows.rows.traces.count(message, of: input.key, at: time, in: windows)
+    }
+
+    @inline(__always)
+    private func add(_ values: WindowInput, of input: StateInput, at time: Int64) throws(EvaluationError) {
         let span = grid.hop(at: time)
         let slot = keys.index.find(input.key)
         let all = slot.map { hops(of: keys.state(of: $0)) } ?? Bytes(start: nil, count: 0)
@@ -106,7 +113,8 @@ final class WindowLogic: InputStage, KeyLogic {
         let window = nextWindow(of: slot)
         if !isClosing { context.clock.closedThrough = max(context.clock.closedThrough, end) }
         if !aggregates.isEmpty || !isClosing && windows.emitsEmpty(endingAt: end) {
-            windows.rows.emit(window, at: isClosing ? context.clock.now : dueTime(of: end))
+            let note = windows.rows.traces.note(window, on: grid)
+            windows.rows.emit(window, at: isClosing ? context.clock.now : dueTime(of: end), note: note)
         }
         let idleSince = state.count == Self.idleSize ? state.loadUnaligned(fromByteOffset: 8, as: Int64.self) : end
         let nextEmpty = isClosing ? nil : windows.nextEmptyEnd(after: end, idleSince: idleSince)
@@ -131,6 +139,11 @@ final class WindowLogic: InputStage, KeyLogic {
         var reader = StoredReader(hops(of: keys.state(of: slot)))
         while let hop = HopLayout.next(&reader), HopLayout.start(of: hop) < span.upperBound { aggregates.include(hop) }
         return aggregates.window(span, of: keys.index.key(of: slot), in: context.arena)
+    }
+
+    func holds(_ id: StateTraceID) -> Bool {
+        guard let (key, end) = windows.window(with: id), let slot = keys.index.find(key) else { return false }
+        return keys.deadline(of: slot) <= end
     }
 
     func describe(_ slot: Int) -> KeyDescription {

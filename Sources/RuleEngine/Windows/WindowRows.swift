@@ -15,6 +15,7 @@ final class WindowRows {
     /// Milliseconds between two reports of a `collect` that is too large. A sliding window would have one for each message.
     private static let sizeReportInterval: Int64 = 60_000
 
+    let traces: WindowTraces
     private var nextSizeReport: Int64 = 0
     private let context: OperatorContext
     private let shape: WindowShape
@@ -26,6 +27,7 @@ final class WindowRows {
         self.context = context
         self.shape = shape
         self.output = output
+        traces = WindowTraces(context)
         event = OperatorEvent(count: WindowShape.Property.allCases.count + shape.keyCount + shape.aggregates.count)
     }
 
@@ -33,10 +35,13 @@ final class WindowRows {
     /// - Parameters:
     ///   - isCutShort: the window lacks inputs for another reason than the rule's start or end.
     ///   - source: of the input that has completed it.
+    ///   - note: from ``traces``.
     func emit(
         _ window: WindowValues, at time: Int64, isCutShort: Bool = false, revision: Int? = nil,
-        source: Bytes = Bytes(start: nil, count: 0)
+        source: Bytes = Bytes(start: nil, count: 0), note: StateNote?
     ) {
+        var note = note
+        if context.ending != .none, isCutShort || window.end > context.clock.now { note?.ending = context.ending }
         guard context.windowFilter?(span(of: window)) ?? true else { return }
         var anonymous = Bytes(start: nil, count: 0)
         do throws(EvaluationError) {
@@ -46,7 +51,10 @@ final class WindowRows {
                 || window.count == 0 && window.start < clock.resumedAt
             try evaluate(window, isPartial: isPartial || isCutShort, at: time)
             anonymous = try InputSource.anonymous(source, in: context.arena)
-            guard try context.evaluate(output, event, at: time) else { return }
+            guard try context.evaluate(output, event, at: time) else {
+                if let note { context.notes.add(note.changed(to: .noRow)) }
+                return
+            }
             var row = context.rows[0]
             if let revision {
                 let added = [
@@ -56,11 +64,11 @@ final class WindowRows {
                 // A field of the same name wins.
                 row = try context.arena.object(added + row.members)
             }
-            try context.emit(row, at: time, key: window.key, source: anonymous)
+            try context.emit(row, at: time, key: window.key, source: anonymous, note: note)
         } catch {
             buffer.removeAll()
             for value in event.values.suffix(shape.aggregates.count) { ValueCodec.append(value, to: buffer) }
-            context.reject(error, at: time, key: window.key, source: anonymous, values: buffer.bytes)
+            context.reject(error, at: time, key: window.key, source: anonymous, values: buffer.bytes, row: note)
         }
     }
 
