@@ -5,11 +5,10 @@ import CZstd
 final class FrameCompressor {
     private let context: OpaquePointer
 
-    /// - Parameter isFast: for bytes that are stored only briefly.
-    init(isFast: Bool = false) throws(ArchiveError) {
+    init() throws(ArchiveError) {
         guard let context = ZSTD_createCCtx() else { throw ArchiveError("out of memory for compression") }
         self.context = context
-        ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, isFast ? -3 : 1)
+        ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, 1)
         ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)
     }
 
@@ -30,6 +29,7 @@ package final class ZstdDecompressor {
     package static let magic: [UInt8] = [0x28, 0xB5, 0x2F, 0xFD]
     /// A frame ends at a line's end, and a line holds one message.
     private static let maxFrameBytes: UInt64 = 1 << 30
+    private static let invalidSize = ArchiveError("a frame declares an invalid size")
 
     private let context: OpaquePointer
     /// False while ``stream(_:into:)`` is inside a frame.
@@ -51,17 +51,23 @@ package final class ZstdDecompressor {
     /// 0 for a frame that zstd skips.
     static func contentSize(_ frame: Bytes) throws(ArchiveError) -> Int {
         let size = ZSTD_getFrameContentSize(frame.baseAddress, frame.count)
-        guard size <= maxFrameBytes else { throw ArchiveError("a frame declares an invalid size") }
+        guard size <= maxFrameBytes else { throw invalidSize }
         return Int(size)
     }
 
-    /// Replaces the output with the content of one frame.
-    func expand(_ frame: Bytes, into output: OutputBuffer) throws(ArchiveError) {
-        let size = try Self.contentSize(frame)
+    /// Replaces the output with the content of whole frames.
+    func expand(_ frames: Bytes, into output: OutputBuffer) throws(ArchiveError) {
         output.removeAll()
-        output.reserve(size)
-        output.advance(
-            try checked(ZSTD_decompressDCtx(context, output.writePointer, size, frame.baseAddress, frame.count)))
+        var rest = frames
+        repeat {
+            let stored = try checked(ZSTD_findFrameCompressedSize(rest.baseAddress, rest.count))
+            let size = try Self.contentSize(rest)
+            guard output.count + size <= Self.maxFrameBytes else { throw Self.invalidSize }
+            output.reserve(size)
+            output.advance(
+                try checked(ZSTD_decompressDCtx(context, output.writePointer, size, rest.baseAddress, stored)))
+            rest = Bytes(rebasing: rest[stored...])
+        } while !rest.isEmpty
     }
 
     /// For any zstd file, piece by piece.

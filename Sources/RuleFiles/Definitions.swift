@@ -1,3 +1,4 @@
+import Archive
 package import ConfigSchema
 package import Dispatcher
 package import RowQueue
@@ -101,6 +102,7 @@ package struct ActionDefinition: Sendable {
     package func sinkDefinition(in environment: SinkEnvironment) throws(SinkFailure) -> SinkDefinition {
         var definition = try sinkType.definition(configuration, environment)
         definition.deadLetterTargets = deadLetterTargets
+        if definition.archiveKey == 0 { definition.unpack = { PackedRow.appendUnpacked($0, to: $1) } }
         return definition
     }
 }
@@ -174,8 +176,9 @@ package struct RuleDefinition: Sendable {
     package let origin: DefinitionOrigin
     /// Without its tests.
     package let content: DefinitionContent
-    /// Its WHERE rejects every access check that allowed, so the broker need not raise that event for each message.
-    package let takesOnlyDenials: Bool
+    /// Whether it stands for a managed archive whose triggers are all topic filters. Its SQL selects each message of these
+    /// topics, and their drops if it listens to any. It rejects every access check that allowed.
+    package let isTopicArchive: Bool
 }
 
 /// All objects of a set of rule files, each checked and complete.

@@ -52,7 +52,7 @@ import Testing
         try archive.append(Array(events[..<120]), to: archive.writer())
         let open = try URL(fileURLWithPath: #require(try ArchiveFile.all(in: archive.path).first).path)
         let written = try Data(contentsOf: open)
-        try (written + written.prefix(1000)).write(to: open)
+        try (written + written + written.prefix(100)).write(to: open)
         try archive.append(Array(events[80...]), to: archive.writer())
         try archive.finishSealed()
         let found = try archive.search()

@@ -39,9 +39,11 @@ import Testing
     }
 
     private func copy(from origin: SampleArchive, to holder: SampleArchive) throws {
+        let reader = UnfinishedReader()
         let held = try holder.store.files()
         for listed in try origin.store.files() {
-            let transfer = CopyTransfer(listed, held: held.first { $0.file.name == listed.file.name }?.entry)
+            let transfer = CopyTransfer(
+                listed, held: held.first { $0.file.name == listed.file.name }?.entry, reader: reader)
             var progress = CopyTransfer.Progress.more
             while progress == .more {
                 progress = try transfer.step { chunk throws(ArchiveError) in
@@ -122,7 +124,7 @@ import Testing
         var bytes = try Data(contentsOf: URL(fileURLWithPath: listed.file.path))
         bytes[1000] ^= 1
         try bytes.write(to: URL(fileURLWithPath: listed.file.path))
-        let transfer = CopyTransfer(listed, held: nil)
+        let transfer = CopyTransfer(listed, held: nil, reader: UnfinishedReader())
         var progress = CopyTransfer.Progress.more
         while progress == .more { progress = try transfer.step(CopyReceiver(other.store).receive) }
         #expect(try progress == .corrupt && other.store.files().isEmpty)

@@ -15,9 +15,12 @@ import Testing
             Member(key: arena.string("event").bytes, value: arena.string("message.publish")),
             Member(key: arena.string(column).bytes, value: payload.withUnsafeBytes { try arena.string(copying: $0) }),
         ])
-        try ArchiveRowWriter.append(
+        _ = try ArchiveRowWriter.append(
             row, at: 1, redaction: Redaction(members: names, userProperties: []), to: output, arena: arena)
-        let line = try JSON.decode(output.bytes, in: arena)
+        let unpacked = OutputBuffer()
+        defer { withExtendedLifetime(unpacked) {} }
+        PackedRow.appendUnpacked(output.bytes, to: unpacked)
+        let line = try JSON.decode(unpacked.bytes, in: arena)
         func text(_ key: StaticString) -> String {
             String(decoding: line.member(Value.string(key).bytes).bytes, as: UTF8.self)
         }

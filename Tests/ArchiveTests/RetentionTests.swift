@@ -36,7 +36,7 @@ import Testing
         try earlier.write([.init(number: 0, time: start)])
         try origin.write([.init(number: 1, time: start + Self.minute)])
         for listed in try earlier.store.files() + origin.store.files() {
-            let transfer = CopyTransfer(listed, held: nil)
+            let transfer = CopyTransfer(listed, held: nil, reader: UnfinishedReader())
             while try transfer.step(CopyReceiver(core.store).receive) == .more {}
         }
         var policy = ArchiveRetention()
@@ -48,6 +48,31 @@ import Testing
         core.store.origins = origins
         #expect(try retention(core).apply(wall: start + 2 * Self.minute, monotonic: 0).deleted[.origin]?.files == 1)
         #expect(try core.search().numbers == [0])
+    }
+
+    @Test(arguments: [1, 40, 2000])
+    func `an archive at its cap stays near it, however its rows are batched`(batch: Int) throws {
+        var random = SplitMix64(seed: 5)
+        var policy = ArchiveRetention()
+        policy.maxBytes = 1 << 20
+        policy.minFreeBytes = 0
+        let archive = try SampleArchive()
+        let writer = try archive.writer(maxFileBytes: 256 << 20, maxFileSize: policy.maxFileSize)
+        let run = try RetentionRun(archive: "flow", store: archive.store, policy: policy, copies: 2, upload: nil)
+        var hasDeleted = false
+        let events = SampleArchive.events(0..<400, &random).map { event in
+            var event = event
+            event.padding = (0..<500).map { _ in String(random.next(), radix: 36) }.joined()
+            return event
+        }
+        for first in stride(from: 0, to: events.count, by: batch) {
+            try archive.append(Array(events[first...].prefix(batch)), to: writer)
+            try archive.finishSealed()
+            if try !run.apply(wall: start + 1000, monotonic: 0).deleted.isEmpty { hasDeleted = true }
+            let size = try archive.store.files().reduce(0) { $0 + $1.entry.bytes }
+            #expect(size <= 1 << 20 && (!hasDeleted || size > 800 << 10), "after row \(first)")
+        }
+        #expect(hasDeleted)
     }
 
     @Test func `rows that were written while the clock was behind stay as long as their predecessors`() throws {

@@ -9,6 +9,7 @@ final class SampleArchive {
         let number: Int
         let time: Int64
         var padding = ""
+        var reason = ""
         var client: String { "dev-\(number % 50)" }
         var topic: String { "plant/\"\(number % 7)\"/温度" }
     }
@@ -19,7 +20,7 @@ final class SampleArchive {
     let dataDirectory = NSTemporaryDirectory() + "sluice-archive-\(UInt64.random(in: .min ... .max))"
     private(set) var store: ArchiveStore
     var path: String { store.directory(of: "flow") }
-    private(set) var sealed: [ArchiveFile] = []
+    private(set) var sealed: [SealedFile] = []
 
     init(node: String = "n1@h") throws {
         self.node = node
@@ -59,8 +60,11 @@ final class SampleArchive {
         numbers.map { Event(number: $0, time: start + Int64($0) + .random(in: 0..<300, using: &random)) }
     }
 
-    func writer(maxFileBytes: Int = 1 << 20) throws -> ArchiveWriter {
-        try ArchiveWriter(.rows, of: "flow", in: store, node: node, maxFileBytes: maxFileBytes) { [unowned self] in
+    func writer(maxFileBytes: Int = 1 << 20, maxFileSize: Int = .max) throws -> ArchiveWriter {
+        try ArchiveWriter(
+            .rows, of: "flow", in: store, node: node, limits: .init(length: maxFileBytes, size: maxFileSize)
+        ) {
+            [unowned self] in
             sealed.append($0)
         }
     }
@@ -69,16 +73,18 @@ final class SampleArchive {
         let (arena, output) = (Arena(), OutputBuffer())
         let rows = try events.map { event in
             let members = [
-                "event": "message.publish", "clientid": event.client, "topic": event.topic,
+                "event": event.reason.isEmpty ? "message.publish" : "message.dropped", "reason": event.reason,
+                "clientid": event.client, "topic": event.topic,
                 "payload": "\(event.number) \(event.padding)",
             ]
             let row = try arena.object(
                 members.map { try Member(key: arena.string($0.key).bytes, value: arena.string($0.value)) })
             output.removeAll()
-            try ArchiveRowWriter.append(row, at: event.time, to: output, arena: arena)
-            let id = ArchiveWriter.RowID(producer: UInt64(event.number % 2), number: UInt64(event.number + 1))
+            let isPacked = try ArchiveRowWriter.append(row, at: event.time, to: output, arena: arena)
+            let id = RowID(producer: UInt64(event.number % 2), number: UInt64(event.number + 1))
             return ArchiveWriter.Row(
-                id: id, milliseconds: event.time, line: try arena.string(copying: output.bytes).bytes)
+                id: id, milliseconds: event.time, content: try arena.string(copying: output.bytes).bytes,
+                isPacked: isPacked)
         }
         var committed = 0
         try withExtendedLifetime(arena) { try writer.append(rows, committed: &committed, now: Self.start) }

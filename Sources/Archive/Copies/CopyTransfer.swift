@@ -14,11 +14,13 @@ package final class CopyTransfer {
 
     package let listed: ListedFile
     private var offset: Int
+    private let reader: UnfinishedReader
     private let buffer = OutputBuffer()
 
     /// - Parameter held: what the receiver is believed to have.
-    package init(_ listed: ListedFile, held: FileEntry?) {
+    package init(_ listed: ListedFile, held: FileEntry?, reader: UnfinishedReader) {
         self.listed = listed
+        self.reader = reader
         offset = listed.file.form != .finished && held?.form == .partial ? held?.length ?? 0 : 0
     }
 
@@ -46,15 +48,7 @@ package final class CopyTransfer {
     }
 
     private func lines() throws(ArchiveError) -> CopyChunk {
-        let compressor = try FrameCompressor(isFast: true)
-        var end = offset
-        buffer.removeAll()
-        try FrameScanner.forEachRun(of: listed.file, from: offset) { lines throws(ArchiveError) in
-            let committed = Bytes(rebasing: lines.prefix(listed.entry.length - end))
-            _ = try compressor.append(committed, to: buffer)
-            end += committed.count
-            return buffer.count < CopyChunk.targetBytes && end < listed.entry.length
-        }
+        let end = try reader.read(offset..<listed.entry.length, of: listed.file, into: buffer)
         return CopyChunk(
             name: listed.file.name, kind: .lines, range: offset..<end, size: 0, data: ArraySlice(buffer.bytes))
     }

@@ -1,11 +1,11 @@
 /// A file on this node's disk. Its other forms and its markers are hidden files with the same stem.
 package struct ArchiveFile: Sendable {
     package enum Form: Int, Sendable {
-        /// Plain JSON Lines that its node is appending to, or has yet to compress.
+        /// A ``ChunkedFile`` that its node is appending to, or has yet to finish.
         case open
         /// The first rows of another node's open file; see ``PartialCopy``.
         case partial
-        /// Compressed and indexed. It never changes.
+        /// With its index. It never changes.
         case finished
     }
 

@@ -103,7 +103,6 @@ package final class FileCatalog: Sendable {
             guard let current = grown ?? Self.finishedForm(of: known.file) else { return nil }
             listed = current
         }
-        if listed.file.form == .open { listed.entry.length = Checkpoint.committedLength(of: listed) }
         if !damaged.isEmpty, let inode = damaged[listed.file.path] {
             if inode == Self.inode(of: listed.file.path) {
                 listed.entry.isDamaged = true

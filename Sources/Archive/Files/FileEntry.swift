@@ -42,12 +42,20 @@ package struct FileEntry: Sendable, Hashable, Codable {
         latest = Int64(status.st_mtim.tv_sec) * 1000 + Int64(status.st_mtim.tv_nsec / 1_000_000)
         // A file that cannot be read still counts, and is still deleted in time. Queries name it.
         switch form {
-        case .open: length = bytes
-        case .partial: length = (try? PartialCopy.end(of: FileHandle(file.path)).length) ?? 0
+        case .open, .partial: length = (try? Self.committedLength(of: file)) ?? 0
         case .finished:
             isDamaged = true
             if let footer = try? FileIndex.Footer(FileHandle(file.path)) { adopt(footer) }
         }
+    }
+
+    /// The bytes of the lines that a crash or a failed write would not take back.
+    private static func committedLength(of file: ArchiveFile) throws(ArchiveError) -> Int {
+        let handle = try FileHandle(file.path)
+        // The size is read first: the checkpoint names a file before it has a row.
+        let size = try handle.size()
+        let limit = min(size, (file.form == .open ? Checkpoint.committedSize(of: file) : nil) ?? size)
+        return try ChunkedFile.isPlain(handle) ? limit : ChunkedFile.end(of: handle, limit: limit).length
     }
 
     mutating func adopt(_ footer: FileIndex.Footer) {

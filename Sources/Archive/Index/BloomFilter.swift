@@ -30,7 +30,8 @@ enum BloomFilter {
     /// - Returns: its size.
     static func append(_ keys: inout [UInt64], to filters: inout [UInt8]) -> Int {
         defer { keys.removeAll(keepingCapacity: true) }
-        let (start, size) = (filters.count, (distinctCount(keys) * bitsPerKey + 7) / 8)
+        removeDuplicates(&keys)
+        let (start, size) = (filters.count, (keys.count * bitsPerKey + 7) / 8)
         filters += repeatElement(0, count: size)
         for key in keys {
             for probe in 0..<probes {
@@ -51,16 +52,14 @@ enum BloomFilter {
     }
 
     /// The keys are hashes already, so this is cheaper than a `Set`.
-    private static func distinctCount(_ keys: [UInt64]) -> Int {
+    private static func removeDuplicates(_ keys: inout [UInt64]) {
         var table = [UInt64](repeating: 0, count: 2 << (Int.bitWidth - keys.count.leadingZeroBitCount))
-        var count = 0
-        for key in keys {
+        keys.removeAll { key in
             var slot = Int(truncatingIfNeeded: key >> 8) & (table.count - 1)
-            while table[slot] != 0, table[slot] != key | 1 { slot = (slot + 1) & (table.count - 1) }
-            if table[slot] == 0 { count += 1 }
-            table[slot] = key | 1
+            while table[slot] != 0, table[slot] != key { slot = (slot + 1) & (table.count - 1) }
+            // 0 marks a free slot, so that key stays.
+            return exchange(&table[slot], with: key) != 0
         }
-        return count
     }
 
     private static func bit(_ key: UInt64, _ probe: UInt64, _ size: Int) -> Int {

@@ -1,6 +1,6 @@
 import Buffers
 
-/// Whole lines that are read together: a zstd frame, or a part of an open file.
+/// Whole lines that are read together: a zstd frame, or a part of an unfinished file.
 struct Frame {
     /// What a frame is filled up to.
     static let targetBytes = 64 * 1024
@@ -26,6 +26,8 @@ struct Frame {
 ///     0x184D2A5E, length (little-endian, 4 each) · Bloom filters ·
 ///     per frame: size, rows, filter size (4 each), earliest, latest (8 each) ·
 ///     footer: rows, earliest, latest (8 each), frames, filter bytes, table CRC, filter CRC, version, footer CRC (4 each)
+///
+/// A last frame without rows holds the file's ``FileCounts``. Version 0.3 reads it as an empty one.
 struct FileIndex {
     struct Footer {
         fileprivate static let size = 48
@@ -62,6 +64,8 @@ struct FileIndex {
     var frames: [Frame] = []
     /// Empty if they have not been read.
     var filters: [UInt8] = []
+    /// Where the file has its ``FileCounts``.
+    private(set) var counts: Range<Int>?
 
     /// An empty frame that follows the last one.
     var nextFrame: Frame {
@@ -74,7 +78,21 @@ struct FileIndex {
         filters.isEmpty || BloomFilter.mayContain(key, filters[frame.filter])
     }
 
-    func append(to output: OutputBuffer) {
+    /// - Parameter countsSize: of the counts that follow the last frame; 0 without them.
+    func append(countsSize: Int, to output: OutputBuffer) {
+        guard countsSize > 0 else { return append(to: output) }
+        var index = self
+        var frame = nextFrame
+        frame.size = countsSize
+        frame.latest = frames.map(\.latest).max() ?? .min
+        frame.earliest = frame.latest == .min ? .max : frame.latest
+        frame.filter = filters.count..<filters.count + 1
+        index.filters.append(0)
+        index.frames.append(frame)
+        index.append(to: output)
+    }
+
+    private func append(to output: OutputBuffer) {
         output.append(bigEndian: UInt32(0x184D_2A5E).byteSwapped)
         output.append(bigEndian: UInt32(filters.count + frames.count * Self.entrySize + Footer.size).byteSwapped)
         output.append(filters)
@@ -114,6 +132,10 @@ struct FileIndex {
             index.frames.append(frame)
         }
         guard index.nextFrame.offset == footer.dataBytes, filterEnd == footer.filterBytes else { return nil }
+        if let last = index.frames.last, last.rows == 0 {
+            index.counts = last.offset..<last.offset + last.size
+            index.frames.removeLast()
+        }
         guard withFilters else { return index }
         try file.read(footer.filterBytes, at: footer.dataBytes + 8, into: buffer)
         guard buffer.count == footer.filterBytes, checksum(buffer.bytes) == footer.filterChecksum else { return nil }

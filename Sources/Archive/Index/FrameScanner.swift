@@ -6,26 +6,50 @@ enum FrameScanner {
     /// Takes whole lines, and returns whether to go on.
     typealias RunHandler = (Bytes) throws(ArchiveError) -> Bool
 
-    /// Cuts the lines of an unfinished file into runs.
-    /// - Parameter start: in the plain lines.
-    static func forEachRun(of file: ArchiveFile, from start: Int, _ body: RunHandler) throws(ArchiveError) {
-        let handle = try FileHandle(file.path)
-        guard file.form == .partial else { return try forEachRun(in: handle, from: start, body) }
+    /// How far the index of a ``ChunkedFile`` has come.
+    struct Progress {
+        var end = ChunkedFile.Mark()
+        /// The bytes of the lines in the index's last frame.
+        var lastFrameLength = 0
+    }
+
+    /// Gives the lines of each frame of a ``ChunkedFile``.
+    /// - Parameter isCopy: a crash may have left it with half a chunk. An open file has been cut back to its checkpoint.
+    /// - Returns: false if the file is damaged.
+    static func forEachRun(inChunked file: any ByteSource, isCopy: Bool, _ body: RunHandler) throws(ArchiveError)
+        -> Bool
+    {
+        let end = try ChunkedFile.end(of: file).offset
+        let isIntact = try expandFrames(of: file, 0..<end) { _, lines throws(ArchiveError) in try body(lines) }
+        guard isIntact, end < (try file.size()) else { return isIntact }
+        let rest = OutputBuffer()
+        defer { withExtendedLifetime(rest) {} }
+        try file.read(file.size() - end, at: end, into: rest)
+        // A crash while an open file is finished leaves the start of its counts or index, which zstd skips.
+        return (isCopy || rest.bytes.first.map { $0 & 0xF0 } == 0x50) && !ChunkedFile.containsTrailer(rest.bytes)
+    }
+
+    /// - Returns: false if it has stopped at damage.
+    private static func expandFrames(
+        of file: any ByteSource, _ range: Range<Int>,
+        _ body: (_ place: Range<Int>, _ lines: Bytes) throws(ArchiveError) -> Bool
+    ) throws(ArchiveError) -> Bool {
+        guard !range.isEmpty else { return true }
         let lines = OutputBuffer()
         defer { withExtendedLifetime(lines) {} }
         let decompressor = try ZstdDecompressor()
-        var position = 0
-        try forEachFrame(in: handle, from: 0) { _, frame throws(ArchiveError) in
-            let skipped = start - position
-            position += try ZstdDecompressor.contentSize(frame)
-            guard position > max(start, start - skipped) else { return true }
-            try decompressor.expand(frame, into: lines)
-            return try body(Bytes(rebasing: lines.bytes.dropFirst(max(0, skipped))))
+        var reached = range.lowerBound
+        try forEachFrame(in: file, from: reached) { offset, frame throws(ArchiveError) in
+            // The result reports a frame that fails.
+            guard (try? decompressor.expand(frame, into: lines)) != nil else { return false }
+            reached = offset + frame.count
+            return try body(offset..<reached, lines.bytes) && reached < range.upperBound
         }
+        return reached == range.upperBound
     }
 
-    /// A last line without its line feed is left out.
-    private static func forEachRun(in file: any ByteSource, from start: Int, _ body: RunHandler) throws(ArchiveError) {
+    /// Cuts plain lines into runs. A last line without its line feed is left out.
+    static func forEachRun(inPlain file: any ByteSource, from start: Int, _ body: RunHandler) throws(ArchiveError) {
         let (buffer, end) = (OutputBuffer(), try file.size())
         defer { withExtendedLifetime(buffer) {} }
         var (offset, wanted) = (start, Frame.targetBytes)
@@ -69,28 +93,36 @@ enum FrameScanner {
         // Read again, so that a slowly growing file does not become many tiny frames.
         _ = index.frames.popLast()
         if try index.nextFrame.offset > file.size() { index.frames = [] }
-        try forEachRun(in: file, from: index.nextFrame.offset) { lines in
+        try forEachRun(inPlain: file, from: index.nextFrame.offset) { lines in
             index.add(lines, at: index.nextFrame.offset, size: lines.count)
             return true
         }
     }
 
-    /// The same for a ``PartialCopy``.
-    static func extend(_ index: inout FileIndex, partial file: any ByteSource) throws(ArchiveError) {
-        // A chunk without its trailer is cut off when the copy is continued, and its lines may come in other frames.
-        let end = try PartialCopy.end(of: file).bytes
-        let lines = OutputBuffer()
-        defer { withExtendedLifetime(lines) {} }
-        let decompressor = try ZstdDecompressor()
-        var reached = index.nextFrame.offset
-        try forEachFrame(in: file, from: reached) { offset, frame throws(ArchiveError) in
-            guard offset < end else { return false }
-            try decompressor.expand(frame, into: lines)
-            index.add(lines.bytes, at: offset, size: frame.count)
-            reached = offset + frame.count
+    /// The same for a ``ChunkedFile``. Small frames are joined, so that a slowly growing file has a small index.
+    /// - Returns: false if the file is damaged.
+    static func extend(_ index: inout FileIndex, _ progress: inout Progress, chunked file: any ByteSource)
+        throws(ArchiveError) -> Bool
+    {
+        // A write that fails is taken back.
+        if try ChunkedFile.mark(at: progress.end.offset, in: file) != progress.end {
+            index = FileIndex()
+            progress = Progress()
+        }
+        // A chunk without its trailer may be cut off, and its lines may come again in other frames.
+        let end = try ChunkedFile.end(of: file, after: progress.end)
+        let start = exchange(&progress.end, with: end).offset
+        guard start <= end.offset else { return false }
+        return try expandFrames(of: file, start..<end.offset) { place, lines in
+            if !index.frames.isEmpty, lines.isEmpty || progress.lastFrameLength + lines.count <= Frame.targetBytes {
+                progress.lastFrameLength += lines.count
+                index.extendLastFrame(lines, size: place.count)
+            } else {
+                progress.lastFrameLength = lines.count
+                index.add(lines, at: place.lowerBound, size: place.count)
+            }
             return true
         }
-        guard reached >= end else { throw ArchiveError("it is damaged at byte \(reached)") }
     }
 
     /// Decompresses the whole file, and continues after damage at the next frame.
@@ -126,5 +158,10 @@ extension FileIndex {
         frame.size = size
         ArchiveRow.forEachLine(in: lines) { frame.add(ArchiveRow.timestamp(of: $0)) }
         if frame.rows > 0 { frames.append(frame) }
+    }
+
+    fileprivate mutating func extendLastFrame(_ lines: Bytes, size: Int) {
+        frames[frames.count - 1].size += size
+        ArchiveRow.forEachLine(in: lines) { frames[frames.count - 1].add(ArchiveRow.timestamp(of: $0)) }
     }
 }

@@ -141,7 +141,19 @@ struct RowMatcher {
         record.timestamp >= earliest && record.timestamp <= latest && id.map { record.id.equals($0.text) } ?? true
     }
 
-    private static func matches(_ filter: [UInt8], _ row: ArchiveRow) -> Bool {
-        filter.withUnsafeBytes { !row.topic.isEmpty && TopicSyntax.matches(filter: $0, topic: row.topic) }
+    /// For a filter that has no conditions but on the event and on that column.
+    func matches(_ group: FileCounts.Group, of column: FileCounts.Column) -> Bool {
+        if let events, !events.contains(where: group.event.equals) { return false }
+        return switch column {
+        case .reason: true
+        case .topic: topic.map { Self.matches($0, topic: group.value) } ?? true
+        case .client: client.map(group.value.equals) ?? true
+        }
+    }
+
+    private static func matches(_ filter: [UInt8], _ row: ArchiveRow) -> Bool { matches(filter, topic: row.topic) }
+
+    private static func matches(_ filter: [UInt8], topic: Bytes) -> Bool {
+        filter.withUnsafeBytes { !topic.isEmpty && TopicSyntax.matches(filter: $0, topic: topic) }
     }
 }

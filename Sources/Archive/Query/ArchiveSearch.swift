@@ -121,15 +121,14 @@ package struct ArchiveSearch {
         var files = try opener.candidates(filter).sorted { $0.entry.earliest < $1.entry.earliest }
         let count = files.count
         var counter = GroupCounter(grouping)
-        while counter.groups.count <= ArchiveTally.maxGroups, files.count == count || .now < deadline,
+        let counts = CountedRows(filter, grouping, reader.matcher)
+        while counter.count <= ArchiveTally.maxGroups, files.count == count || .now < deadline,
             var file = files.popLast()
         {
             guard file.local != nil || opener.resolve(&file) && filter.mayMatch(file.entry),
                 let open = opener.open(file, reader.matcher)
             else { continue }
-            for frame in open.frames where counter.groups.count <= ArchiveTally.maxGroups {
-                reader.forEachMatch(in: frame, of: open) { row, _ in counter.add(row) }
-            }
+            reader.count(open, file.entry, using: counts, in: &counter)
         }
         return ArchiveTally(
             groups: counter.result, unread: files.map(\.entry.name),

@@ -72,17 +72,16 @@ package struct ArchiveTally: Sendable, Codable {
     }
 }
 
-/// Counts rows. It allocates only for a new group.
+/// Counts rows by a query's grouping.
 struct GroupCounter {
     private let grouping: ArchiveTally.Grouping
-    private let seed = UInt64.random(in: .min ... .max)
-    /// Each key is a range of ``keys``, escaped as in the row.
-    private(set) var groups: [(time: Int64, key: Range<Int>, hash: UInt64, messages: Int, bytes: Int)] = []
-    private let keys = OutputBuffer()
-    /// An open hash table of indexes of ``groups``; -1 is free.
-    private var slots = [Int32](repeating: -1, count: 1024)
+    /// By the start of the period, and the key as it is escaped in the row.
+    private var counter = KeyCounter()
 
     init(_ grouping: ArchiveTally.Grouping) { self.grouping = grouping }
+
+    /// Of the groups.
+    var count: Int { counter.groups.count }
 
     mutating func add(_ row: ArchiveRow) {
         let key: Bytes =
@@ -93,59 +92,21 @@ struct GroupCounter {
             case .reason: row.reason
             case nil: Bytes(start: nil, count: 0)
             }
+        add(at: row.timestamp, key: key, rows: 1, bytes: row.payloadSize)
+    }
+
+    mutating func add(at time: Int64, key: Bytes, rows: Int, bytes: Int) {
         if key.isEmpty, grouping.by == .reason { return }
-        let time = grouping.startOfPeriod(at: row.timestamp)
-        let index = group(time: time, key: key)
-        groups[index].messages += 1
-        groups[index].bytes += row.payloadSize
-    }
-
-    private mutating func group(time: Int64, key: Bytes) -> Int {
-        let hash = Self.hash(key, seed: seed ^ UInt64(truncatingIfNeeded: time))
-        var slot = Int(truncatingIfNeeded: hash) & (slots.count - 1)
-        while case let index = Int(slots[slot]), index >= 0 {
-            if groups[index].hash == hash, groups[index].time == time,
-                compareBytes(Bytes(rebasing: keys.bytes[groups[index].key]), key) == 0
-            {
-                return index
-            }
-            slot = (slot + 1) & (slots.count - 1)
-        }
-        slots[slot] = Int32(groups.count)
-        groups.append((time, keys.count..<keys.count + key.count, hash, 0, 0))
-        keys.append(key)
-        if groups.count > slots.count / 2 { grow() }
-        return groups.count - 1
-    }
-
-    /// Eight bytes a step. The last step overlaps the one before it.
-    private static func hash(_ key: Bytes, seed: UInt64) -> UInt64 {
-        guard key.count >= 8 else { return BloomFilter.hash(key, seed: seed) }
-        var hash = seed &+ UInt64(key.count)
-        for offset in stride(from: 0, to: key.count, by: 8) {
-            let word = key.loadUnaligned(fromByteOffset: min(offset, key.count - 8), as: UInt64.self)
-            let product = (hash ^ word).multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
-            hash = product.high ^ product.low
-        }
-        return hash
-    }
-
-    private mutating func grow() {
-        slots = [Int32](repeating: -1, count: slots.count * 4)
-        for (index, group) in groups.enumerated() {
-            var slot = Int(truncatingIfNeeded: group.hash) & (slots.count - 1)
-            while slots[slot] >= 0 { slot = (slot + 1) & (slots.count - 1) }
-            slots[slot] = Int32(index)
-        }
+        counter.add(tag: grouping.startOfPeriod(at: time), key: key, rows: rows, bytes: bytes)
     }
 
     var result: [ArchiveTally.Group] {
         let text = OutputBuffer()
-        return groups.map { group in
+        return counter.groups.map { group in
             text.removeAll()
-            JSONEscapes.appendUnescaped(Bytes(rebasing: keys.bytes[group.key]), to: text)
+            JSONEscapes.appendUnescaped(counter.key(of: group), to: text)
             return .init(
-                time: grouping.every == nil ? nil : group.time, key: text.description, messages: group.messages,
+                time: grouping.every == nil ? nil : group.tag, key: text.description, messages: group.rows,
                 bytes: group.bytes)
         }
     }

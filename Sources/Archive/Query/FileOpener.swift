@@ -9,6 +9,8 @@ final class FileOpener {
         /// Those that may have a match, in the file's order.
         let frames: [Frame]
         let rows: Int
+        /// Where it has its ``FileCounts``.
+        let counts: Range<Int>?
         let local: ListedFile?
     }
 
@@ -69,8 +71,8 @@ final class FileOpener {
             page.statistics.skippedFrames += known.index.frames.count - frames.count
             (source as? RemoteObject)?.expect(frames)
             return OpenFile(
-                name: name, isCompressed: file.entry.form != .open, source: source, frames: frames,
-                rows: known.index.nextFrame.firstRow, local: file.local)
+                name: name, isCompressed: !known.isPlain, source: source, frames: frames,
+                rows: known.index.nextFrame.firstRow, counts: known.index.counts, local: file.local)
         } catch {
             guard error.isMissing, let local = file.local, local.file.form != .finished else {
                 report(error, of: name, local: file.local)

@@ -76,6 +76,35 @@ final class FrameReader {
         return bytes
     }
 
+    /// Counts a file's matches. It reads only the rows that the file's counts leave open.
+    func count(
+        _ file: FileOpener.OpenFile, _ entry: FileEntry, using counts: CountedRows?, in counter: inout GroupCounter
+    ) {
+        var uncounted: [Range<Int64>]?
+        // If this read fails, so does that of the frames, which is reported.
+        if let counts, let place = file.counts, !file.frames.isEmpty, files.isReachable(file),
+            (try? file.source.read(place.count, at: place.lowerBound, into: stored)) != nil
+        {
+            uncounted = counts.add(stored.bytes, bounds: entry.bounds, to: &counter)
+        }
+        for frame in file.frames where counter.count <= ArchiveTally.maxGroups {
+            guard let uncounted else {
+                forEachMatch(in: frame, of: file) { row, _ in counter.add(row) }
+                continue
+            }
+            let periods = uncounted.filter { $0.lowerBound <= frame.latest && frame.earliest < $0.upperBound }
+            guard !periods.isEmpty else {
+                files.page.statistics.skippedFrames += 1
+                continue
+            }
+            forEachMatch(in: frame, of: file) { time, _ in
+                periods.contains { $0.contains(time) }
+            } _: { row, _ in
+                counter.add(row)
+            }
+        }
+    }
+
     /// - Returns: false, after a report, if its lines cannot be had.
     private func load(_ frame: Frame, of file: FileOpener.OpenFile) -> Bool {
         guard files.isReachable(file) else { return false }

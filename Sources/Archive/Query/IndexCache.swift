@@ -11,6 +11,9 @@ package final class IndexCache: Sendable {
         var index = FileIndex()
         var hasFilters = false
         var damage: String?
+        /// See ``ChunkedFile/isPlain(_:)``.
+        var isPlain = false
+        var progress = FrameScanner.Progress()
 
         var bytes: Int { 512 + index.filters.count + index.frames.count * MemoryLayout<Frame>.stride }
     }
@@ -48,8 +51,16 @@ package final class IndexCache: Sendable {
     func entry(of file: any ByteSource, _ form: ArchiveFile.Form, withFilters: Bool) throws(ArchiveError) -> Entry {
         var entry = try known(file, isFinished: form == .finished)
         switch form {
-        case .open: try FrameScanner.extend(&entry.index, plain: file)
-        case .partial: try FrameScanner.extend(&entry.index, partial: file)
+        case .open where try ChunkedFile.isPlain(file):
+            entry.isPlain = true
+            try FrameScanner.extend(&entry.index, plain: file)
+        case .open, .partial:
+            if try FrameScanner.extend(&entry.index, &entry.progress, chunked: file) { break }
+            // It is not cached, since the file grows.
+            let (index, damaged) = try FrameScanner.rebuild(compressed: file)
+            entry.index = index
+            entry.damage = damaged > 0 ? "\(damaged) bytes are unreadable" : nil
+            return entry
         case .finished where entry.hasIndex && (entry.hasFilters || !withFilters): return entry
         case .finished:
             if let index = try FileIndex.read(file, withFilters: withFilters, footer: entry.footer) {

@@ -19,6 +19,8 @@ package struct ArchiveRetention: Sendable {
         var time: Int64
     }
 
+    private static let filesInMaxBytes = 16
+
     package var maxAge: Duration?
     /// Of the node's own files. The copies that no member lists as its own have the same limit, together.
     package var maxBytes: Int?
@@ -26,6 +28,9 @@ package struct ArchiveRetention: Sendable {
     package var minFreeBytes: Int?
 
     package init() {}
+
+    /// The size on disk at which a file is finished. Files are deleted whole, so each must be a small part of ``maxBytes``.
+    package var maxFileSize: Int { max(64 << 10, (maxBytes ?? .max) / Self.filesInMaxBytes) }
 
     package func isExpired(_ time: Int64, now: Int64) -> Bool {
         maxAge.map { Double(now) - Double(time) > $0 / .milliseconds(1) } ?? false
@@ -53,7 +58,9 @@ package struct ArchiveRetention: Sendable {
     }
 
     private func due(among files: [ListedFile], now: Int64) -> [Deletion] {
-        var total = files.reduce(0) { $0 + $1.entry.bytes }
+        // An open file may shrink to a tenth when it is finished.
+        let maxOpenBytes = (maxBytes ?? .max) / Self.filesInMaxBytes
+        var total = files.reduce(0) { $0 + min($1.entry.bytes, $1.file.form == .open ? maxOpenBytes : .max) }
         var deletions: [Deletion] = []
         for candidate in Self.candidates(files, now: now) {
             let isExpired = isExpired(candidate.time, now: now)

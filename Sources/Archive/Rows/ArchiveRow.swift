@@ -11,7 +11,7 @@ package struct ArchiveRow {
 
     /// Without the line feed.
     let line: Bytes
-    private let head: RowHead
+    let head: RowHead
     let qos: Int
     let isRetained: Bool
     let payload: Bytes
@@ -27,7 +27,7 @@ package struct ArchiveRow {
     var peerHost: Bytes { head.peerHost }
     var topic: Bytes { head.topic }
 
-    /// Nil unless the line is laid out exactly as ``ArchiveRowWriter`` writes it.
+    /// Nil unless the line is laid out exactly as ``PackedRow`` writes it.
     init?(_ line: Bytes) {
         var scanner = LineScanner(line)
         self.line = line

@@ -1,8 +1,8 @@
 package import Buffers
 package import RuleEngine
 
-/// Writes an event's columns as a line of the archive. Every line has the same keys with the same types and no null,
-/// because DuckDB and Polars guess the schema from the first rows. It runs on a shard, and allocates only in the arena.
+/// Turns the columns of an event, or any row of a rule, into a row of the archive. It runs on a shard, and allocates only in
+/// the arena.
 package struct ArchiveRowWriter {
     private var (id, event, clientID, username) = (Value.undefined, Value.undefined, Value.undefined, Value.undefined)
     private var (peerHost, peerName, topic, qos) = (Value.undefined, Value.undefined, Value.undefined, Value.undefined)
@@ -12,9 +12,10 @@ package struct ArchiveRowWriter {
     private var isRedacted = false
 
     /// - Parameter row: what `SELECT *` gives.
+    /// - Returns: whether it has appended a ``PackedRow``, and not the line.
     package static func append(
         _ row: Value, at milliseconds: Int64, redaction: Redaction? = nil, to output: OutputBuffer, arena: Arena
-    ) throws(EvaluationError) {
+    ) throws(EvaluationError) -> Bool {
         guard row.kind == .object else { throw .badArgument(function: "archive", reason: "the row is not an object") }
         var writer = ArchiveRowWriter()
         // The members without a column are collected at the output's end, and then become one text.
@@ -29,7 +30,10 @@ package struct ArchiveRowWriter {
         let detail =
             output.count > mark ? try arena.string(copying: Bytes(rebasing: output.bytes[mark...])) : .undefined
         output.truncate(to: mark)
-        writer.appendLine(at: milliseconds, detail: detail, to: output)
+        let columns = writer.columns(at: milliseconds, detail: detail)
+        let isPacked = columns.textBytes + writer.id.bytes.count <= PackedRow.maxBytes
+        if isPacked { columns.pack(into: output) } else { columns.appendLine(to: output) }
+        return isPacked
     }
 
     /// - Returns: false for a member that belongs in `detail`.
@@ -143,36 +147,19 @@ package struct ArchiveRowWriter {
         return Bytes(rebasing: host.first == UInt8(ascii: "[") ? host.dropFirst().dropLast() : host)
     }
 
-    private func appendLine(at milliseconds: Int64, detail: Value, to output: OutputBuffer) {
-        @inline(__always)
-        func append(_ key: StaticString, _ text: Bytes) {
-            output.append(key)
-            if text.isEmpty { output.append("\"\"" as StaticString) } else { JSON.appendString(text, to: output) }
-        }
-        output.append(#"{"timestamp":"# as StaticString)
-        output.append(decimal: Int(milliseconds))
-        append(#","id":"#, id.bytes)
-        append(#","event":"#, event.bytes)
-        append(#","clientid":"#, clientID.bytes)
-        append(#","username":"#, username.bytes)
-        append(#","peerhost":"#, host)
-        append(#","topic":"#, topic.bytes)
-        output.append(#","qos":"# as StaticString)
-        output.append(decimal: qos.kind == .integer && (0...2).contains(qos.integer) ? qos.integer : -1)
+    private func columns(at milliseconds: Int64, detail: Value) -> PackedRow {
+        var row = PackedRow(timestamp: milliseconds, id: .text(id.bytes))
+        row.event = event.bytes
+        row.clientID = clientID.bytes
+        row.username = username.bytes
+        row.peerHost = host
+        row.topic = topic.bytes
+        if qos.kind == .integer, (0...2).contains(qos.integer) { row.qos = qos.integer }
         let retain = flags.kind == .object ? flags.member(Value.string("retain").bytes) : .undefined
-        output.append(
-            (retain.kind == .boolean && retain.boolean ? #","retain":true"# : #","retain":false"#) as StaticString)
-        let content = hasContent ? payload.bytes : Bytes(start: nil, count: 0)
-        if PayloadEncoding.isUTF8(content) {
-            append(#","payload":"#, content)
-            output.append(#","payload_encoding":"utf8""# as StaticString)
-        } else {
-            output.append(#","payload":""# as StaticString)
-            ByteEncodings.appendBase64(content, to: output)
-            output.append(#"","payload_encoding":"base64""# as StaticString)
-        }
-        append(#","reason":"#, reason.bytes)
-        append(#","detail":"#, detail.bytes)
-        output.append("}\n" as StaticString)
+        row.isRetained = retain.kind == .boolean && retain.boolean
+        if hasContent { row.payload = payload.bytes }
+        row.reason = reason.bytes
+        row.detail = detail.bytes
+        return row
     }
 }

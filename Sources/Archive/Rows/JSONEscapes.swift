@@ -44,7 +44,7 @@ enum JSONEscapes {
         return count
     }
 
-    /// The bytes of a string that ``ArchiveRowWriter`` has escaped.
+    /// The bytes of a string that ``PackedRow`` has escaped.
     static func unescapedCount(_ text: Bytes) -> Int {
         guard let source = text.baseAddress?.assumingMemoryBound(to: UInt8.self), text.count > 1 else {
             return text.count

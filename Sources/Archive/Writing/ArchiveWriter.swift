@@ -3,28 +3,38 @@ import Glibc
 
 /// Appends one node's rows to one series of one archive, each exactly once. Not thread-safe.
 package final class ArchiveWriter {
-    /// A producer numbers its rows in the order in which they are appended.
-    package struct RowID {
-        let producer: UInt64
-        let number: UInt64
-
-        package init(producer: UInt64, number: UInt64) { (self.producer, self.number) = (producer, number) }
-    }
-
     package struct Row {
         let id: RowID
         let milliseconds: Int64
-        /// Whole lines, or none.
-        let line: Bytes
+        /// A ``PackedRow``, or whole lines, or nothing.
+        let content: Bytes
+        let isPacked: Bool
 
-        package init(id: RowID, milliseconds: Int64, line: Bytes) {
-            (self.id, self.milliseconds, self.line) = (id, milliseconds, line)
+        package init(id: RowID, milliseconds: Int64, content: Bytes, isPacked: Bool) {
+            self.id = id
+            self.milliseconds = milliseconds
+            self.content = content
+            self.isPacked = isPacked
+        }
+    }
+
+    /// A file is sealed when it reaches either.
+    package struct Limits: Sendable {
+        /// The bytes of its lines.
+        let length: Int
+        /// Its bytes on disk.
+        let size: Int
+
+        package init(length: Int, size: Int = .max) {
+            self.length = length
+            self.size = size
         }
     }
 
     private struct Current {
         let file: ArchiveFile
         let handle: FileHandle
+        let encoder: FrameEncoder
         let day: Int64
         let dueAt: Int64
     }
@@ -36,27 +46,26 @@ package final class ArchiveWriter {
     private let archive: String
     private let series: ArchiveSeries
     private let node: String
-    private let maxFileBytes: Int
-    private let onSealed: (ArchiveFile) -> Void
+    private let limits: Limits
+    private let onSealed: (SealedFile) -> Void
     /// Locked for as long as the writer exists.
     private let checkpointFile: FileHandle
     private var checkpoint: Checkpoint
     /// By producer, the last row that was committed when the writer was opened.
     private let recovered: [UInt64: UInt64]
     private var current: Current?
-    private let pending = OutputBuffer()
 
     /// Recovers from a crash.
-    /// - Parameter onSealed: gets each plain file that is complete, also those of an earlier run.
+    /// - Parameter onSealed: gets each open file that is complete, also those of an earlier run.
     package init(
-        _ series: ArchiveSeries, of archive: String, in store: ArchiveStore, node: String, maxFileBytes: Int,
-        onSealed: @escaping (ArchiveFile) -> Void
+        _ series: ArchiveSeries, of archive: String, in store: ArchiveStore, node: String, limits: Limits,
+        onSealed: @escaping (SealedFile) -> Void
     ) throws(ArchiveError) {
         root = store.own.root
         self.archive = archive
         self.series = series
         self.node = node
-        self.maxFileBytes = maxFileBytes
+        self.limits = limits
         self.onSealed = onSealed
         let directory = store.directory(of: archive) + series.subfolder
         try Folder.make(directory)
@@ -80,7 +89,7 @@ package final class ArchiveWriter {
             try handle.sync()
         }
         checkpoint.fileNumber = max(checkpoint.fileNumber, files.map(\.name.number).max() ?? 0)
-        files.filter { $0.form == .open }.forEach(onSealed)
+        for file in files where file.form == .open { onSealed(SealedFile(file: file)) }
     }
 
     /// Returns when the rows are on the disk.
@@ -90,26 +99,15 @@ package final class ArchiveWriter {
         if try current?.handle.status().st_nlink == 0 { current = nil }
         sealIfDue(now: now)
         while committed < rows.count {
-            guard !isCommitted(rows[committed]), !rows[committed].line.isEmpty else {
+            guard !isCommitted(rows[committed]), !rows[committed].content.isEmpty else {
                 committed += 1
                 continue
             }
             let day = rows[committed].milliseconds / Self.day
             if current?.day != day { seal() }
             let current = if let current { current } else { try startFile(at: rows[committed].milliseconds, now: now) }
-            var (next, end) = (checkpoint, committed)
-            pending.removeAll()
-            while end < rows.count, rows[end].milliseconds / Self.day == day,
-                next.fileSize + pending.count < maxFileBytes, !isCommitted(rows[end])
-            {
-                pending.append(rows[end].line)
-                next.note(rows[end].id)
-                end += 1
-            }
-            next.fileSize += pending.count
-            try commit(next, to: current.handle)
-            committed = end
-            if checkpoint.fileSize >= maxFileBytes { seal() }
+            committed += try commit(rows[committed...], to: current)
+            if isFull(current) { seal() }
         }
     }
 
@@ -124,30 +122,60 @@ package final class ArchiveWriter {
     /// - Returns: whether there was an open file.
     @discardableResult
     package func seal() -> Bool {
-        guard let file = current.take()?.file else { return false }
-        onSealed(file)
+        guard let current = current.take() else { return false }
+        var sealed = SealedFile(file: current.file)
+        // If this fails, the finisher compresses the file again, and reports its own failure.
+        if current.encoder.isWorthKeeping, (try? current.encoder.appendEnd()) != nil {
+            sealed.end = (checkpoint.fileSize, Array(current.encoder.output.bytes))
+        }
+        onSealed(sealed)
         return true
+    }
+
+    private func isFull(_ file: Current) -> Bool {
+        file.encoder.length >= limits.length || checkpoint.fileSize + file.encoder.output.count >= limits.size
     }
 
     private func isCommitted(_ row: Row) -> Bool {
         !recovered.isEmpty && row.id.number <= recovered[row.id.producer] ?? 0
     }
 
-    private func commit(_ next: Checkpoint, to file: FileHandle) throws(ArchiveError) {
-        var next = next
+    /// Writes the first rows as one chunk, as far as they belong in the file.
+    /// - Returns: their number.
+    private func commit(_ rows: ArraySlice<Row>, to file: Current) throws(ArchiveError) -> Int {
+        let encoder = file.encoder
+        let length = encoder.length
+        var next = checkpoint
+        var count = 0
         do throws(ArchiveError) {
-            try file.write(pending.bytes, at: checkpoint.fileSize)
-            try file.sync()
+            for row in rows {
+                guard count == 0 || row.milliseconds / Self.day == file.day && !isFull(file) && !isCommitted(row) else {
+                    break
+                }
+                try encoder.add {
+                    row.isPacked ? PackedRow.appendUnpacked(row.content, to: $0) : $0.append(row.content)
+                }
+                next.note(row.id)
+                count += 1
+            }
+            try encoder.endChunk()
+            try file.handle.write(encoder.output.bytes, at: checkpoint.fileSize)
+            try file.handle.sync()
+            next.fileSize += encoder.output.count
             try next.write(to: checkpointFile)
-            checkpoint = next
         } catch {
-            try file.truncate(to: checkpoint.fileSize)
+            encoder.rewind(to: length)
+            try file.handle.truncate(to: checkpoint.fileSize)
             throw error
         }
+        checkpoint = next
+        encoder.output.removeAll()
+        return count
     }
 
     /// The checkpoint names the file before it has a row.
     private func startFile(at milliseconds: Int64, now: Int64) throws(ArchiveError) -> Current {
+        let encoder = try FrameEncoder(FileIndexer(series))
         var next = checkpoint
         (next.fileNumber, next.fileSize) = (checkpoint.fileNumber + 1, 0)
         let name = ArchiveFileName(new: next.fileNumber, archive: archive, series: series, node: node, at: milliseconds)
@@ -158,7 +186,8 @@ package final class ArchiveWriter {
         try next.write(to: checkpointFile)
         checkpoint = next
         let started = Current(
-            file: file, handle: handle, day: milliseconds / Self.day, dueAt: (now / Self.hour + 1) * Self.hour)
+            file: file, handle: handle, encoder: encoder, day: milliseconds / Self.day,
+            dueAt: (now / Self.hour + 1) * Self.hour)
         current = started
         return started
     }

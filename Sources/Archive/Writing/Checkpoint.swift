@@ -1,6 +1,17 @@
 import Buffers
 import Glibc
 
+/// A producer numbers its rows in the order in which they are appended.
+package struct RowID {
+    let producer: UInt64
+    let number: UInt64
+
+    package init(producer: UInt64, number: UInt64) {
+        self.producer = producer
+        self.number = number
+    }
+}
+
 /// What a writer has committed: how much of which file, and the last row of each producer.
 ///
 /// Rows are removed from the WAL only after their checkpoint. After a crash the open file is cut back to it, and rows
@@ -14,9 +25,10 @@ struct Checkpoint {
     var fileNumber = 0
     var fileSize = 0
     /// The most recently active producer last.
-    private(set) var lastRows: [ArchiveWriter.RowID] = []
+    private(set) var lastRows: [RowID] = []
 
-    mutating func note(_ id: ArchiveWriter.RowID) {
+    mutating func note(_ id: RowID) {
+        guard lastRows.last?.producer != id.producer else { return lastRows[lastRows.count - 1] = id }
         if let index = lastRows.lastIndex(where: { $0.producer == id.producer }) { lastRows.remove(at: index) }
         lastRows.append(id)
         if lastRows.count > Self.maxProducers { lastRows.removeFirst() }
@@ -44,14 +56,14 @@ struct Checkpoint {
         return newest
     }
 
-    /// The bytes of an open file that a crash or a failed write would not take back.
-    static func committedLength(of listed: ListedFile) -> Int {
-        let directory = Folder.parent(of: Folder.parent(of: listed.file.folder))
+    /// The bytes of an open file that a crash or a failed write would not take back; nil for all.
+    static func committedSize(of file: ArchiveFile) -> Int? {
+        let directory = Folder.parent(of: Folder.parent(of: file.folder))
         // A folder that was copied without its checkpoint has no writer.
         guard let checkpoint = try? read(FileHandle(directory + "/.checkpoint")),
-            checkpoint.fileNumber == listed.file.name.number
-        else { return listed.entry.bytes }
-        return min(checkpoint.fileSize, listed.entry.bytes)
+            checkpoint.fileNumber == file.name.number
+        else { return nil }
+        return checkpoint.fileSize
     }
 
     static func allocate(_ file: FileHandle) throws(ArchiveError) {

@@ -19,7 +19,7 @@ final class InstalledRule: Sendable {
     let payloadEncoding: PayloadEncoding
     /// Whether a message that it listens to needs no subscriber.
     let consumes: Bool
-    let takesOnlyDenials: Bool
+    let isTopicArchive: Bool
     /// What holds rows back, with all that it remembers; nil when all pass.
     let gate: RowGate?
     /// Set for a rule whose rows come from its state. Its filters are part of that.
@@ -65,7 +65,7 @@ final class InstalledRule: Sendable {
         undefinedAs = definition.undefinedAs
         payloadEncoding = definition.payloadEncoding
         consumes = definition.consumes
-        takesOnlyDenials = definition.takesOnlyDenials
+        isTopicArchive = definition.isTopicArchive
         self.gate = gate
         self.state = state
         self.deadLetter = deadLetter

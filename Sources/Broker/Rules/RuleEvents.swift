@@ -38,7 +38,7 @@ final class RuleEvents {
         wantsAcked = sets[.messageAcked] != nil
         wantsDropped = droppedSet != nil
         wantsDeliveryDropped = sets[.deliveryDropped] != nil
-        wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.takesOnlyDenials } ?? false
+        wantsAuthorization = snapshot.byEvent[.clientCheckAuthzComplete]?.contains { !$0.isTopicArchive } ?? false
         wantsPing = sets[.clientPing] != nil
         needsPublisher = wantsDelivered || wantsAcked || wantsDeliveryDropped
     }

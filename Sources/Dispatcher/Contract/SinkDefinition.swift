@@ -1,3 +1,4 @@
+package import Buffers
 package import Logging
 package import RowQueue
 package import RuleEngine
@@ -65,6 +66,13 @@ package struct SinkDefinition: Sendable {
     package var reply: (any ReplyRenderer)?
     /// Of an archive, its ``RowTrace/key(ofArchive:)``; else 0. The bodies of its frames end with lines of ``TraceRecord``.
     package var archiveKey: UInt64 = 0
+    /// Whether it is an archive that stores rows as they are, so that a shard may pack them without its renderer.
+    package var takesPackedRows = false
+    /// Unless it is an archive: appends the text of a body that ``RowHeader/Flags/isPacked``, for an archive's dead letters
+    /// that are replayed to it.
+    package var unpack: Unpacker?
+
+    package typealias Unpacker = @Sendable (Bytes, OutputBuffer) -> Void
 
     package init(
         name: String, type: String, worker: WorkerSettings, renderer: any RowRenderer,
@@ -103,6 +111,7 @@ final class SinkVersion: Sendable {
         self.destination = destination
         self.definition = definition
         format = RowFormat(
-            definition.renderer, order: definition.worker.order, content: content, origin: definition.originHash)
+            definition.renderer, order: definition.worker.order, content: content, origin: definition.originHash,
+            unpack: definition.unpack)
     }
 }

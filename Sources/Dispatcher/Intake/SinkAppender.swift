@@ -17,6 +17,8 @@ package final class SinkAppender {
     package let sinkID: String
     /// See ``SinkDefinition/archiveKey``.
     package let archiveKey: UInt64
+    /// See ``SinkDefinition/takesPackedRows``.
+    package let takesPackedRows: Bool
     /// Whether its rows need a ``RowEvent/replyRequest``.
     package let replies: Bool
     /// Of the row that it was given last.
@@ -54,6 +56,7 @@ package final class SinkAppender {
         encoder = RowEncoder(version.format)
         sinkID = version.definition.id
         archiveKey = version.definition.archiveKey
+        takesPackedRows = version.definition.takesPackedRows
         replies = version.definition.reply != nil
         lastID = DeliveryID(high: runtime.random(), low: 0)
         chunk.format = version.format
@@ -95,6 +98,26 @@ package final class SinkAppender {
         if event.requiredEpoch != 0, isStored, !isDropped, output.count > mark {
             conditions.append((mark, event.requiredEpoch))
         }
+        return !exchange(&isDirty, with: true)
+    }
+
+    /// Queues a row that the caller packs for an archive, whose queue is local and has one order.
+    /// - Returns: as ``append(row:use:event:context:)``.
+    package func append(use: RuleUse, event: RowEvent, packing pack: (OutputBuffer) -> Void) -> Bool {
+        assert(takesPackedRows, "Other sinks render their rows.")
+        lastID.low &+= 1
+        let isDropped = blocks && event.isExpendable && isOverfull
+        let output = isDropped ? overflow : chunk.buffer
+        let mark = output.count
+        output.reserve(RowHeader.size)
+        output.advance(RowHeader.size)
+        pack(output)
+        var header = RowHeader(
+            targetLength: 0, headersLength: 0, bodyLength: output.count - mark - RowHeader.size, orderKey: 0,
+            eventMilliseconds: event.timestamp, id: lastID, use: use.index)
+        header.flags = .isPacked
+        output.endFrame(at: mark, header)
+        lastFrame = isDropped ? nil : mark
         return !exchange(&isDirty, with: true)
     }
 

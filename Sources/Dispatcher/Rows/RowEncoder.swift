@@ -120,7 +120,7 @@ final class RowEncoder {
         made.update { header in
             header.use = UInt32(use)
             header.tag = RowPlace.none.rawValue
-            header.flags.formIntersection([.hasOrigin, .isTraced])
+            header.flags.formIntersection([.hasOrigin, .isTraced, .isPacked])
             if isForeign { header.flags.insert(.hasForeignKey) }
         }
         return nil
@@ -155,7 +155,16 @@ final class RowEncoder {
         let mark = output.count
         output.reserve(RowHeader.size)
         output.advance(RowHeader.size)
-        for part in [target, headers, frame.body] { output.append(part) }
+        output.append(target)
+        output.append(headers)
+        let bodyStart = output.count
+        if frame.isPacked, let unpack = format.unpack {
+            unpack(frame.body, output)
+            header.flags.remove(.isPacked)
+        } else {
+            output.append(frame.body)
+        }
+        header.bodyLength = UInt32(output.count - bodyStart)
         output.endFrame(at: mark, header, trace: frame.trace)
         return true
     }
@@ -182,6 +191,7 @@ final class RowEncoder {
             header.headersLength = UInt32(parts.headers)
             header.bodyLength = UInt32(output.count - bodyStart)
             header.holdsAttempt = showsAttempt ? 1 : 0
+            if parts.isPacked { header.flags.insert(.isPacked) }
             switch order {
             case .none, .total: header.orderKey = 0
             case .client: header.orderKey = origin.keys?.client ?? header.orderKey

@@ -1,3 +1,4 @@
+import Buffers
 import RowQueue
 
 /// How one version of an action renders its rows. Immutable.
@@ -10,8 +11,14 @@ final class RowFormat: Sendable {
     let origin: UInt64
     let storage: RowStorage
     let constantTarget: [UInt8]?
+    /// See ``SinkDefinition/unpack``.
+    let unpack: SinkDefinition.Unpacker?
 
-    init(_ renderer: any RowRenderer, order: DeliveryOrder, content: UInt64, origin: UInt64) {
+    init(
+        _ renderer: any RowRenderer, order: DeliveryOrder, content: UInt64, origin: UInt64,
+        unpack: SinkDefinition.Unpacker?
+    ) {
+        self.unpack = unpack
         self.renderer = renderer
         self.order = order
         self.content = content

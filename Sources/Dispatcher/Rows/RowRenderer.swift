@@ -68,6 +68,8 @@ package final class RuleUse: Sendable {
 package struct RenderedParts {
     package var target = 0
     package var headers = 0
+    /// See ``RowHeader/Flags/isPacked``.
+    package var isPacked = false
 
     package init(target: Int = 0, headers: Int = 0) {
         self.target = target

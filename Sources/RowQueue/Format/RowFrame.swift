@@ -16,6 +16,8 @@ public struct RowHeader: BitwiseCopyable {
         @inlinable public static var isTraced: Flags { Flags(rawValue: 8) }
         /// Its action could not render the row. The body is the reason, and the frame is never sent.
         @inlinable public static var isUnrendered: Flags { Flags(rawValue: 16) }
+        /// The body begins with a row of an archive in its binary form.
+        @inlinable public static var isPacked: Flags { Flags(rawValue: 32) }
     }
 
     /// Of the whole frame with its padding.
@@ -104,6 +106,7 @@ public struct RowFrame {
         return (start + length - size).loadUnaligned(as: RowTrace.self)
     }
 
+    package var isPacked: Bool { header.flags.contains(.isPacked) }
     package var isUnrendered: Bool { header.flags.contains(.isUnrendered) }
     /// Of a frame that ``isUnrendered``.
     package var renderError: String { String(decoding: body, as: UTF8.self) }

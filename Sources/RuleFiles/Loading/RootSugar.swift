@@ -59,7 +59,7 @@ enum RootSugar {
         return RawObject(
             kind: .rule, type: "", name: object.name + suffix(object.kind), key: object.key,
             node: rule, extensions: object.extensions, owner: nil,
-            takesOnlyDenials: form == "archive" && !topics.contains { $0.hasPrefix("$events/") })
+            isTopicArchive: form == "archive" && !topics.contains { $0.hasPrefix("$events/") })
     }
 
     /// What the rule's name has after that of the short form.

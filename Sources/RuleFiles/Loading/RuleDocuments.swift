@@ -19,8 +19,8 @@ struct RawObject {
     var inlineName: String?
     /// What its text has wrong before it is read.
     var problems: [ConfigProblem] = []
-    /// See ``RuleDefinition/takesOnlyDenials``.
-    var takesOnlyDenials = false
+    /// See ``RuleDefinition/isTopicArchive``.
+    var isTopicArchive = false
 
     /// What `LoadedRules.broken` calls it.
     var id: String { kind == .rule ? "rule:\(name)" : (kind == .source ? "source:" : "") + "\(type):\(name)" }

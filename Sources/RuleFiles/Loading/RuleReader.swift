@@ -73,7 +73,7 @@ struct RuleReader {
                 // As resolved: a variable or file that they name may have changed.
                 node.canonicalJSON, "\(rule.items.map(\.item.node.canonicalJSON))",
                 "\(rule.object.extensions)" + tables.used(by: rule).map { " \($0.content.hash)" }.joined()),
-            takesOnlyDenials: rule.object.takesOnlyDenials)
+            isTopicArchive: rule.object.isTopicArchive)
     }
 
     private mutating func compile(_ node: YAMLNode, _ options: CompileOptions) -> CompiledRule? {

@@ -20,7 +20,7 @@ final class ArchiveKeeper: @unchecked Sendable {
     private let logger: Logger
     private let queue = DispatchQueue(label: "archive-keeper", qos: .utility)
     private let retention: RetentionRun
-    private var sealed: [ArchiveFile] = []
+    private var sealed: [SealedFile] = []
     private var failure: String?
     private var isRunning = false
     private var nextRetention = ContinuousClock.now
@@ -35,7 +35,7 @@ final class ArchiveKeeper: @unchecked Sendable {
         uploader = settings.upload.map { ArchiveUploader(settings, target: $0, logger: logger) }
     }
 
-    func add(_ file: ArchiveFile) {
+    func add(_ file: SealedFile) {
         queue.async {
             self.sealed.append(file)
             self.work()

@@ -6,7 +6,8 @@ import Logging
 package import RowQueue
 import Synchronization
 
-/// Writes the managed archive. A frame's body is a row's line, which may be empty, and then any lines of trace records.
+/// Writes the managed archive. A frame's body is a row, packed or as its line, which may be empty, and then any lines of
+/// trace records.
 ///
 /// `@unchecked Sendable`: `parts` is used under `lock`, by the worker's thread and by the methods for operators.
 package final class ArchiveSink: Sink, @unchecked Sendable {
@@ -17,7 +18,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         package let upload: UploadTarget?
         let store: ArchiveStore
         let node: String
-        let maxFileBytes: Int
+        let limits: ArchiveWriter.Limits
         /// Nil for the default, which follows the cluster's cores.
         package let copies: Int?
         let runtime: any Runtime
@@ -56,7 +57,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
             func writer(_ series: ArchiveSeries) throws(ArchiveError) -> ArchiveWriter {
                 try ArchiveWriter(
                     series, of: settings.name, in: settings.store, node: settings.node,
-                    maxFileBytes: settings.maxFileBytes, onSealed: keeper.add)
+                    limits: settings.limits, onSealed: keeper.add)
             }
             parts = Parts(rows: try writer(.rows), trace: try writer(.trace), keeper: keeper)
         } catch { throw SinkFailure(error.description) }
@@ -73,13 +74,13 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
     private func write(_ batch: SinkBatch) -> WriteOutcome {
         var (rows, records) = ([ArchiveWriter.Row](), [ArchiveWriter.Row]())
         rows.reserveCapacity(batch.count)
-        records.reserveCapacity(batch.count)
         for index in 0..<batch.count {
             let frame = batch[index]
-            let (line, rest) = Self.split(frame.body)
-            let id = ArchiveWriter.RowID(producer: frame.id.high, number: frame.id.low)
-            rows.append(.init(id: id, milliseconds: frame.eventMilliseconds, line: line))
-            if !rest.isEmpty { records.append(.init(id: id, milliseconds: frame.eventMilliseconds, line: rest)) }
+            let (row, rest) = Self.split(frame)
+            let id = RowID(producer: frame.id.high, number: frame.id.low)
+            let time = frame.eventMilliseconds
+            rows.append(.init(id: id, milliseconds: time, content: row, isPacked: frame.isPacked))
+            if !rest.isEmpty { records.append(.init(id: id, milliseconds: time, content: rest, isPacked: false)) }
         }
         var (committed, committedRecords) = (0, 0)
         return lock.withLock { _ in
@@ -96,7 +97,11 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         }
     }
 
-    private static func split(_ body: Bytes) -> (row: Bytes, records: Bytes) {
+    private static func split(_ frame: RowFrame) -> (row: Bytes, records: Bytes) {
+        let body = frame.body
+        if frame.isPacked, let rest = PackedRow.unpack(body)?.rest {
+            return (Bytes(rebasing: body.dropLast(rest.count)), rest)
+        }
         guard let start = body.baseAddress, let feed = UnsafeRawPointer(memchr(start, 0x0A, body.count)) else {
             return (Bytes(start: nil, count: 0), Bytes(start: nil, count: 0))
         }
@@ -122,7 +127,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
 
     // MARK: Any thread
 
-    /// Blocks until the open files are compressed.
+    /// Blocks until the open files are finished.
     /// - Returns: whether there was one with rows.
     package func finishOpenFile() throws(SinkFailure) -> Bool {
         let (wasOpen, keeper) = lock.withLock { _ in (parts?.seal() ?? false, parts?.keeper) }

@@ -87,14 +87,15 @@ struct ArchiveSinkType: SinkType {
         let settings = ArchiveSink.Settings(
             name: values[Fields.folder] ?? action.name, retention: retention, upload: upload,
             store: environment.archives,
-            node: environment.nodeName, maxFileBytes: values[Fields.rotate][Fields.size].bytes,
+            node: environment.nodeName,
+            limits: .init(length: values[Fields.rotate][Fields.size].bytes, size: retention.maxFileSize),
             copies: values[Fields.copies],
             runtime: environment.runtime, setAlarm: environment.setAlarm)
         var worker = WorkerSettings.file
         worker.isStored =
             environment.hasStore && values[DeliveryFields.memoryBuffer][DeliveryFields.Buffer.mode] != "memory"
         worker.setDefaultBuffer(worker.isStored ? 1 << 30 : worker.maxBytes, environment)
-        // Each batch costs four syncs.
+        // Each batch costs two syncs, and two more for its trace records.
         worker.batch.maxMessages = 10_000
         worker.readBufferAndBatch(values, environment)
         if !values[DeliveryFields.batch].isSet(DeliveryFields.Batch.maximumBytes) { worker.batch.maxBytes = 8 << 20 }
@@ -103,6 +104,7 @@ struct ArchiveSinkType: SinkType {
             name: action.name, type: name, worker: worker, renderer: renderer,
             makeSink: { ArchiveSink(settings, logger: $0.logger) })
         definition.clientCertificateFile = upload?.clientCertificateFile
+        definition.takesPackedRows = redaction(values) == nil
         definition.archiveKey = RowTrace.key(ofArchive: settings.name)
         return definition
     }
@@ -139,12 +141,13 @@ private final class ArchiveRenderer: RowRenderer {
     func render(row: Value, use: RuleUse, into output: OutputBuffer, context: TemplateContext) throws(EvaluationError)
         -> RenderedParts
     {
-        try ArchiveRowWriter.append(
+        var parts = RenderedParts()
+        parts.isPacked = try ArchiveRowWriter.append(
             row, at: context.eventMilliseconds, redaction: redaction, to: output, arena: context.arena)
-        return RenderedParts()
+        return parts
     }
 
     func preview(target: Bytes, headers: Bytes, body: Bytes) -> RowPreview? {
-        .line(path: directory, text: Array(body.dropLast()))
+        .line(path: directory, text: OutputBuffer.encode { PackedRow.appendUnpacked(body, to: $0) }.dropLast())
     }
 }

@@ -9,6 +9,7 @@ struct CopySender {
 
     private let link: CopyLink
     private let store: ArchiveStore
+    private let reader = UnfinishedReader()
     /// By node.
     private(set) var refusals: [String: (reason: String, retryAt: ContinuousClock.Instant)] = [:]
     /// The one that the last round did not complete.
@@ -38,7 +39,7 @@ struct CopySender {
             let resumed = current.flatMap {
                 $0.target == send.target && $0.transfer.listed.entry == listed.entry ? $0.transfer : nil
             }
-            let transfer = resumed ?? CopyTransfer(listed, held: send.held)
+            let transfer = resumed ?? CopyTransfer(listed, held: send.held, reader: reader)
             if isFinished { current = nil }
             var progress: CopyTransfer.Progress?
             repeat {
