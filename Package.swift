@@ -208,7 +208,7 @@ let package = Package(
             name: "Broker",
             dependencies: [
                 "Buffers", "Topics", "MQTTCodec", "ConfigSchema", "RuleEngine", "Sinks", "Dispatcher", "RowQueue",
-                "RuleFiles", "RuleState", "NodeConfig", "Access", "TLS",
+                "RuleFiles", "RuleState", "NodeConfig", "Access", "TLS", "Archive",
                 "Storage", "Cluster", "Sessions", "Replication", "JSONTree", "Listeners", "CLinux", deque, heap, log,
             ],
             swiftSettings: settings),

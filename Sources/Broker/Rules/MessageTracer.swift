@@ -37,9 +37,10 @@ final class MessageTracer {
         archives = pending
     }
 
-    /// Gives the record to the archives that have taken the message.
+    /// Gives the record to the archives that have taken the message, unless it is empty.
     func end(_ id: MessageID, at milliseconds: Int64) {
         let parent = origins.isEmpty ? nil : takeOrigin(of: id)
+        guard !steps.isEmpty || parent != nil else { return reset() }
         for archive in takers {
             archive.extendLastRow { output in
                 TraceRecord.append(
@@ -113,14 +114,20 @@ final class MessageTracer {
     ) {
         guard isListening else { return }
         if appender.archiveKey != 0, failure == nil {
-            archives |= appender.archiveKey
-            if !takers.contains(where: { $0 === appender }) { takers.append(appender) }
+            note(archivedBy: appender)
         } else if archives != 0 {
             let isQueued = appender.isLastRowQueued
             add(rule, appender.sinkID, isQueued ? .queued : .failed, failure?.name ?? detail) {
                 if isQueued { (id ?? appender.lastID).append(to: $0) }
             }
         }
+    }
+
+    @inline(__always)
+    func note(archivedBy archive: SinkAppender) {
+        guard isListening else { return }
+        archives |= archive.archiveKey
+        if !takers.contains(where: { $0 === archive }) { takers.append(archive) }
     }
 
     /// The message has become a dead letter of the rule; without an id, it was not kept.

@@ -1,3 +1,4 @@
+import Archive
 import Buffers
 import Dispatcher
 import RowQueue
@@ -69,6 +70,12 @@ final class RowWriter {
         if derivedIDs.key != nil { record.deliveryID = derivedID(for: appender, of: rule) }
         append(row, to: appender, use)
         tracer.note(rule, appended: appender, id: record.deliveryID, failure: context.actionFailure, detail: detail)
+    }
+
+    @inline(__always)
+    func append(_ row: PackedRow, to archive: SinkAppender, _ use: RuleUse) {
+        if archive.append(use: use, event: record, packing: { row.pack(into: $0) }) { pending.add(archive) }
+        tracer.note(archivedBy: archive)
     }
 
     /// For an action with `reply`.

@@ -72,7 +72,10 @@ final class RuleEvaluator {
         writer.begin(record, kind: kind, key: key)
         let tracedID = set.archives && kind == .message ? message?.id : nil
         if tracedID != nil { tracer.begin(pending: set.mixedArchives) }
-        var position = 0
+        for position in 0..<set.shortcuts {
+            set.withMember(position) { archive(event, with: $0, message: message) }
+        }
+        var position = set.shortcuts
         set.group.evaluate(event, in: context, rows: rows) { _, outcome in
             set.withMember(position) { finish($0, outcome, event: event, message: message) }
             position += 1
@@ -80,6 +83,21 @@ final class RuleEvaluator {
         guard let tracedID else { return }
         for rule in set.disabled { tracer.note(rule, .disabled) }
         tracer.end(tracedID, at: record.timestamp)
+    }
+
+    @inline(__always)
+    private func archive(_ event: any EventColumns, with runner: RuleRunner, message: MessageView?) {
+        if let archive = runner.archive, event === self.event, !repeats.hasJournaled,
+            let row = archive.row(of: self.event, at: writer.record.timestamp)
+        {
+            writer.append(row, to: archive.appender, archive.use)
+            runner.counters.rows.add(1)
+            runner.counters.passed.add(1)
+        } else {
+            rows.removeAll()
+            let outcome = runner.rule.compiled.evaluate(event, in: context, rows: rows)
+            finish(runner, outcome, event: event, message: message)
+        }
     }
 
     /// Evaluates one rule for the event that the writer has begun.

@@ -32,6 +32,8 @@ final class RuleRunner {
     let gate: RunnerGate?
     /// There for a stateful rule.
     let inputs: InputWriter?
+    /// There for an archive that needs no SQL for most messages.
+    let archive: ArchiveShortcut?
     let deadLetter: DeadLetter?
     /// By action.
     let actionLetters: [DeadLetter?]
@@ -58,6 +60,7 @@ final class RuleRunner {
             return .guarded(GuardedAction(condition, action(installed), guarding))
         }
         gate = RunnerGate(rule.gate, counters.gate)
+        archive = ArchiveShortcut(rule, actions: actions)
         inputs = rule.state.map(InputWriter.init)
         deadLetter = rule.deadLetter.map { (appender($0.worker), $0.use) }
         actionLetters = rule.actionLetters.map { letter in letter.map { (appender($0.worker), $0.use) } }

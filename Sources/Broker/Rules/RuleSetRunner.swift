@@ -4,6 +4,9 @@ import RuleState
 
 /// The rules of one topic on one shard: evaluated together, so that the payload is scanned once.
 final class RuleSetRunner {
+    /// The number of its first rules that have an ``ArchiveShortcut``.
+    let shortcuts: Int
+    /// The others.
     let group: RuleGroup
     private let runners: [RuleRunner]
     /// The same, for the message path: read without counting references. ``runners`` keeps them alive.
@@ -30,9 +33,10 @@ final class RuleSetRunner {
     private var congestion = (tick: -1, isCongested: false)
 
     /// - Parameter mayWait: whether somebody keeps it for as long as messages may wait for it.
-    init(group: RuleGroup, runners: [RuleRunner], disabled: [InstalledRule], mayWait: Bool) {
+    init(runners: [RuleRunner], disabled: [InstalledRule], mayWait: Bool) {
         self.disabled = disabled
-        self.group = group
+        shortcuts = runners.prefix { $0.archive != nil }.count
+        group = RuleGroup(runners.dropFirst(shortcuts).map(\.rule.compiled))
         self.runners = runners
         self.mayWait = mayWait && runners.allSatisfy(\.mayWait)
         consumes = runners.contains { $0.rule.consumes }
@@ -68,7 +72,7 @@ final class RuleSetRunner {
 
     deinit { members.deallocate() }
 
-    /// The runner of the group's n-th rule.
+    /// The runner of its n-th rule.
     @inline(__always)
     func withMember(_ position: Int, _ body: (RuleRunner) -> Void) {
         members[position]._withUnsafeGuaranteedRef(body)

@@ -77,8 +77,7 @@ final class ShardRules {
     func makeSet(_ rules: [InstalledRule], disabled: [InstalledRule] = [], mayWait: Bool = true) -> RuleSetRunner {
         // Archives first, so that the other rules' rows can say which archives have their message.
         let rules = rules.filter(\.onlyArchives) + rules.filter { !$0.onlyArchives }
-        return RuleSetRunner(
-            group: RuleGroup(rules.map(\.compiled)), runners: rules.map(runner), disabled: disabled, mayWait: mayWait)
+        return RuleSetRunner(runners: rules.map(runner), disabled: disabled, mayWait: mayWait)
     }
 
     func runner(of rule: InstalledRule) -> RuleRunner {
