@@ -99,7 +99,9 @@ package final class StateService: StateLogObserver, @unchecked Sendable {
     }
 
     /// Blocks like ``status(of:key:limit:)``, and is nil when that is.
-    package func place(of id: StateTraceID, in ruleID: String) -> StatePlace? { ask { $0.place(of: id, in: ruleID) } }
+    package func place(of id: StateTraceID, isMessage: Bool, in ruleID: String) -> StatePlace? {
+        ask { $0.place(of: id, isMessage: isMessage, in: ruleID) }
+    }
 
     private func ask<Answer: Sendable>(_ query: @escaping @Sendable (StateWorker) -> Answer?) -> Answer? {
         guard log.leadership != nil else { return nil }

@@ -95,8 +95,9 @@ final class StateWorker {
     }
 
     /// Nil unless this node leads.
-    func place(of id: StateTraceID, in ruleID: String) -> StatePlace? {
-        isLeading ? TraceProbe(id).place(in: supervisors.filter { $0.name.ruleID == ruleID }) : nil
+    func place(of id: StateTraceID, isMessage: Bool, in ruleID: String) -> StatePlace? {
+        isLeading
+            ? TraceProbe(id, isMessage: isMessage).place(in: supervisors.filter { $0.name.ruleID == ruleID }) : nil
     }
 
     /// Nil unless this node leads.

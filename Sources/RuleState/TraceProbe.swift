@@ -8,13 +8,19 @@ package enum StatePlace: String, Sendable, Codable {
     case state
     /// Its outcome is on the way to the rule's actions and the archive.
     case results
-    /// It is in no queue, and the state is being loaded or unreadable.
+    /// It was not found, but the state is being loaded, or a queue cannot be read at present.
     case unknown
     case nowhere
 }
 
 /// Looks for an id in the states of one rule. Confined to the worker's thread.
 struct TraceProbe {
+    private enum Finding: Equatable {
+        case found, absent
+        /// At a limit, or at an entry that is not on disk yet. For inputs, it has the time of the last block.
+        case stopped(at: Int64?)
+    }
+
     private static let readBytes = 1 << 20
     /// The search holds up all stateful rules, and an input queue may have a gigabyte.
     private static let maxInputBytes = 16 << 20
@@ -22,11 +28,14 @@ struct TraceProbe {
     private static let maxSkew: Int64 = 2000
 
     private let id: StateTraceID
+    /// Only a message can be an input.
+    private let isMessage: Bool
     /// As inputs and notes have it.
     private let stored: [UInt8]
 
-    init(_ id: StateTraceID) {
+    init(_ id: StateTraceID, isMessage: Bool) {
         self.id = id
+        self.isMessage = isMessage
         stored = OutputBuffer.encode { output in
             output.append(littleEndian: id.high)
             output.append(littleEndian: id.low)
@@ -40,9 +49,10 @@ struct TraceProbe {
             do throws(StateQueues.Interruption) {
                 if version.run?.hasUnconfirmed(where: matches) == true { return .results }
                 guard let queues = version.queues else { continue }
-                if try search(queues.results, of: queues, limit: .max).isFound { return .results }
-                if try isAmongInputs(of: queues) { return .inputs }
-                if version.run == nil { place = .unknown }
+                let results = try search(queues.results, of: queues, limit: .max)
+                if results == .found { return .results }
+                if isMessage, try isAmongInputs(of: queues) { return .inputs }
+                if version.run == nil || results != .absent { place = .unknown }
             } catch { place = .unknown }
         }
         return place
@@ -50,28 +60,28 @@ struct TraceProbe {
 
     /// The queue is in order of time, so a message that is newer than the part that was searched is in the rest.
     private func isAmongInputs(of queues: StateQueues) throws(StateQueues.Interruption) -> Bool {
-        let (isFound, reached) = try search(queues.inputs, of: queues, limit: Self.maxInputBytes)
-        return isFound || reached.map { $0 - Self.maxSkew <= id.high } == true
+        switch try search(queues.inputs, of: queues, limit: Self.maxInputBytes) {
+        case .found: true
+        case .absent: false
+        case .stopped(let time): time.map { $0 - Self.maxSkew <= id.high } ?? false
+        }
     }
 
-    /// - Returns: also the time of the last block of inputs, if the limit has ended the search.
-    private func search(_ queue: UInt64, of queues: StateQueues, limit: Int) throws(StateQueues.Interruption) -> (
-        isFound: Bool, reached: Int64?
-    ) {
+    private func search(_ queue: UInt64, of queues: StateQueues, limit: Int) throws(StateQueues.Interruption) -> Finding
+    {
         var (position, bytes, isFound, time) = (UInt64(0), 0, false, Int64?.none)
-        while !isFound, let span = try queues.span(of: queue, from: position, bytes: Self.readBytes) {
-            guard bytes < limit else { return (false, time) }
+        while let span = try queues.span(of: queue, from: position, bytes: Self.readBytes) {
             let isComplete = try queues.read(span, of: queue) { entry in
                 bytes += entry.body.count
                 isFound = isFound || matches(entry.body)
                 var input = StoredReader(Bytes(rebasing: entry.body.dropFirst()))
                 if queue == queues.inputs { time = StateInput(&input)?.time ?? time }
             }
-            // The entries that are not on disk yet are the newest.
-            guard isComplete || isFound else { throw .outdated }
+            guard !isFound else { return .found }
+            guard isComplete, bytes < limit else { return .stopped(at: time) }
             position = span.upperBound
         }
-        return (isFound, nil)
+        return .absent
     }
 
     private func matches(_ bytes: Bytes) -> Bool { stored.withUnsafeBytes(bytes.hasBytes) }

@@ -260,9 +260,9 @@ package final class ActiveRules: Sendable {
         ruleState.status(of: ruleID, key: key, limit: limit)
     }
 
-    /// Blocks. See ``StateService/place(of:in:)``.
-    package func statePlace(of id: StateTraceID, in ruleID: String) -> StatePlace? {
-        ruleState.place(of: id, in: ruleID)
+    /// Blocks. See ``StateService/place(of:isMessage:in:)``.
+    package func statePlace(of id: StateTraceID, isMessage: Bool, in ruleID: String) -> StatePlace? {
+        ruleState.place(of: id, isMessage: isMessage, in: ruleID)
     }
 
     /// Blocks. See ``StateService/forget(_:of:)``.

@@ -30,6 +30,22 @@ package struct MessageTrace: ControlMessage {
         package var until: Int64?
         /// A code for the detail, where that is a sentence. Later versions may have others.
         package var cause: String?
+        /// Of the step of a rule's state, and of an action's step if the message is in several rows of that rule.
+        package var state: State?
+
+        package struct State: ControlMessage {
+            /// Of the window, in milliseconds since 1970.
+            package var start: Int64?
+            package var end: Int64?
+            /// The number of windows that the step is about, if the message is in several.
+            package var windows: Int?
+            /// Of an alarm's row: `firing`, `reminder` or `resolved`.
+            package var alert: String?
+            /// What ended the window or the alarm: `message`, `expired`, `forgotten` or `rule_changed`.
+            package var ending: String?
+            /// Of the filter that held the row back, or of the error.
+            package var name: String?
+        }
     }
 
     package var id: String

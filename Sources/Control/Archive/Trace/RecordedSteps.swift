@@ -11,6 +11,11 @@ struct ArchivedRecord: Decodable {
         let attempts: Int
         let status: Int
         let detail: String
+
+        /// Whether it says that a rule has queued the message for its state.
+        var isStateInput: Bool {
+            action.isEmpty && result == TraceResult.passed.rawValue && detail == StateStep.inputDetail
+        }
     }
 
     struct Content: Hashable {
@@ -22,7 +27,7 @@ struct ArchivedRecord: Decodable {
     let event: String
     let generation: Int
     let parent: String
-    let steps: [Step]
+    var steps: [Step]
     let node: String
 
     var content: Content { Content(timestamp: timestamp, steps: steps) }
@@ -55,7 +60,10 @@ struct RecordedSteps {
         notes = records.flatMap(\.steps).filter { $0.result == TraceResult.omitted.rawValue }.prefix(1).map {
             "From the rule \($0.rule) on, there were too many rows, so only those with an outcome are listed."
         }
-        let first = Set(rules?.steps.map(\.ref) ?? [])
+        let first = Set(
+            (rules?.steps ?? []).map(\.ref) + records.filter { $0.event == "state" }.flatMap(\.steps).map(\.ref))
+        // The record that has queued their rows is made later, and perhaps on a node that is down.
+        let stateful = Set(records.flatMap(\.steps).filter(\.isStateInput).map(\.rule))
         let replayed = Set(recorded.filter(\.isOfReplay).compactMap(\.step.delivery))
         for var step in all {
             guard step.outcome != TraceResult.queued.rawValue else {
@@ -64,7 +72,7 @@ struct RecordedSteps {
             }
             // Only a replay makes rows that the rules have not queued at first.
             if let delivery = step.delivery, rules != nil, notes.isEmpty, !first.contains(delivery),
-                !Self.isRuleReplay(step)
+                !Self.isRuleReplay(step), replayed.contains(delivery) || !stateful.contains(step.rule ?? "")
             {
                 let source = replayed.contains(delivery) ? "the rule's dead letter" : "the archive"
                 step.detail += (step.detail.isEmpty ? "" : ", ") + "from a replay of \(source)"
@@ -123,7 +131,18 @@ struct RecordedSteps {
         return step
     }
 
-    /// Those of the rules, then the outcomes in the order of their times. Two archives, or a retried write, may have the
+    /// The records in which a rule's state has given rows to actions, without the state's own step, which is one of
+    /// ``StateSteps``. A result that is acted on again after a crash repeats its steps.
+    private static func stateRows(_ records: [ArchivedRecord]) -> [ArchivedRecord] {
+        var seen: Set<[ArchivedRecord.Step]> = []
+        return records.filter { $0.event == "state" && seen.insert($0.steps).inserted }.map { record in
+            var record = record
+            record.steps = Array(record.steps.dropFirst())
+            return record
+        }
+    }
+
+    /// Those of the rules and their states, then the outcomes in the order of their times. Two archives, or a retried write, may have the
     /// same record.
     private static func steps(of records: [ArchivedRecord], versions: [String: String]) -> [(
         step: Step, isOfReplay: Bool
@@ -132,7 +151,7 @@ struct RecordedSteps {
         let outcomes = records.filter { $0.event == "outcome" && seen.insert($0.content).inserted }
             // A replayed row may be delivered within the millisecond, before its replay is recorded.
             .sorted { ($0.timestamp, isFinal($0) ? 1 : 0) < ($1.timestamp, isFinal($1) ? 1 : 0) }
-        return (records.filter { $0.event == "rules" }.prefix(1) + outcomes).flatMap { record in
+        return (records.filter { $0.event == "rules" }.prefix(1) + stateRows(records) + outcomes).flatMap { record in
             let known = record.steps.filter {
                 ![nil, .omitted, .delayed, .will].contains(TraceResult(rawValue: $0.result))
             }

@@ -21,15 +21,20 @@ package enum TraceOperations {
         var publishedAt: Int64?
     }
 
-    static let all: [any AnyControlOperation] = [message, here]
+    static let all: [any AnyControlOperation] = [message, here, StateEvidence.here]
 
     package static let message = ControlOperation<Target, MessageTrace>.query("trace.message") {
         plane, caller, target in
         var trace = MessageTrace(id: target.id.uppercased())
         var rows = try TraceSearch.rows(&trace, plane)
         trace.topic = (rows.arrival ?? rows.messages.first)?.topic
-        var records = try TraceSearch.records(&trace, plane)
-        let isRecorded = hasRuleResults(records)
+        let evidence = StateEvidence(trace, plane, caller)
+        let state = try StateSteps(trace.id, records: evidence.records(of: trace.id), evidence: evidence) {
+            plane.rules.definitions.rule($0)?.state != nil
+        }
+        trace = evidence.trace
+        var records = state.records
+        let isRecorded = hasRuleResults(records) || state.isRow
         let probe = Probe(
             id: trace.id, topic: trace.topic, isRecorded: isRecorded, publishedAt: rows.arrival?.timestamp)
         let live = try plane.gather(here, probe, as: caller)
@@ -52,7 +57,7 @@ package enum TraceOperations {
             SubscriberSteps(
                 rows: rows, holders: present.filter { $0.stage == .subscriber }, presences: presences,
                 downNodes: live.missingNodes, recording: recording(of: trace.topic, plane),
-                isForwarded: recorded.isForwarded, now: plane.node.runtime.read().wall
+                isForwarded: recorded.isForwarded || state.isTaken, now: plane.node.runtime.read().wall
             ).steps
         }
         var subscribers = subscriberSteps()
@@ -67,7 +72,7 @@ package enum TraceOperations {
         trace.steps =
             ArrivalSteps.steps(rows.messages, rules: recorded.rules) + (waiting.map { [$0.step] } ?? [])
             + recorded.steps.filter { $0.outcome != "not recorded" || !attempted.contains($0.subject) } + attempts
-            + subscribers
+            + state.steps + subscribers
         let isUnpublished =
             waiting != nil || rows.arrival == nil && rows.messages.contains(where: \.isDroppedUnpublished)
         trace.recorded = isRecorded || isUnpublished
@@ -80,15 +85,15 @@ package enum TraceOperations {
         // A member that has handed over its archive has given its sessions and rows to others too.
         let stopped = Set(plane.archiveCopier?.absent.filter { $0.isFinal && $0.endedAt == nil }.map(\.node) ?? [])
         trace.missingNodes = Set(trace.missingNodes + live.missingNodes.filter { !stopped.contains($0) }).sorted()
-        trace.notes += recorded.notes + live.values.flatMap(\.notes)
-        if !isUnpublished { trace.notes += gaps(rows.messages, plane) }
+        trace.notes += recorded.notes + state.notes + live.values.flatMap(\.notes)
+        if !isUnpublished, !state.isRow { trace.notes += gaps(rows.messages, plane) }
         guard !trace.steps.isEmpty || !trace.missingNodes.isEmpty else {
             throw ControlError(.notFound, "nothing is known about this message\n" + trace.notes.joined(separator: "\n"))
         }
         return trace
     }
 
-    private static let here = ControlOperation<Probe, MessageTrace>.query("trace.here") { plane, _, probe in
+    static let here = ControlOperation<Probe, MessageTrace>.query("trace.here") { plane, _, probe in
         try NodeTrace.make(probe, plane)
     }.slow
 
