@@ -171,7 +171,7 @@ def measure_statistics(directory: Path, runs: int) -> Row:
     if groups != pairs[0][1].ids:
         sys.exit("Sluice and DuckDB counted differently.")
     sluice, duck = (statistics.median(pair[side].cpu for pair in pairs) for side in (0, 1))
-    return ("statistics by topic", "0.5 x", f"{sluice / duck:.3f} x ({sluice:.3f} s, DuckDB {duck:.3f} s)")
+    return ("statistics by topic", "0.2 x", f"{sluice / duck:.3f} x ({sluice:.3f} s, DuckDB {duck:.3f} s)")
 
 
 def measure_export(directory: Path, runs: int) -> Row:

@@ -49,7 +49,8 @@ def test_its_binary_runs_where_no_toolchain_is(installed, tmp_path):
         with Client(port, "packaged") as client:
             client.publish("demo/hello", b"from the package", qos=1)
         archive = tmp_path / "archive/demo"
-        wait_for(lambda: any("from the package" in file.read_text() for file in archive.glob("*/*/.*.open")),
+        wait_for(lambda: any(b"from the package" in subprocess.run(["zstdcat", file], capture_output=True).stdout
+                             for file in archive.glob("*/*/.*.open")),
                  10, "the archive of the demo rule")
     finally:
         broker.terminate()
