@@ -26,7 +26,7 @@ struct RowPrinter {
     private let format: Format
     private let zone: LocalZone
     private var columns: [String]?
-    private var widths: [Int]?
+    private var layout: TextTable?
     private var csv: CSVExport
 
     /// - Parameter zone: for a table's timestamps.
@@ -55,9 +55,10 @@ struct RowPrinter {
         let names = columns ?? Set(rows.flatMap { ($0.members ?? [:]).keys }).sorted()
         columns = names
         let cells =
-            (widths == nil ? [names] : []) + rows.map { row in names.map { cell(row[$0] ?? .null, column: $0) } }
-        widths = widths ?? Text.widths(cells)
-        return Text.table(cells, widths: widths)
+            (layout == nil ? [names] : []) + rows.map { row in names.map { cell(row[$0] ?? .null, column: $0) } }
+        let layout = layout ?? TextTable(fitting: cells)
+        self.layout = layout
+        return layout.lines(cells)
     }
 
     private func cell(_ value: JSONValue, column: String) -> String {
@@ -65,6 +66,10 @@ struct RowPrinter {
             return zone.text(Int64(time))
         }
         let text = value.string ?? (value == .null ? "" : value.text)
-        return text.count > Self.maxCellWidth ? text.prefix(Self.maxCellWidth - 1) + "…" : text
+        guard text.utf8.count > Self.maxCellWidth,
+            let end = text.index(text.startIndex, offsetBy: Self.maxCellWidth, limitedBy: text.endIndex),
+            end < text.endIndex
+        else { return text }
+        return String(text[..<text.index(before: end)]) + "…"
     }
 }

@@ -100,30 +100,7 @@ enum Text {
     }
 
     /// Aligned columns of escaped cells.
-    static func table(_ rows: [[String]], widths: [Int]? = nil) -> String {
-        let widths = widths ?? Self.widths(rows)
-        return rows.lines { row in
-            let cells = zip(row.map(\.escaped), widths).map {
-                $0 + String(repeating: " ", count: max(0, $1 - width($0)))
-            }
-            return String(cells.joined(separator: "  ").reversed().drop { $0 == " " }.reversed())
-        }
-    }
-
-    static func widths(_ rows: [[String]]) -> [Int] {
-        (rows.first ?? []).indices.map { index in rows.map { width($0[index].escaped) }.max() ?? 0 }
-    }
-
-    /// In a terminal's cells, of which a Chinese character takes two.
-    private static func width(_ text: String) -> Int {
-        text.reduce(0) { sum, character in
-            let scalar = character.unicodeScalars.first?.value ?? 0
-            return sum
-                + ([0x2E80...0xA4CF, 0xAC00...0xD7A3, 0xF900...0xFAFF, 0xFF01...0xFF60, 0x1F300...0x3FFFD].contains {
-                    $0.contains(scalar)
-                } ? 2 : 1)
-        }
-    }
+    static func table(_ rows: [[String]]) -> String { TextTable(fitting: rows).lines(rows) }
 
     static func time(_ milliseconds: some BinaryInteger) -> String {
         Timestamp.rfc3339(milliseconds: Int64(milliseconds))
