@@ -30,6 +30,8 @@ package struct ArchiveFilter: Sendable, Codable {
     package var selection: String?
     /// Nil for the rows. Of the other conditions, only the archive, the period and the id apply to trace records.
     package var series: ArchiveSeries?
+    /// Only for trace records.
+    package var outcomes: OutcomeFilter?
 
     package init() {}
 
@@ -82,6 +84,7 @@ struct RowMatcher {
     private let events: [[UInt8]]?
     private let id: (text: [UInt8], time: Int64?, key: UInt64)?
     private let text: TextSearch?
+    private let outcomes: OutcomeMatcher?
     private let sources: (filters: [[UInt8]], events: [[UInt8]])?
     /// A frame with a matching row has all of them.
     private let keys: [UInt64]
@@ -94,6 +97,7 @@ struct RowMatcher {
             let filters = sources.filters.map(ArchiveRow.escaped).filter { $0.withUnsafeBytes(TopicSyntax.isFilter) }
             return (filters, sources.events.map(ArchiveRow.escaped))
         }
+        outcomes = filter.outcomes.map(OutcomeMatcher.init)
         (earliest, latest) = filter.period
         (client, topic) = (filter.client.map(ArchiveRow.escaped), filter.topic.map(ArchiveRow.escaped))
         events = filter.events?.map(ArchiveRow.escaped)
@@ -139,6 +143,7 @@ struct RowMatcher {
 
     func matches(_ record: TraceLine) -> Bool {
         record.timestamp >= earliest && record.timestamp <= latest && id.map { record.id.equals($0.text) } ?? true
+            && outcomes?.matches(record.line) ?? true
     }
 
     /// For a filter that has no conditions but on the event and on that column.

@@ -6,6 +6,9 @@ package struct ArchivePosition: Sendable, Codable, Comparable {
     package var file = -1
     package var row = -1
 
+    /// Whether it precedes all rows of its time.
+    package var isBetweenMilliseconds: Bool { row < 0 }
+
     package static func < (a: Self, b: Self) -> Bool {
         (a.time, a.node, a.archive, a.file, a.row) < (b.time, b.node, b.archive, b.file, b.row)
     }
@@ -57,6 +60,8 @@ package struct ArchivePage: Sendable, Codable {
     package var next: ArchivePosition?
     /// When following: by node and archive, the last row that has been read.
     package var ends: [ArchivePosition] = []
+    /// Nil unless a node has summarised its matches.
+    var summary: ArchiveSummary?
     package var statistics = Statistics()
     /// One sentence for each damaged or unreadable file.
     package var damage: [String] = []
@@ -81,6 +86,18 @@ package struct ArchivePage: Sendable, Codable {
         statistics.filesDone = pages.compactMap(\.statistics.filesDone).reduce(0, +)
         next = pages.compactMap(\.next).min(by: order.precedes)
         trim(to: limit, order)
+    }
+
+    package var hasMaxBytes: Bool { matches.reduce(0) { $0 + $1.json.utf8.count } >= Self.maxBytes }
+
+    /// Adds the page that continues this one.
+    package mutating func append(_ later: ArchivePage, _ order: ArchiveOrder) {
+        let files = max(statistics.files ?? 0, later.statistics.files ?? 0)
+        let unread = (later.statistics.files ?? 0) - (later.statistics.filesDone ?? 0)
+        next = nil
+        self = ArchivePage(merging: [self, later], limit: .max, order: order)
+        statistics.files = files
+        statistics.filesDone = files - unread
     }
 
     /// Sorts the matches, and keeps the first ones up to ``next``, the limit and the page's size.

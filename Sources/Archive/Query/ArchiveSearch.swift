@@ -30,38 +30,16 @@ package struct ArchiveSearch {
         let reader = try FrameReader(filter, sources, hidesPayloads: hidesPayloads)
         let opener = reader.files
         let start = order.rank(from: reader.matcher.earliest, to: reader.matcher.latest)
-        func ranked(_ file: SearchedFile, isResolved: Bool) -> (file: SearchedFile, rank: Int64, isResolved: Bool) {
-            (file, order.rank(from: file.entry.bounds.earliest, to: file.entry.bounds.latest), isResolved)
-        }
-        // Both have the next to be read at their end.
-        var files = try opener.candidates(filter).map { ranked($0, isResolved: $0.local != nil) }.sorted {
-            $0.rank > $1.rank
-        }
-        var frames: [(frame: Frame, file: FileOpener.OpenFile, rank: Int64)] = []
-        let fileCount = files.count
+        var queue = try FrameQueue(filter, order, reader: reader)
         var (bytes, firstRank, trimAt) = (0, Int64?.none, limit)
-        while let rank = [files.last?.rank, frames.last?.rank].compactMap({ $0 }).min(),
-            rank <= opener.page.next.map({ order.rank($0.time) }) ?? .max
-        {
+        while let rank = queue.rank, rank <= opener.page.next.map({ order.rank($0.time) }) ?? .max {
             if let firstRank, rank > max(start, firstRank), ContinuousClock.now > deadline {
                 opener.page.next = order.boundary(before: rank)
                 break
             }
             firstRank = firstRank ?? rank
-            if var next = files.last, next.rank == rank {
-                files.removeLast()
-                if !next.isResolved {
-                    guard opener.resolve(&next.file), filter.mayMatch(next.file.entry) else { continue }
-                    next = ranked(next.file, isResolved: true)
-                    files.insert(next, at: files.lastIndex { $0.rank > next.rank }.map { $0 + 1 } ?? 0)
-                } else if let file = opener.open(next.file, reader.matcher) {
-                    let inOrder = order == .oldest ? file.frames.reversed() : file.frames
-                    frames = (inOrder.map { ($0, file, order.rank(from: $0.earliest, to: $0.latest)) } + frames)
-                        .sorted { $0.rank > $1.rank }
-                }
-                continue
-            }
-            let ((frame, file, _), end) = (frames.removeLast(), opener.page.next)
+            guard let (frame, file) = queue.advance() else { continue }
+            let end = opener.page.next
             bytes += reader.scan(frame, of: file) { time, row in
                 guard after?.time == time || end?.time == time else {
                     return end.map { order.rank(time) < order.rank($0.time) } ?? true
@@ -75,7 +53,7 @@ package struct ArchiveSearch {
             (bytes, trimAt) = (0, 2 * limit)
         }
         opener.page.trim(to: limit, order)
-        return finish(opener, files: fileCount, done: fileCount - files.count - Set(frames.map(\.file.name)).count)
+        return finish(opener, files: queue.fileCount, done: queue.filesDone)
     }
 
     /// The matches that were written after the `ends` of the previous page. Unlike a time, that misses no row that is written late.

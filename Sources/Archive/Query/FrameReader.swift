@@ -142,9 +142,7 @@ final class FrameReader {
 
     private func render(_ row: ArchiveRow, _ nodeMember: [UInt8]) {
         var rest = row.line.dropLast()
-        // The detail of a message has its properties, and that of a rule's own row anything.
-        let isAboutClient = row.event.starts(with: "client.".utf8) || row.event.starts(with: "session.".utf8)
-        for part in !hidesPayloads ? [] : isAboutClient ? [row.payload] : [row.payload, row.detail] {
+        for part in !hidesPayloads ? [] : row.isAboutClient ? [row.payload] : [row.payload, row.detail] {
             guard let start = part.baseAddress, let base = row.line.baseAddress else { continue }
             output.append(Bytes(rebasing: rest[..<(start - base)]))
             rest = rest[(start - base + part.count)...]

@@ -9,6 +9,8 @@ package struct SearchScope: Sendable, Codable {
 
     package var isEmpty: Bool { files.isEmpty && objects.isEmpty }
 
+    package var archives: [String] { (files + objects.map(\.name)).map(\.archive) }
+
     package func limited(to names: Set<ArchiveFileName>) -> SearchScope {
         var scope = self
         scope.files.removeAll { !names.contains($0) }

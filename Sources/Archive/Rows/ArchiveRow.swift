@@ -43,6 +43,16 @@ package struct ArchiveRow {
         guard scanner.isValid, scanner.offset == line.count else { return nil }
     }
 
+    /// The detail of any other row may have content: a message's properties, or a rule's own columns.
+    var isAboutClient: Bool { event.begins(with: "client.") || event.begins(with: "session.") }
+
+    /// Where one of its texts is in ``line``.
+    @inline(__always)
+    func range(of text: Bytes) -> Range<Int> {
+        let start = text.baseAddress.unsafelyUnwrapped - line.baseAddress.unsafelyUnwrapped
+        return start..<start + text.count
+    }
+
     /// In the payload's original bytes.
     var payloadSize: Int {
         guard payloadEncoding.equals("base64") else { return JSONEscapes.unescapedCount(payload) }
@@ -121,6 +131,12 @@ extension Bytes {
         // With a constant size, the compiler needs no call.
         count == literal.utf8CodeUnitCount
             && memcmp(baseAddress.unsafelyUnwrapped, literal.utf8Start, literal.utf8CodeUnitCount) == 0
+    }
+
+    /// - Parameter literal: of two or more characters.
+    @inline(__always)
+    func begins(with literal: StaticString) -> Bool {
+        Bytes(rebasing: prefix(literal.utf8CodeUnitCount)).equals(literal)
     }
 
     func equals(_ other: [UInt8]) -> Bool {

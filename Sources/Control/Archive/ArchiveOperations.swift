@@ -10,6 +10,8 @@ package enum ArchiveOperations {
         package var ends: [ArchivePosition]?
         /// Nil for the oldest row first.
         package var order: ArchiveOrder?
+        /// Set for an ``ArchiveSummary``; a node of version 0.3 lists the rows instead.
+        var breaks: [ArchivePosition]?
         /// By node; nil for each node's own files.
         var scopes: [String: SearchScope]?
 
@@ -22,6 +24,12 @@ package enum ArchiveOperations {
         fileprivate func run(_ sources: SearchSources, hidesPayloads: Bool) throws -> ArchivePage {
             guard (1...Window.maxLimit).contains(limit) else {
                 throw ControlError(.invalid, "a page has 1 to \(Window.maxLimit) rows")
+            }
+            if let breaks, filter.series != .trace {
+                // With breaks, the node has just covered the period in a second, and must reach its end again.
+                return try ArchiveSummary.page(
+                    sources, filter, after: after, limit: breaks.isEmpty ? limit : .max, breaks: breaks,
+                    hidesPayloads: hidesPayloads, budget: .seconds(breaks.isEmpty ? 1 : 5))
             }
             let search = ArchiveSearch(sources, filter, hidesPayloads: hidesPayloads)
             return try ends.map { try search.follow(after: $0, limit: limit) }
@@ -42,12 +50,18 @@ package enum ArchiveOperations {
         package var finished: [String]
     }
 
-    static let all: [any AnyControlOperation] = [query, searchHere, ArchiveInventory.here, rotate, ArchiveTrial.run]
+    static let all: [any AnyControlOperation] = [
+        query, packedQuery, PastRequests.search, searchHere, ArchiveInventory.here, rotate, ArchiveTrial.run,
+    ]
 
     /// A caller who may not see payloads gets rows without them, and may not use SQL.
     package static let query = ControlOperation<ArchiveQuery, ArchiveResult>.query("archive.query") {
         plane, caller, query in
-        try query.run(now: plane.node.runtime.read().wall, ClusterSearch(plane: plane, caller: caller).page)
+        try query.answer(now: plane.node.runtime.read().wall, ClusterSearch(plane: plane, caller: caller).page)
+    }.unredacted
+
+    package static let packedQuery = ControlOperation<ArchiveQuery, PackedResult>.query("archive.query-packed") {
+        PackedResult(try query.body($0, $1, $2))
     }.unredacted
 
     static let searchHere = ControlOperation<Search, ArchivePage>.query("archive.search-here") {

@@ -20,6 +20,11 @@ enum ArchiveRoutes {
         var since: Int64?
         var until: Int64?
     }
+    struct Requests: ControlMessage {
+        var data: [PastRequests.Request]
+        var recording: PastRequests.Recording
+        var meta: Meta
+    }
     /// For the OpenAPI document: a query's filters, and how to group.
     struct Count: ControlMessage {
         var archive, since, until, timezone, client, topic, id, text, `where`: String?
@@ -36,7 +41,7 @@ enum ArchiveRoutes {
     static let all: [Route] = [
         .raw(.post, "/archive/query", "Search the archives of all nodes, oldest or newest row first", .read) {
             request in
-            try request.rejectMembers(except: filters)
+            try request.rejectMembers(except: filters + ["distinct", "summary"])
             return try rows(request.decode(ArchiveQuery.self), request)
         }.with(\.bodyType, ArchiveQuery.self).with(\.replyType, Rows.self),
         .raw(
@@ -96,18 +101,38 @@ enum ArchiveRoutes {
                 request.string("cursor"), request.strings("event"),
                 try request.integer("limit", in: 1...Window.maxLimit)
             )
+            query.distinct = true
             query.order = try request.value("order", "oldest or newest", ArchiveOrder.init)
             return try rows(query, request)
         }.with(\.replyType, Rows.self),
+        .get(
+            "/actions/{id}/requests", "Search the archived outcomes of an action's rows, newest first",
+            query: ["since", "until", "timezone", "outcome", "status", "cursor", .init("limit", .integer)]
+        ) { request -> Requests in
+            var query = PastRequests.Query(id: request["id"])
+            query.since = request.string("since")
+            query.until = request.string("until")
+            query.timezone = request.string("timezone")
+            query.outcome = request.string("outcome")
+            query.status = request.string("status")
+            query.cursor = request.string("cursor")
+            query.limit = try request.integer("limit", in: 1...PastRequests.maxLimit)
+            let found = try request.run(PastRequests.search, query)
+            request.noteMissing(found.search.missingNodes)
+            return Requests(data: found.requests, recording: found.recording, meta: meta(of: found.search))
+        },
     ].map { (route: Route) in route.with(\.isStrict, true) }
 
     private static func rows(_ query: ArchiveQuery, _ request: APIRequest) throws -> HTTPReply {
         let result = try request.run(ArchiveOperations.query, query)
-        let meta = Meta(
+        return try reply(result.rows, meta(of: result), request)
+    }
+
+    private static func meta(of result: ArchiveResult) -> Meta {
+        Meta(
             hasnext: result.cursor != nil, cursor: result.cursor, statistics: result.statistics, damage: result.damage,
             warnings: result.warnings,
             missingNodes: result.missingNodes, gaps: result.gaps, since: result.since, until: result.until)
-        return try reply(result.rows, meta, request)
     }
 
     private static func stats(_ count: ArchiveStatsRequest, _ request: APIRequest) throws -> HTTPReply {

@@ -23,6 +23,7 @@ struct ArchiveCommands: ParsableCommand {
         @Option(help: "Stop after this many rows.") var limit: Int?
         @Option(help: "Continue from where a previous command stopped.") var cursor: String?
         @Flag(help: "Begin with the newest row.") var newestFirst = false
+        @Flag(help: "List an event once although several archives record it.") var distinct = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
         @OptionGroup var source: ArchiveSource
@@ -32,6 +33,7 @@ struct ArchiveCommands: ParsableCommand {
                 guard limit ?? 1 > 0 else { throw ControlError(.invalid, "--limit must be at least 1") }
                 var query = try filter.query(cursor: cursor)
                 (query.events, query.select, query.follow) = (event.isEmpty ? nil : event, select, follow)
+                query.distinct = distinct ? true : nil
                 query.order = newestFirst ? .newest : nil
                 let format = format ?? .standard(json: source.target.json)
                 var printer = RowPrinter(

@@ -93,10 +93,9 @@ struct ArchiveSource: ParsableArguments {
     func run(_ body: (@escaping (ArchiveQuery) throws -> ArchiveResult) throws -> Void) throws {
         try reportingErrors {
             guard let store = try folder() else {
-                let client = try target.client()
-                return try body { try client.run(ArchiveOperations.query, $0) }
+                return try body(NodeSearch(try target.client()).page)
             }
-            try body { query in try query.run(now: WallClock.microseconds / 1000) { try $0.run(in: store) } }
+            try body { query in try query.answer(now: WallClock.microseconds / 1000) { try $0.run(in: store) } }
         }
     }
 

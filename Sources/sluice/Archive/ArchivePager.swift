@@ -21,7 +21,7 @@ struct ArchivePager {
             report.add(missing: page.missingNodes, gaps: page.gaps, damage: page.damage, warnings: page.warnings)
             let rows = Array(page.rows.prefix((limit ?? .max) - count))
             try handle(rows)
-            count += rows.count
+            count += rows.count + (page.omittedRows ?? 0)
             query.cursor = page.cursor
             period = (page.since, page.until)
             statistics += page.statistics

@@ -2,7 +2,6 @@ import Access
 import Archive
 import ArgumentParser
 import Control
-import JSONTree
 import RowQueue
 
 struct TraceCommands: ParsableCommand {
@@ -53,16 +52,17 @@ struct TraceCommands: ParsableCommand {
             try source.run { search in
                 var query = ArchiveQuery()
                 query.client = clientID
+                if source.target.json { query.distinct = true } else { query.summary = true }
                 try time.setPeriod(of: &query, since: since, until: until)
-                var (timeline, isEmpty) = (Timeline(zone: try time.tableZone()), true)
-                defer { timeline.endRun() }
+                var (timeline, isEmpty) = (TimelinePrinter(zone: try time.tableZone()), true)
+                defer { timeline.finish() }
                 try ArchivePager(search: search, limit: nil, allowsPartial: false, zone: time.zone()).run(query) {
                     rows in
                     isEmpty = isEmpty && rows.isEmpty
                     if source.target.json {
                         Console.write(rows.lines { $0 })
                     } else {
-                        rows.compactMap { JSONValue(Array($0.utf8)) }.forEach { timeline.add($0) }
+                        timeline.print(rows)
                     }
                 }
                 guard isEmpty else { return }
@@ -72,41 +72,5 @@ struct TraceCommands: ParsableCommand {
                 )
             }
         }
-    }
-}
-
-/// Prints a client's rows. Of a run of rows about messages it prints the first few, and counts the rest.
-private struct Timeline {
-    private static let shownOfRun = 5
-
-    private let zone: LocalZone
-    private var shown = 0
-    private var hidden: [String: Int] = [:]
-    /// The rows of the latest millisecond. Two archives may have the same event.
-    private var latest: (time: Int?, rows: Set<String>) = (nil, [])
-
-    init(zone: LocalZone) { self.zone = zone }
-
-    mutating func add(_ row: JSONValue) {
-        func text(_ key: String) -> String { row[key]?.string ?? "" }
-        if latest.time != row["timestamp"]?.integer { latest = (row["timestamp"]?.integer, []) }
-        guard latest.rows.insert(row.text).inserted else { return }
-        let isCleanStart =
-            text("event") == "client.connected" && JSONValue(Array(text("detail").utf8))?["clean_start"] == true
-        let reason = isCleanStart ? "clean start" : text("reason")
-        let what = text("event") + (reason.isEmpty ? "" : " (\(reason))")
-        if text("id").isEmpty { endRun() } else { shown += 1 }
-        guard shown <= Self.shownOfRun else { return hidden[what, default: 0] += 1 }
-        let parts = [
-            zone.text(Int64(row["timestamp"]?.integer ?? 0)), text("node"), what, text("topic"),
-            text("id").isEmpty ? text("peerhost") : text("id"),
-            text("event") == "client.connack" && !text("username").isEmpty ? "user \(text("username").bounded)" : "",
-        ]
-        Console.write(parts.filter { !$0.isEmpty }.joined(separator: "  ").escaped + "\n")
-    }
-
-    mutating func endRun() {
-        Console.write(hidden.sorted(by: <).lines { "  … and \($0.value) more \($0.key)".escaped })
-        (shown, hidden) = (0, [:])
     }
 }

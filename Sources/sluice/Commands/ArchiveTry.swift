@@ -75,12 +75,15 @@ struct ArchiveTry {
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder else {
             return [path]
         }
-        let managed = try ArchiveFile.all(in: path).map(\.path)
+        let managed = try ArchiveFile.all(in: path)
+        if !json, let warning = RepeatedEvents.warning(archives: managed.map(\.name.archive), "evaluated") {
+            Problems.print(line: "note: \(warning); give one archive's folder to avoid that")
+        }
         let others = try FileManager.default.subpathsOfDirectory(atPath: path).filter { name in
             !name.contains("date=") && name.split(separator: "/").last?.hasPrefix(".") == false
                 && name.contains(#/\.(jsonl|ndjson)(\.gz|\.zst)?$/#)
         }
-        let found = others.sorted().map { "\(path)/\($0)" } + managed
+        let found = others.sorted().map { "\(path)/\($0)" } + managed.map(\.path)
         guard !found.isEmpty else { throw unreadable("\(path) has no archive and no .jsonl files") }
         return found
     }

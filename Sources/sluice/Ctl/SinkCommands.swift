@@ -7,9 +7,12 @@ import RowQueue
 struct SinkCommands: ParsableCommand {
     static let configuration = group(
         "sinks", "Webhooks, databases, brokers, files and archives that rules write to.",
-        [List.self, Show.self, Deliveries.self, Pause.self, Resume.self, Retry.self, Skip.self, Test.self])
+        [
+            List.self, Show.self, Deliveries.self, SinkRequests.self, Pause.self, Resume.self, Retry.self, Skip.self,
+            Test.self,
+        ])
 
-    private static let idHelp: ArgumentHelp =
+    static let idHelp: ArgumentHelp =
         "The sink's type:name, or the name of a webhook, an archive, an inline action or a rule."
 
     struct List: NodeCommand {

@@ -26,6 +26,10 @@ package struct ArchiveQuery: ControlMessage {
     package var cursor: String?
     /// Whether to list rows in the order in which they were written, with a cursor that never ends.
     package var follow: Bool?
+    /// Whether to list an event once although several archives record it.
+    package var distinct: Bool?
+    /// The same, without content, and with long runs of rows about messages counted. See ``ArchiveSummary``.
+    package var summary: Bool?
 
     package init() {}
 
@@ -59,6 +63,28 @@ package struct ArchiveQuery: ControlMessage {
         return zone
     }
 
+    /// Runs one page of a user's query, with `distinct` and `summary`.
+    package func answer(
+        now: Int64, _ search: @escaping (ArchiveOperations.Search) throws -> ArchivePages
+    ) throws -> ArchiveResult {
+        guard distinct == true || summary == true else {
+            return try run(now: now) { try search($0).warningOfRepeats(in: $0) }
+        }
+        guard select == nil, follow != true else {
+            throw ControlError(.invalid, "distinct and summary cannot be combined with select or follow")
+        }
+        guard summary == true else { return try run(now: now) { try DistinctSearch(search: search).page($0) } }
+        var omitted = 0
+        var result = try run(now: now) { request in
+            guard request.order != .newest else { throw ControlError(.invalid, "a summary lists the oldest row first") }
+            let page = try SummarySearch(search: search).page(request)
+            omitted = page.omittedRows
+            return page.found
+        }
+        result.omittedRows = omitted
+        return result
+    }
+
     /// Runs one page.
     package func run(now: Int64, _ search: (ArchiveOperations.Search) throws -> ArchivePages) throws -> ArchiveResult {
         guard (1...Window.maxLimit).contains(limit ?? 1) else {
@@ -74,7 +100,8 @@ package struct ArchiveQuery: ControlMessage {
         if follow == true { request.ends = position.ends ?? [] }
         let found = try search(request)
         var page = ArchivePage(
-            merging: found.pages, limit: follow == true ? .max : request.limit, order: request.order ?? .oldest)
+            merging: found.pages, limit: follow == true || summary == true ? .max : request.limit,
+            order: request.order ?? .oldest)
         if follow != true { position.countFiles(&page.statistics) }
         position.after = page.next
         position.ends = request.ends.map {
@@ -146,4 +173,6 @@ package struct ArchiveResult: ControlMessage {
     /// The period that is searched, in milliseconds since 1970.
     package var since: Int64?
     package var until: Int64?
+    /// Of a summary: the rows that its lines stand for, beyond one each.
+    package var omittedRows: Int?
 }

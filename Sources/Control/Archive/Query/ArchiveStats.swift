@@ -46,10 +46,13 @@ package struct ArchiveStatsRequest: ControlMessage {
             [ArchiveTally.Group], ArchivePages
         )
     ) throws -> ArchiveStats {
-        guard query.select == nil, query.follow != true, query.cursor == nil, query.order == nil, query.limit == nil
+        guard query.select == nil, query.follow != true, query.cursor == nil, query.order == nil, query.limit == nil,
+            query.distinct != true, query.summary != true
         else {
             throw ControlError(
-                .invalid, "statistics accept only a query's filters, not select, follow, cursor, order or limit")
+                .invalid,
+                "statistics accept only a query's filters, not select, follow, cursor, order, limit, distinct or summary"
+            )
         }
         var filter = try query.filter(now: now)
         if by != .event, by != .reason { filter.events = filter.events ?? ["message.publish"] }
@@ -110,7 +113,10 @@ package enum ArchiveStatsOperations {
         package func run(in store: ArchiveStore) throws -> ([ArchiveTally.Group], ArchivePages) {
             try ArchiveOperations.check(filter.archive, in: store)
             let tally = try ArchiveSearch(SearchSources(store), filter, budget: .seconds(86_400)).tally(grouping)
-            return (try merged(tally.groups), ArchivePages([tally.page]))
+            let archives =
+                filter.archive == nil ? try store.own.files().map(\.file.name).filter { $0.series == .rows } : []
+            let warning = RepeatedEvents.warning(archives: archives.map(\.archive), "counted")
+            return (try merged(tally.groups), ArchivePages([tally.page]).adding(warning: warning))
         }
     }
 
@@ -150,6 +156,8 @@ package enum ArchiveStatsOperations {
         var count = first
         var attempt = ClusterSearch.Attempt<[ArchiveTally.Group]>(value: [])
         count.scopes = plan.scopes
+        let warning = RepeatedEvents.warning(archives: plan.scopes.values.flatMap(\.archives), "counted")
+        attempt.pages = ArchivePages([]).adding(warning: warning).pages.map { (plane.nodeName, $0) }
         while !count.scopes.isEmpty {
             let gathered = try plane.gather(countHere, count, as: caller, on: Array(count.scopes.keys))
             attempt.failures += gathered.failures.map { ($0.node, $0.error) }

@@ -98,8 +98,7 @@ package enum ArchiveTrial {
         let deadline = ContinuousClock.now + timeLimit
         var request = ArchiveOperations.Search(filter: ArchiveFilter(), limit: limit, order: .newest)
         request.filter.sources = .init(filters: comparison.filters, events: comparison.events)
-        // By the hash of a row, the archive that had it first: several may record the same event.
-        var archives: [Int: String] = [:]
+        var repeats = RepeatedEvents()
         var taken = 0
         var isIntact = true
         var missing: [String] = []
@@ -109,10 +108,7 @@ package enum ArchiveTrial {
             let page = ArchivePage(merging: found.pages, limit: request.limit, order: .newest)
             missing = Set(missing + found.missing).sorted()
             isIntact = isIntact && page.damage.isEmpty
-            for match in page.matches {
-                let first = archives[match.json.hashValue] ?? match.position.archive
-                archives[match.json.hashValue] = first
-                guard first == match.position.archive else { continue }
+            for match in page.matches where !repeats.isRepeat(match) {
                 guard .now < deadline, take(match.json) else { return (false, missing) }
                 taken += 1
             }

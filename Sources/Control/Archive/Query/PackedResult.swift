@@ -1,0 +1,20 @@
+import Archive
+
+/// An ``ArchiveResult`` for the command line. As JSON strings, rows cost more to escape and unescape than to find.
+package struct PackedResult: ControlMessage {
+    /// Without rows.
+    private var result: ArchiveResult
+    private var rows: String
+
+    init(_ full: ArchiveResult) {
+        result = full
+        result.rows = []
+        rows = PackedRows.pack(full.rows)
+    }
+
+    package func unpacked() throws -> ArchiveResult {
+        var full = result
+        full.rows = try PackedRows.unpack(rows)
+        return full
+    }
+}

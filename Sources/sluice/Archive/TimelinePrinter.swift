@@ -1,0 +1,49 @@
+import Access
+import Archive
+import Control
+import JSONTree
+
+/// Prints the lines of a client's ``ArchiveSummary``. Of a run of rows about messages it prints the first few, and counts the
+/// rest, also if the run has come from several nodes or pages.
+struct TimelinePrinter {
+    private let zone: LocalZone
+    private var shown = 0
+    private var hidden: [String: Int] = [:]
+    private var output = ""
+
+    init(zone: LocalZone) { self.zone = zone }
+
+    mutating func print(_ lines: [String]) {
+        for line in lines { if let row = JSONValue(Array(line.utf8)) { add(row) } }
+        Console.write(exchange(&output, with: ""))
+    }
+
+    mutating func finish() {
+        endRun()
+        print([])
+    }
+
+    private mutating func add(_ row: JSONValue) {
+        func text(_ key: String) -> String { row[key]?.string ?? "" }
+        let (event, id) = (text("event"), text("id"))
+        let detail = event.hasPrefix("client.") ? JSONValue(Array(text("detail").utf8)) : nil
+        let reason = event == "client.connected" && detail?["clean_start"] == true ? "clean start" : text("reason")
+        let what = event + (reason.isEmpty ? "" : " (\(reason))")
+        if let count = row["count"]?.integer { return hidden[what, default: 0] += count }
+        if id.isEmpty { endRun() } else { shown += 1 }
+        guard shown <= ArchiveSummary.shownOfRun else { return hidden[what, default: 0] += 1 }
+        let parts = [
+            zone.text(Int64(row["timestamp"]?.integer ?? 0)), text("node"), what, text("topic"),
+            id.isEmpty ? text("peerhost") : id,
+            event == "client.connack" && !text("username").isEmpty ? "user \(text("username").bounded)" : "",
+            detail?["reason_detail"]?.string ?? "",
+        ]
+        output += parts.filter { !$0.isEmpty }.joined(separator: "  ").escaped + "\n"
+    }
+
+    private mutating func endRun() {
+        output += hidden.sorted(by: <).lines { "  … and \($0.value) more \($0.key)".escaped }
+        shown = 0
+        hidden = [:]
+    }
+}
