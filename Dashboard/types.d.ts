@@ -371,6 +371,20 @@ interface ArchivePage {
     statistics: { files?: number; files_done?: number };
   };
 }
+interface PastRequest {
+  at: number;
+  node: string;
+  message_id: string;
+  outcome: string;
+  attempts: number;
+  status: number | null;
+  detail: string;
+}
+interface PastRequests {
+  data: PastRequest[];
+  recording: { extent: "all" | "some" | "none"; topics: string[] };
+  meta: ArchivePage["meta"];
+}
 interface ArchiveGap {
   node: string;
   cause: "no_copy" | "not_handed_over";

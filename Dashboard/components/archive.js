@@ -11,7 +11,7 @@ import { tabs } from "./layout.js";
 import { emptyState, missingNodes, notice } from "./states.js";
 
 /**
- * Searches the newest rows first. A node ends a page at its time limit, so one search may take several pages.
+ * Searches the newest rows first, each event once. A node ends a page at its time limit, so one search may take several.
  * @param {Record<string, unknown>} filter
  * @param {number} limit
  * @param {AbortSignal} signal
@@ -27,7 +27,7 @@ export async function* searchArchive(filter, limit, signal) {
     /** @type {ArchivePage} */
     const page = await post(
       "archive/query",
-      { ...filter, order: "newest", limit: limit - rows.length, cursor },
+      { ...filter, distinct: true, order: "newest", limit: limit - rows.length, cursor },
       signal,
     );
     rows.push(...page.data);
@@ -41,7 +41,7 @@ export async function* searchArchive(filter, limit, signal) {
  * @param {ArchivePage["meta"]} meta
  * @param {ArchivePage["meta"] | undefined} earlier
  */
-function withEarlierProblems(meta, earlier) {
+export function withEarlierProblems(meta, earlier) {
   if (!earlier) return meta;
   const both = (/** @type {"missing_nodes" | "damage" | "warnings"} */ key) => [
     ...new Set([...earlier[key], ...meta[key]]),

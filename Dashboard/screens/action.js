@@ -1,4 +1,4 @@
-// One action, however it is defined: its state, and tabs for its deliveries, dead letters and settings.
+// One action, however it is defined: its state, and tabs for its deliveries, past requests, dead letters and settings.
 
 import { get, session } from "../core/api.js";
 import { h, joined, replace } from "../core/dom.js";
@@ -16,6 +16,7 @@ import { badge, liveRegion, loadingState } from "../components/states.js";
 import { attemptLog } from "./action/attempts.js";
 import { controls } from "./action/controls.js";
 import { deadLetterGroups } from "./action/dead-letters.js";
+import { pastRequests } from "./action/past-requests.js";
 
 /**
  * @param {Sink} sink
@@ -28,6 +29,7 @@ function header(sink, current, refresh) {
   /** @type {[string, Child][]} */
   const parts = [
     ["deliveries", t("Deliveries")],
+    ["requests", t("Past requests")],
     ["dead-letters", [t("Dead letters"), letters]],
     ["settings", t("Settings")],
   ];
@@ -45,7 +47,11 @@ function header(sink, current, refresh) {
       ),
     }),
     sink.health.next && healthNotice(sink.health),
-    tabs(parts.map(([tab, label]) => [label, href("actions", sink.id, { tab }), tab === current])),
+    tabs(
+      parts
+        .filter(([tab]) => tab !== "requests" || sink.type !== "archive")
+        .map(([tab, label]) => [label, href("actions", sink.id, { tab }), tab === current]),
+    ),
     current === "deliveries" && figures(sink),
   ];
 }
@@ -88,6 +94,7 @@ export async function render(page) {
     top.element,
     settings,
     log?.element,
+    tab === "requests" && pastRequests(page, sink.id),
     tab === "dead-letters" && deadLetterGroups(page.signal, sink.id),
   );
 }

@@ -158,7 +158,7 @@ function searchScreen(page) {
   );
   const exportAll = () =>
     exportRows("messages.jsonl", (cursor, signal) =>
-      post("archive/query", { ...archiveQuery(page.query), limit: 1000, cursor }, signal),
+      post("archive/query", { ...archiveQuery(page.query), distinct: true, limit: 1000, cursor }, signal),
     );
   const replay = () => {
     if (page.query.has("live")) throw new Error(t("A replay takes a time range. Switch Live off first."));

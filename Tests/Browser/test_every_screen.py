@@ -57,6 +57,7 @@ def tour(tab, message_id):
         (("rules", "described"), {}, ["Save", "Add an action", "From the archive", "Rename"]),
         (("actions",), {}, ["Inspect", "Replay"]),
         (("actions", "refused"), {}, ["Publish a test message"]),
+        (("actions", "refused"), {"tab": "requests"}, []),
         (("webhooks", "refused"), {}, []),
         (("new-action",), {"type": "file"}, []),
         (("messages",), {"topic": "refused/#"}, ["Replay"]),

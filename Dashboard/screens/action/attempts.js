@@ -4,7 +4,7 @@ import { get, orNull, post, session } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { NONE, duration, time } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
-import { queryString, setQuery } from "../../core/router.js";
+import { href, queryString, setQuery } from "../../core/router.js";
 import { outcome } from "../../core/vocabulary.js";
 import { copy } from "../../components/code.js";
 import { openDialog } from "../../components/dialog.js";
@@ -154,6 +154,7 @@ export function attemptLog(page, sinkId, isRunning) {
         t("Each node keeps its last 100 successes and 100 failures. The oldest is from {time}.", {
           time: time(data[data.length - 1].at),
         }),
+        h("a", { href: href("actions", sinkId, { tab: "requests" }) }, t("Search by date")),
       ),
     ];
   };

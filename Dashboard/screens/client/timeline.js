@@ -41,14 +41,25 @@ function runs(rows) {
 }
 
 /**
+ * What the client did wrong, in the node's words.
+ * @param {ArchiveRow} row
+ * @returns {string | undefined}
+ */
+function faultOf({ event, detail }) {
+  return event.startsWith("client.") && detail?.includes('"reason_detail"') ? JSON.parse(detail).reason_detail : undefined;
+}
+
+/**
  * A takeover's address is that of the connection nearest in time.
  * @param {ArchiveRow} row
  * @param {ArchiveRow[]} rows
  */
 function explanation(row, rows) {
   if (row.event === "client.connected") return row.peerhost && t("from {address}", { address: row.peerhost });
-  if (row.event === "client.connack" && row.username)
-    return joined([reason(row.reason), t("as the user {name}", { name: row.username })], " · ");
+  const user = row.event === "client.connack" && row.username && t("as the user {name}", { name: row.username });
+  const fault = faultOf(row);
+  if (user || fault)
+    return joined([reason(row.reason), user, fault && h("span", { lang: "en" }, fault)], " · ");
   const distance = (/** @type {ArchiveRow} */ other) => Math.abs(other.timestamp - row.timestamp);
   const [successor] = ["takenover", "discarded"].includes(row.reason)
     ? rows

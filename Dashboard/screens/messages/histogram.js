@@ -4,6 +4,7 @@ import { post } from "../../core/api.js";
 import { h, patch } from "../../core/dom.js";
 import { t } from "../../core/i18n.js";
 import { preference } from "../../core/preferences.js";
+import { status } from "../../core/status.js";
 import { latestOnly } from "../../core/tasks.js";
 import { barChart } from "../../components/chart.js";
 import { notice } from "../../components/states.js";
@@ -60,6 +61,8 @@ export function histogram(pageSignal, select) {
         element,
         barChart(t("Rows over time"), bars, period, select),
         isIncomplete && notice("warning", t("Not all rows could be counted for the chart.")),
+        (status.overview?.archives.length ?? 0) > 1 &&
+          h("p", { class: "muted" }, t("The chart counts an event once for each archive that records it.")),
       );
     } catch {
       // The search reports a filter that is wrong.

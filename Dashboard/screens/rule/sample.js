@@ -68,7 +68,13 @@ export async function recentSample(sql, signal) {
  */
 async function pickFromArchive(filter, use) {
   /** @type {ArchivePage} */
-  const { data } = await post("archive/query", { topic: filter, events: [MESSAGE], order: "newest", limit: 30 });
+  const { data } = await post("archive/query", {
+    topic: filter,
+    events: [MESSAGE],
+    distinct: true,
+    order: "newest",
+    limit: 30,
+  });
   const pick = (/** @type {ArchiveRow} */ row) => () => {
     dialog.close();
     use(sampleOf(row));
