@@ -26,7 +26,8 @@ PAYLOADS = [b"", b'{"a": "\\"}', "温度\n\0".encode(), BINARY, GBK, b"x" * 254,
 
 
 def test_an_entry_that_needs_no_sql_has_the_rows_of_one_that_does(sluice, client):
-    rules = archives(flow={"trigger": "t/#"}, evaluated={"trigger": "t/#", "when": "qos < 3 OR is_null(qos)"})
+    # An event among its triggers makes an entry evaluate its SQL for each message.
+    rules = archives(flow={"trigger": "t/#"}, evaluated={"trigger": ["t/#", "$events/client_connected"]})
     broker = sluice({"mqtt": {"max_packet_size": "2MB"}}, rules)
     client(broker, "sub").subscribe("t/heard", qos=0)
     named, anonymous = client(broker, '名"字', version=5, username="ann\\"), client(broker, "x" * 300)
@@ -39,7 +40,8 @@ def test_an_entry_that_needs_no_sql_has_the_rows_of_one_that_does(sluice, client
     anonymous.ping()
 
     def messages(name):
-        return sorted((row for row in finished_rows(broker, name) if row["id"]), key=lambda row: (row["id"], row["event"]))
+        found = [row for row in finished_rows(broker, name) if row["id"]]
+        return sorted(found, key=lambda row: (row["id"], row["event"]))
 
     rows = messages("flow")
     assert rows == messages("evaluated")
@@ -73,8 +75,9 @@ def test_queued_rows_of_a_removed_archive_reach_another_action_as_lines(sluice, 
     [sink] = [sink["id"] for sink in broker.ask("sinks list") if sink["id"].startswith("archive:")]
     broker.ctl("sinks", "pause", sink)
     client(broker, "device").publish("t/1", BINARY, qos=1)
+    broker.kill()
     broker.write_rules("archive.yaml", "version: 1\n")
-    broker.ask("rules reload")
+    broker.start()
     wait_for(lambda: "action_removed" in broker.ctl("dlq", "list").stdout)
     broker.ctl("dlq", "replay", "--to", "file:out")
     [row] = wait_for(lambda: sink_lines(broker.folder, "out"))
