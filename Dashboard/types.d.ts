@@ -426,6 +426,15 @@ interface TraceStep {
   message?: string;
   until?: number;
   cause?: string;
+  state?: TraceState;
+}
+interface TraceState {
+  start?: number;
+  end?: number;
+  windows?: number;
+  alert?: string;
+  ending?: string;
+  name?: string;
 }
 interface Trace {
   recorded?: boolean;

@@ -13,6 +13,7 @@ import { card, padded, pageHeader, properties } from "../components/layout.js";
 import { clientLink, messageLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
 import { badge, emptyState, liveRegion, loadingState, notice } from "../components/states.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
+import { rowName, stateDetail } from "./messages/state-steps.js";
 
 const MAX_STEPS = 100;
 /** A trace reads all dead letters, so it is kept up to date only this long. */
@@ -74,6 +75,17 @@ function detail({ stage, outcome: code, detail: text, generation, changed, messa
     : text.replace(/^qos/, "QoS").replace(/, number \d+$/, "");
 }
 
+/**
+ * @param {TraceStep} step
+ * @returns {Child}
+ */
+function description(step) {
+  if (!step.state) return explanation(step) ?? detail(step);
+  if (step.stage !== "sink") return stateDetail(step.cause, step.state);
+  const own = step.detail.replace(/(^|; )row: [^;]*$/, "");
+  return [detail({ ...step, detail: own }), own && " · ", rowName(step.state)];
+}
+
 /** @param {TraceStep} step */
 function stepView(step) {
   const link = { rule: ruleLink, sink: sinkLink }[step.stage] ?? clientLink;
@@ -87,7 +99,7 @@ function stepView(step) {
       badge(step.detail === "no_subscribers" ? "warning" : tone, text),
       step.subject && step.subject !== "republish" && link(step.subject),
       step.until && h("span", {}, t("until {time}", { time: timestamp(step.until) })),
-      h("span", {}, explanation(step) ?? detail(step)),
+      h("span", {}, description(step)),
     ),
     h("small", { class: "muted" }, step.time && [timeLabel(step.time), " · "], step.node),
   );
