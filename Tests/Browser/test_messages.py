@@ -91,6 +91,21 @@ def test_a_trace_shows_each_stage_and_leads_to_the_playground(nodes, tab, receiv
     expect(stages.last).to_contain_text("Not recorded")
 
 
+def test_a_trace_follows_a_message_into_its_windows(nodes, tab):
+    name = unique("windowed")
+    sql = f'SELECT count(*) AS n FROM "{name}" GROUP BY countwindow(2, 1)'
+    nodes[0].api.post("rules", {"id": name, "sql": sql, "actions": [{"function": "console"}]}, 201)
+    publish(nodes[0], name, ["{}", "{}"])
+    identifier = archived(nodes[0].api, name, 2)[1]["id"]
+    wanted = {"counted", "row", "open", "delivered"}
+    wait_for(lambda: wanted <= {step["outcome"] for step in nodes[0].api.get(f"messages/{identifier}")["steps"]})
+    tab.go("messages", identifier)
+    stages = tab.main.locator(".timeline > li")
+    expect(stages.nth(1).locator(".step")).to_contain_text(["Passed", "Count window", "Row made", "has not closed"])
+    expect(stages.nth(2)).to_contain_text("Delivered")
+    nodes[0].api.delete(f"rules/{name}")
+
+
 def test_the_search_box_leads_to_a_topic(nodes, tab):
     topic = unique("boxed/topic")
     publish(nodes[0], topic, ["needle"])
