@@ -265,6 +265,7 @@ interface ArchiveTrial {
   changed?: number | null;
   changes: { id: string; topic: string; before: string[]; after: string[] }[];
   missing_nodes?: string[];
+  coverage?: CoverageGap[];
 }
 
 interface Sink {
@@ -366,6 +367,7 @@ interface ArchivePage {
     warnings: string[];
     missing_nodes: string[];
     gaps: ArchiveGap[];
+    coverage?: CoverageGap[];
     since?: number;
     until?: number;
     statistics: { files?: number; files_done?: number };
@@ -390,6 +392,20 @@ interface ArchiveGap {
   cause: "no_copy" | "not_handed_over";
   since: number;
   until?: number;
+}
+interface CoverageGap {
+  cause: string;
+  message: string;
+  archive?: string;
+  nodes?: string[];
+  since?: number;
+  until?: number;
+  periods?: number;
+  count?: number;
+  event?: string;
+  topic?: string;
+  recorded?: string[];
+  detail?: string;
 }
 interface ArchiveStats {
   data: { timestamp: number; messages: number; bytes: number }[];
@@ -439,6 +455,7 @@ interface TraceState {
 interface Trace {
   recorded?: boolean;
   gaps: ArchiveGap[];
+  coverage?: CoverageGap[];
   id: string;
   topic?: string;
   steps: TraceStep[];

@@ -7,6 +7,7 @@ import { t } from "../core/i18n.js";
 import { href } from "../core/router.js";
 import { saveObstacle, status } from "../core/status.js";
 import { covers } from "../core/topics.js";
+import { coverageNotices, isSameGap, withoutGaps } from "./coverage.js";
 import { tabs } from "./layout.js";
 import { emptyState, missingNodes, notice } from "./states.js";
 
@@ -49,7 +50,10 @@ export function withEarlierProblems(meta, earlier) {
   const isNew = (/** @type {ArchiveGap} */ gap) =>
     !earlier.gaps.some((old) => old.node === gap.node && old.cause === gap.cause);
   const gaps = [...earlier.gaps, ...meta.gaps.filter(isNew)];
-  return { ...meta, gaps, missing_nodes: both("missing_nodes"), damage: both("damage"), warnings: both("warnings") };
+  const [known, found] = [earlier.coverage ?? [], meta.coverage ?? []];
+  const coverage = [...known, ...found.filter((gap) => !known.some((old) => isSameGap(old, gap)))];
+  const warnings = withoutGaps(both("warnings"), [...known, ...found]);
+  return { ...meta, gaps, coverage, missing_nodes: both("missing_nodes"), damage: both("damage"), warnings };
 }
 
 /** @param {ArchiveGap} gap */
@@ -74,9 +78,16 @@ export function absences(missing, gaps) {
   ];
 }
 
-/** @param {ArchivePage["meta"]} meta */
-export function searchWarnings({ missing_nodes: missing, gaps, damage, warnings }) {
-  return [absences(missing, gaps), [...damage, ...warnings].map((text) => notice("warning", text))];
+/**
+ * @param {ArchivePage["meta"]} meta
+ * @param {(gap: CoverageGap) => boolean} isShown false for a gap that the page explains itself
+ */
+export function searchWarnings({ missing_nodes: missing, gaps, damage, warnings, coverage = [] }, isShown = () => true) {
+  return [
+    absences(missing, gaps),
+    coverageNotices(coverage.filter(isShown)),
+    [...damage, ...withoutGaps(warnings, coverage)].map((text) => notice("warning", text)),
+  ];
 }
 
 export function createArchivePrompt() {

@@ -128,6 +128,7 @@ export default {
   "Banned.": "已加入黑名单。",
   Bans: "黑名单",
   Batching: "批量发送",
+  "before {until}": "{until} 之前",
   "Behind a load balancer, use its address instead.": "如果前面有负载均衡器，请改用它的地址。",
   "Binary payload": "二进制 Payload",
   Body: "请求体",
@@ -278,6 +279,8 @@ export default {
   Failing: "故障",
   Faults: "故障",
   File: "文件",
+  "Files of the archive {archive} that were deleted outside Sluice, for example by a lifecycle rule: {count}.":
+    "消息归档 {archive} 有 {count} 个文件在 Sluice 之外被删除，例如被存储桶的生命周期规则删除。",
   "Filtered out": "未通过",
   "Find a key": "查找键",
   Firing: "告警中",
@@ -294,6 +297,8 @@ export default {
   "FROM names no topic filter.": "FROM 中没有主题过滤器。",
   "From the archive": "从归档选择",
   "from {address}": "来自 {address}",
+  "from {since} on": "{since} 起",
+  "from {since} to {until}": "{since} 至 {until}",
   "From {time} for {age}, on {nodes}": "始于 {time}，持续 {age}，节点：{nodes}",
   Full: "已满",
   "Generate a secret": "生成密钥",
@@ -501,6 +506,8 @@ export default {
   "Not recorded": "未记录",
   "Not retained": "未保留",
   "Nothing matches": "没有匹配的结果",
+  "Nothing was recorded: the archive did not exist yet.": "没有任何记录：消息归档当时尚未创建。",
+  "Of {topic}, {event} was archived only for {recorded}.": "在 {topic} 中，只有 {recorded} 的 {event} 被归档。",
   Offline: "离线",
   "oldest {age}": "最久 {age}",
   "On {listeners}, a client can connect with another's id.": "在 {listeners} 上，客户端可以冒用其他客户端的 ID 连接。",
@@ -627,6 +634,7 @@ export default {
   "Retained messages": "保留消息",
   "retained messages are disabled": "保留消息已禁用",
   Retention: "保留期限",
+  "Retention has deleted rows of the archive {archive}.": "保留策略已删除消息归档 {archive} 的部分行。",
   Retried: "已重试",
   Retry: "重试",
   "Retry in {delay}": "{delay}后重试",
@@ -639,10 +647,23 @@ export default {
   "Rolled back.": "已回滚。",
   "Row made": "已生成结果行",
   Rows: "行数",
+  "Rows expired in the buffer of the archive {archive}: {count}.": "消息归档 {archive} 的缓冲区中有 {count} 行过期。",
+  "Rows of the archive {archive} are in another bucket or prefix, which was not searched.":
+    "消息归档 {archive} 的部分行位于其他存储桶或前缀下，未被搜索。",
+  "Rows of the archive {archive} are only in object storage, which was not searched.":
+    "消息归档 {archive} 的部分行只在对象存储中，未被搜索。",
   "Rows of {node} from {since} to {until} are missing: no running node has them.":
     "缺少 {node} 从 {since} 到 {until} 的记录：运行中的节点都没有这些记录。",
   "Rows over time": "记录数随时间的分布",
   "Rows per request": "每个请求的行数",
+  "Rows still queued when the archive {archive} was removed: {count}. See the dead letters.":
+    "删除消息归档 {archive} 时仍有 {count} 行在排队，请查看死信。",
+  "Rows that the archive {archive} could not record: {count}. See the dead letters.":
+    "消息归档 {archive} 有 {count} 行记录失败，请查看死信。",
+  "Rows that the archive {archive} has not written yet, and that are not searched: {count}.":
+    "消息归档 {archive} 还有 {count} 行尚未写入，搜索不包含这些行。",
+  "Rows that the archive {archive} lost from memory when it stopped: {count}.":
+    "消息归档 {archive} 停止时丢失了内存中的 {count} 行。",
   "Rows were not delivered": "有数据未能投递",
   Rule: "规则",
   "Rule files differ between nodes": "各节点的规则文件不一致",
@@ -747,10 +768,20 @@ export default {
   "taken over from {address}": "被来自 {address} 的连接接管",
   Text: "文本",
   "The action's buffer was full.": "该动作的缓冲区已满。",
+  "The archive {archive} could not run and recorded nothing.": "消息归档 {archive} 无法运行，没有任何记录。",
+  "The archive {archive} may have lost rows: its buffer was in memory when the node crashed.":
+    "消息归档 {archive} 可能丢失了部分行：节点崩溃时其缓冲区在内存中。",
+  "The archive {archive} recorded only some rows of {event} ({detail}).":
+    "消息归档 {archive} 只记录了 {event} 的部分行（{detail}）。",
+  "The archive {archive} recorded {event} only for refusals.": "消息归档 {archive} 只在被拒绝时记录 {event}。",
+  "The archive {archive} was disabled and recorded nothing.": "消息归档 {archive} 已停用，没有任何记录。",
+  "The archive {archive} was removed and recorded nothing.": "消息归档 {archive} 已删除，没有任何记录。",
   "The archive's disk is low": "消息归档的磁盘空间不足",
   "The ban is lifted.": "已解除封禁。",
   "The body is truncated: the log keeps only its beginning.": "请求体已截断：日志只保留开头部分。",
   "The browser refused to copy. Select the text and copy it.": "浏览器拒绝了复制操作，请选中文本后手动复制。",
+  "The buffer of the archive {archive} was full. Rows dropped: {count}.":
+    "消息归档 {archive} 的缓冲区已满，丢弃了 {count} 行。",
   "The chart could not be loaded.": "无法加载图表。",
   "The outcome waits in the rule's result queue.": "结果正在规则的结果队列中等待。",
   "The rule keeps it for window.grace, to put its messages in order.":
@@ -929,6 +960,7 @@ export default {
   "Waiting for a message on {filter}, such as {topic}…": "正在等待 {filter} 上的消息，例如 {topic}…",
   "Waiting for messages": "等待消息",
   "What happened": "处理过程",
+  "What the archive {archive} recorded is no longer known.": "已无法得知消息归档 {archive} 当时记录了哪些内容。",
   "Widen the time range, or remove a filter.": "请扩大时间范围，或移除筛选条件。",
   "With enable_authn: false, {listeners} will still accept every client.":
     "{listeners} 设置了 enable_authn: false，仍将接受所有客户端。",
@@ -955,6 +987,9 @@ export default {
     "{counts}。集群可容忍 {n} 个核心节点故障。",
   "{days} d {hours} h": "{days} 天 {hours} 小时",
   "{done} of {total}": "{done} / {total}",
+  "{event} was archived only for {recorded}.": "只有 {recorded} 的 {event} 被归档。",
+  "{event} was not archived for {topic}.": "{topic} 的 {event} 未被归档。",
+  "{event} was not archived.": "{event} 未被归档。",
   "{from}–{to} of {count}": "第 {from}–{to} 条，共 {count} 条",
   "{hours} h {minutes} min": "{hours} 小时 {minutes} 分钟",
   "{minutes} min": "{minutes} 分钟",
@@ -992,6 +1027,7 @@ export default {
     "{n} 条记录将使用相同的 webhook-id 重新发往：",
   "{n} row|{n} rows": "{n} 行",
   "{n} skipped": "已跳过 {n} 条",
+  "{periods} periods": "{periods} 个时段",
   "{seconds} s": "{seconds} 秒",
   "{template} is the original topic.": "{template} 表示原主题。",
   "{n} client is connected without a login.|{n} clients are connected without a login.":

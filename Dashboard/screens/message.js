@@ -8,6 +8,7 @@ import { href } from "../core/router.js";
 import { outcome, reason } from "../core/vocabulary.js";
 import { absences } from "../components/archive.js";
 import { payloadViewer } from "../components/code.js";
+import { coverageNotices, withoutGaps } from "../components/coverage.js";
 import { button } from "../components/form.js";
 import { card, padded, pageHeader, properties } from "../components/layout.js";
 import { clientLink, messageLink, ruleLink, sinkLink, timeLabel, topicLink } from "../components/links.js";
@@ -112,7 +113,7 @@ function notRecorded(howToRecord) {
 }
 
 /** @param {Trace} trace */
-function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, recorded }) {
+function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_rules: skipped, gaps, coverage = [], recorded }) {
   const has = (/** @type {string} */ stage) => steps.some((step) => step.stage === stage);
   const isNoted = (/** @type {string} */ start) => notes.some((note) => note.startsWith(start));
   const unknown = !has("received") && notRecorded(t("The message is not in the archive."));
@@ -160,6 +161,7 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
   ];
   return [
     absences(missing, gaps),
+    coverageNotices(coverage),
     h(
       "ol",
       { class: "timeline" },
@@ -180,7 +182,7 @@ function traceView({ steps, notes, topic = "#", missing_nodes: missing, skipped_
         );
       }),
     ),
-    notes
+    withoutGaps(notes, coverage)
       .filter((note) => !Object.values(NOTES).some((start) => note.startsWith(start)))
       .map((note) => notice("neutral", note)),
   ];
@@ -213,6 +215,7 @@ export async function render({ root, id, signal }) {
   /** @type {ArchivePage} */
   const {
     data: [row],
+    meta,
   } = await post("archive/query", { id, events: ["message.publish"], limit: 1 }, signal);
   const followUntil = Date.now() + FOLLOW_FOR;
   /** @type {Trace | null | undefined} */
@@ -228,12 +231,12 @@ export async function render({ root, id, signal }) {
     (found) =>
       found
         ? traceView(found)
-        : emptyState(
+        : [coverageNotices(meta.coverage), emptyState(
             "search",
             t("This message was not found"),
             t("No archive recorded it, or its retention has ended."),
             h("a", { href: href("messages") }, t("Messages")),
-          ),
+          )],
     10000,
   );
   replace(

@@ -11,7 +11,7 @@ import { button } from "../components/form.js";
 import { card, pageHeader } from "../components/layout.js";
 import { exportRows } from "../components/progress.js";
 import { emptyState, errorState, loadingState, messageOf, notice } from "../components/states.js";
-import { coverage, followUnarchived } from "./messages/coverage.js";
+import { coverage, followUnarchived, isBeyondTopics } from "./messages/coverage.js";
 import { archiveQuery, filterForm } from "./messages/filters.js";
 import { histogram } from "./messages/histogram.js";
 import { confirmArchiveReplay } from "./messages/replay.js";
@@ -57,7 +57,7 @@ function results(page) {
       draw(
         [t("{n} row|{n} rows", { n: rows.length }), scanned].filter(Boolean).join(" · "),
         isRunning ? button(t("Stop"), stop) : next && button(t("Load older rows"), () => void search(next)),
-        [coverage(page.query), found.meta && searchWarnings(found.meta)],
+        [coverage(page.query), found.meta && searchWarnings(found.meta, isBeyondTopics)],
         isRunning
           ? undefined
           : emptyState("search", t("Nothing matches"), t("Widen the time range, or remove a filter.")),
@@ -108,7 +108,7 @@ function results(page) {
         const all = [...arrived, ...rows];
         Object.assign(tail, { cursor: meta.cursor, skipped: tail.skipped + Math.max(0, all.length - MAX_ROWS) });
         rows = all.slice(0, MAX_ROWS);
-        show(false, [failure, searchWarnings(meta)]);
+        show(false, [failure, searchWarnings(meta, isBeyondTopics)]);
         await sleep(data.length >= MAX_ROWS ? 100 : 1000, signal);
       }
     });

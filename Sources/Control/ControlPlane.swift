@@ -58,7 +58,7 @@ package final class ControlPlane: Sendable {
         self.outcomes = outcomes
         subscribers = SubscriberCensus(node: node)
         monitor = MetricSampler(node: node, rules: rules.active, access: access.access, outcomes: outcomes)
-        let archive = LocalArchive(node: node.name, rules: rules.active)
+        let archive = LocalArchive(node: node.name, rules: rules.active, coverage: rules.coverage)
         self.archive = archive
         archiveCopier = (node.hasThreads ? cluster : nil).map {
             ArchiveCopier(archive, cluster: $0, alarms: node.alarms, logger: logger)
@@ -70,6 +70,7 @@ package final class ControlPlane: Sendable {
     /// Call it once the broker has started.
     package func start() throws(ControlError) {
         try archiveCopier?.start()
+        try rules.coverage.start()
         if node.hasThreads { monitor.start() }
         peers?.serve(self)
         guard cluster != nil else { return }
@@ -84,6 +85,7 @@ package final class ControlPlane: Sendable {
         jobs.stop()
         peers?.stop()
         archive.stop()
+        rules.coverage.stop()
     }
 
     /// Whether an archive sends its files to a bucket.

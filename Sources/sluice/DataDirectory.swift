@@ -3,6 +3,8 @@ import Glibc
 
 /// The node's data directory, held by one node at a time.
 final class DataDirectory: Sendable {
+    /// Whether no node has used it before.
+    let isNew: Bool
     private let lock: Int32
 
     /// Makes the directory if need be and takes its lock, which the system releases when the process ends, however.
@@ -16,6 +18,7 @@ final class DataDirectory: Sendable {
             let reason = cause.map { String(cString: strerror($0.code.rawValue)) } ?? "\(error)"
             throw Failure("cannot create the data directory \(path): \(reason); change node.data_dir")
         }
+        isNew = access(path + "/sluice.lock", F_OK) != 0
         lock = open(path + "/sluice.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard lock >= 0 else {
             throw Failure(

@@ -72,9 +72,11 @@ struct RunningNode {
             }
         }
         self.linkCertificate = linkCertificate
+        var ruleOptions = RuleDeployment.Options(configuration)
+        ruleOptions.isFirstRun = directory.isNew
         assembly = try NodeAssembly(
             configuration, file: file, environment: .process(), node: node, access: access, cluster: cluster,
-            ruleOptions: .init(configuration), terminate: { kill(getpid(), SIGTERM) }, logger: logger)
+            ruleOptions: ruleOptions, terminate: { kill(getpid(), SIGTERM) }, logger: logger)
         let plane = assembly.plane
         server = ManagementServer(plane, configuration, logger: logger)
         watcher =
@@ -161,7 +163,7 @@ struct RunningNode {
     /// Ends what runs already of a start that fails.
     private func giveUp() {
         cluster?.stop()
-        node.stop { _ = rules.active.drain(until: .now) }
+        node.stop { _ = rules.drain(until: .now) }
     }
 
     private func announce() {
@@ -281,7 +283,7 @@ struct RunningNode {
         }
         node.stop {
             let deadline = ContinuousClock.now + configuration.drainTimeout
-            for (name, lost) in rules.active.drain(until: deadline) where lost > 0 {
+            for (name, lost) in rules.drain(until: deadline) where lost > 0 {
                 logger.error(
                     "Rows were lost at shutdown.", metadata: ["sink.name": "\(name)", "sink.lost": "\(lost)"])
             }

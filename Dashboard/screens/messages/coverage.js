@@ -24,6 +24,14 @@ export function coverage(query) {
 }
 
 /**
+ * Whether a gap says more than the notice of `coverage`, which names the topics that are archived at present.
+ * @param {CoverageGap} gap
+ */
+export function isBeyondTopics({ cause, event, until }) {
+  return !cause.startsWith("topic_") || event !== "message.publish" || until !== undefined;
+}
+
+/**
  * Follows the published messages that match the page's filters and that no archive records. An SQL condition needs the archive.
  * @param {URLSearchParams} query
  * @param {AbortSignal} signal

@@ -3,6 +3,7 @@ import { h } from "../../core/dom.js";
 import { number } from "../../core/format.js";
 import { t } from "../../core/i18n.js";
 import { href } from "../../core/router.js";
+import { coverageNotices } from "../../components/coverage.js";
 import { openDialog } from "../../components/dialog.js";
 import { diffView } from "../../components/diff.js";
 import { figure } from "../../components/layout.js";
@@ -20,9 +21,11 @@ function report({
   changed,
   changes,
   missing_nodes: missing,
+  coverage,
 }) {
   return [
     missingNodes(missing),
+    coverageNotices(coverage),
     !complete && notice("warning", t("The search of the archive reached its time limit.")),
     h(
       "div",

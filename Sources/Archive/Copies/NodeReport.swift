@@ -19,6 +19,8 @@ package struct NodeReport: Sendable, Codable {
     /// For archives without `copies`, by the cores that the node knows. Nil from 0.3.
     package var defaultCopies: Int?
     package var archives: [String: ArchiveState] = [:]
+    /// Nil from a version without coverage records.
+    package var coverage: [CoverageRecord]?
     package var unfinished: [FileEntry] = []
     /// Nil on the way to a node that has the list with this ``digest``.
     package var finished: [FileEntry]?

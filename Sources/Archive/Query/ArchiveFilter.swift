@@ -57,7 +57,7 @@ package struct ArchiveFilter: Sendable, Codable {
         return last >= period.earliest && first <= period.latest
     }
 
-    func mayMatch(_ entry: FileEntry) -> Bool {
+    package func mayMatch(_ entry: FileEntry) -> Bool {
         entry.name.series == series ?? .rows && (archive ?? entry.name.archive) == entry.name.archive
             && overlaps(entry.bounds.earliest, entry.bounds.latest)
     }

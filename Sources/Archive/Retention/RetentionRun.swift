@@ -29,6 +29,8 @@ package final class RetentionRun {
     private var state: ArchiveState
     private var saved: ArchiveState?
     private var clock: RetentionClock?
+    /// Learns of each file before it can be deleted, and of each deletion.
+    package var coverage: CoverageBook?
 
     /// - Parameter upload: nil if the archive does not upload.
     package init(archive: String, store: ArchiveStore, policy: ArchiveRetention, copies: Int?, upload: UploadTarget?)
@@ -47,6 +49,7 @@ package final class RetentionRun {
     package func apply(wall: Int64, monotonic: Int64) throws(ArchiveError) -> Outcome {
         let files = try (store.own.files() + store.copies.files()).filter { $0.file.name.archive == archive }
         let now = trustedTime(wall: wall, monotonic: monotonic, files)
+        coverage?.note(files.map(\.entry))
         var outcome = Outcome()
         var due = policy.due(files, origins: store.origins, now: now)
         if upload != nil {
@@ -105,10 +108,13 @@ package final class RetentionRun {
             state.offloadedUntil = max(state.offloadedUntil, time)
         } else if deletion.cause != .origin, store.origins?.listed.contains(entry.name) != true {
             state.deletedUntil = max(state.deletedUntil, time)
+            coverage?.noteExpiry(of: entry, by: deletion.cause.rawValue, until: time)
         }
     }
 
     private func save() throws(ArchiveError) {
+        // Its keeper retries, and reports the error.
+        try? coverage?.save()
         guard state != saved else { return }
         try state.save(in: directory)
         saved = state

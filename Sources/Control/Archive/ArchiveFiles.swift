@@ -52,14 +52,29 @@ package enum ArchiveFiles {
     package struct List: ControlMessage {
         /// Each once.
         package var files: [File]
-        /// As in ``ArchiveResult``, like the next two.
+        /// As in ``ArchiveResult``, like the next three.
         package var missingNodes: [String] = []
         package var gaps: [ArchiveGap] = []
         package var damage: [String] = []
+        package var coverage: [CoverageGap]?
+        /// What each archive records at present.
+        package var recordings: [ArchiveRecording]?
 
         package init(in store: ArchiveStore, _ request: Request) throws {
             try ArchiveOperations.check(request.archive, in: store)
             files = try ArchiveFiles.files(in: store, request, holder: nil)
+            add(try SearchCoverage(in: store), of: request.archive)
+        }
+
+        fileprivate mutating func add(_ found: SearchCoverage, of archive: String?) {
+            let all = found.recordings(of: archive)
+            recordings = all
+            // Each on its own, so that one archive does not hide another's gaps.
+            coverage = Set(all.map(\.archive) + files.map(\.archive)).sorted().flatMap { name in
+                var filter = ArchiveFilter()
+                filter.archive = name
+                return AnswerCoverage(found, filter).gaps(isEmpty: false)
+            }
         }
 
         fileprivate init(files: [File]) { self.files = files }
@@ -75,7 +90,7 @@ package enum ArchiveFiles {
         var filter = ArchiveFilter()
         filter.archive = request.archive
         let inventory = try ArchiveInventory(
-            .init(filter: filter, settles: false), plane, caller, excluding: [], listsObjects: true)
+            .init(filter: filter, settles: false, checksFiles: true), plane, caller, excluding: [], listsObjects: true)
         let (plan, missing) = inventory.plan(reader: plane.nodeName, avoiding: [])
         let gathered = try plane.gather(
             here, .init(archive: request.archive, copies: true), as: caller,
@@ -88,6 +103,7 @@ package enum ArchiveFiles {
         list.missingNodes = Set(missing + gathered.missingNodes).sorted()
         list.gaps = plan.gaps
         list.damage = inventory.notes.damage
+        list.add(inventory.coverage, of: request.archive)
         return list
     }.slow
 

@@ -18,7 +18,7 @@ package enum ArchiveOperations {
         /// For a folder without a node.
         package func run(in store: ArchiveStore) throws -> ArchivePages {
             try ArchiveOperations.check(filter.archive, in: store)
-            return ArchivePages([try run(SearchSources(store), hidesPayloads: false)])
+            return try ArchivePages(run(SearchSources(store), hidesPayloads: false), in: store, filter)
         }
 
         fileprivate func run(_ sources: SearchSources, hidesPayloads: Bool) throws -> ArchivePage {

@@ -19,11 +19,13 @@ final class LocalArchive: Sendable {
     let store: ArchiveStore
     private let node: String
     private let rules: ActiveRules
+    private let coverage: CoverageKeeper
     private let listings = ObjectListings()
     private let workers = WorkerPool("archive-query", threads: 2, queued: 16)
     private let isStopped = Atomic(false)
 
-    init(node: String, rules: ActiveRules) {
+    init(node: String, rules: ActiveRules, coverage: CoverageKeeper) {
+        self.coverage = coverage
         self.node = node
         self.rules = rules
         store = rules.environment.archives
@@ -84,8 +86,22 @@ final class LocalArchive: Sendable {
         }
     }
 
-    /// - Parameter identity: nil on a standalone node.
-    func report(_ identity: Identity?) throws(ArchiveError) -> NodeReport { try listing(identity ?? Identity()).report }
+    /// For a search, with the archives' backlogs among their losses.
+    /// - Parameters:
+    ///   - identity: nil on a standalone node.
+    ///   - isBehind: whether the search has waited in vain for queued rows. Otherwise only a stalled archive has a backlog.
+    func report(_ identity: Identity?, isBehind: Bool) throws(ArchiveError) -> NodeReport {
+        // Before the files, so that a row is either reported or found.
+        let backlogs = rules.environment.coverage.records.compactMap { record in
+            coverage.backlog(of: record).flatMap { isBehind || $0.detail != nil ? (record.archive, $0) : nil }
+        }
+        var report = try listing(identity ?? Identity()).report
+        for (archive, gap) in backlogs {
+            guard let index = report.coverage?.firstIndex(where: { $0.archive == archive }) else { continue }
+            report.coverage?[index].losses.append(gap)
+        }
+        return report
+    }
 
     func listing(_ identity: Identity) throws(ArchiveError) -> (report: NodeReport, files: [ListedFile]) {
         var report = NodeReport(
@@ -94,7 +110,8 @@ final class LocalArchive: Sendable {
         let oldest = handles.compactMap { $0.status().oldestAge }.max() ?? .zero
         // A shard may hold rows for a moment.
         report.completeUntil -= Int64(oldest / .milliseconds(1)) + 100
-        let files = try store.files()
+        let (records, files) = try rules.environment.coverage.records(around: store.files)
+        report.coverage = records
         report.setFiles(files.map(\.entry))
         report.archives = try store.states()
         return (report, files)

@@ -20,6 +20,8 @@ package final class RuleDeployment: Sendable {
         package var readsFiles = true
         /// Whether a node that starts with invalid files is not ready until they are fixed.
         package var requiresValid = false
+        /// Whether no node has used the data directory before.
+        package var isFirstRun = false
 
         package init(
             paths: [String], requiresPaths: Bool, testsOnLoad: RuleFileSettings.TestsOnLoad, nodeName: String,
@@ -74,6 +76,14 @@ package final class RuleDeployment: Sendable {
     }
 
     package var active: ActiveRules { installer.active }
+
+    var coverage: CoverageKeeper { installer.coverage }
+
+    /// See ``ActiveRules/drain(until:)``. It also records that the archives have stopped in order.
+    package func drain(until deadline: ContinuousClock.Instant) -> [(name: String, lost: Int)] {
+        defer { coverage.close() }
+        return active.drain(until: deadline)
+    }
 
     /// The active rules and actions as they were compiled.
     var definitions: RuleSetDefinition { installer.definitions }

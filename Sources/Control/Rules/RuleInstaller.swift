@@ -20,6 +20,7 @@ final class RuleInstaller: Sendable {
 
     let active: ActiveRules
     let compiler: RuleCompiler
+    let coverage: CoverageKeeper
     private let alarms: AlarmTable
     private let logger: Logger
     private let state = Mutex(State())
@@ -27,6 +28,7 @@ final class RuleInstaller: Sendable {
     init(node: BrokerNode, options: RuleDeployment.Options, environment: Environment, logger: Logger) {
         active = ActiveRules(node: node, options: options.sinks, logger: logger)
         compiler = RuleCompiler(options: options, environment: environment)
+        coverage = CoverageKeeper(node: node, rules: active, isFirstRun: options.isFirstRun, logger: logger)
         alarms = node.alarms
         self.logger = logger
     }
@@ -61,12 +63,14 @@ final class RuleInstaller: Sendable {
         _ rules: CommittedRules, as generation: RuleGeneration?, in clusterID: UInt64 = 0,
         mayFail: (ActionDefinition) -> Bool
     ) throws(SinkFailure) -> ActiveRules.Changes {
-        let changes = try active.install(
-            rules.loaded,
-            as: generation.map {
-                .init(clusterID: clusterID, number: $0.number, objects: $0.objects.mapValues(\.generation))
-            },
-            mayFail: mayFail)
+        let changes = try coverage.recording(rules.loaded) { () throws(SinkFailure) in
+            try active.install(
+                rules.loaded,
+                as: generation.map {
+                    .init(clusterID: clusterID, number: $0.number, objects: $0.objects.mapValues(\.generation))
+                },
+                mayFail: mayFail)
+        }
         compiler.remember(referencedFiles: rules.files)
         let loops = rules.loaded.definition.bridgeLoops
         for (id, loop) in loops.sorted(by: <) where state.withLock({ $0.bridgeLoops[id] }) != loop {

@@ -71,6 +71,8 @@ package struct SinkDefinition: Sendable {
     /// Unless it is an archive: appends the text of a body that ``RowHeader/Flags/isPacked``, for an archive's dead letters
     /// that are replayed to it.
     package var unpack: Unpacker?
+    /// Called on the sink's thread with the rows that have ended undelivered since the last call.
+    package var onLoss: (@Sendable (LostRows) -> Void)?
 
     package typealias Unpacker = @Sendable (Bytes, OutputBuffer) -> Void
 

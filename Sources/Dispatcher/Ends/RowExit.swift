@@ -31,6 +31,8 @@ struct RowExit {
     /// For the alarm and the log output.
     struct Report: Sendable {
         var losses = RowLosses()
+        /// For ``SinkDefinition/onLoss``.
+        var lost = LostRowsByCause()
         /// Why the last row has failed.
         var reason: String?
         /// The same, if no attempt has reported it.
@@ -86,14 +88,17 @@ struct RowExit {
         switch policy {
         case .queueFull:
             report.losses.queueFull += 1
+            report.lost.queueFull.add(at: frame.eventMilliseconds)
             return Receipt(.queueFull, frame)
         case .maxAge:
             report.losses.expired += 1
+            report.lost.expired.add(at: frame.eventMilliseconds)
             return Receipt(.expired, frame)
         // Its publisher has asked for that, so it is no loss to report.
         case .messageExpiry: return Receipt(.expired, frame)
         case .stopped:
             assert(!frame.place.isStored, "A stop leaves stored rows in their log.")
+            report.lost.stopped.add(at: frame.eventMilliseconds)
             return Receipt(.stopped, frame)
         }
     }
@@ -102,6 +107,7 @@ struct RowExit {
     mutating func drop(_ span: RowSpan) -> Receipt {
         droppedSpans.append(span)
         report.losses.queueFull += span.count
+        report.lost.queueFull.add(unread: span.count)
         return Receipt(.queueFull, rows: span.count, bytes: span.bytes, isStored: true)
     }
 
@@ -125,6 +131,11 @@ struct RowExit {
                 outcomes += messages.compactMap { TracedOutcome(frame, .republished, as: $0) }
             }
             settled.append(frame.place)
+            if failure.isExpired {
+                report.lost.expired.add(at: frame.eventMilliseconds)
+            } else {
+                report.lost.failed.add(at: frame.eventMilliseconds)
+            }
             return Receipt(failure.isExpired ? .expired : .failed, frame)
         }
     }
@@ -141,11 +152,15 @@ struct RowExit {
     mutating func endDamaged(_ rows: Int, at places: [RowPlace] = []) -> Receipt {
         for place in places { settled.append(place) }
         report.losses.failed += rows
+        report.lost.failed.add(unread: rows)
         report.reason = "damaged on disk"
         report.error = report.reason
         return Receipt(.failed, rows: rows, bytes: 0, isStored: true)
     }
 
     /// Ends rows that could not be rendered, and whose events the action's `on_error` has taken. Their shard has traced both.
-    func endInErrorAction(_ rows: Int) -> Receipt { Receipt(.failed, rows: rows, bytes: 0, isStored: true) }
+    mutating func endInErrorAction(_ rows: Int) -> Receipt {
+        report.lost.failed.add(unread: rows)
+        return Receipt(.failed, rows: rows, bytes: 0, isStored: true)
+    }
 }

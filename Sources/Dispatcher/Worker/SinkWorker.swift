@@ -232,10 +232,13 @@ final class SinkWorker: WriteObserver, @unchecked Sendable {
         guard orders.stopAt != nil || orders.mode == .removed && orders.isConfirmed else { return .max }
         if orders.mode == .removed, version.settings.storesRemovedRows { storeMemoryRows() }
         let hasEnded = control.end {
-            inbox.withBuffer { buffer in
+            let (count, lost) = inbox.withBuffer { buffer in
                 buffer.close()
-                return buffer.uses.total.droppedStopped
+                return (buffer.uses.total.droppedStopped, exchange(&buffer.exit.report.lost, with: LostRowsByCause()))
             }
+            // Before the end shows, since a stopping node exits then.
+            if let onLoss = version.definition.onLoss { lost.forEach(onLoss) }
+            return count
         }
         guard hasEnded else { return now }
         takeDrops(for: nil, now)

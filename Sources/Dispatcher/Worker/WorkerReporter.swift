@@ -9,6 +9,7 @@ struct WorkerReporter {
     private let control: WorkerControl
     private var logger: Logger
     private var sinkID = ""
+    private var onLoss: (@Sendable (LostRows) -> Void)?
     private var receiver = ReceiverMonitor()
     private var losses = LossMonitor()
     private var refusals = RefusalMonitor()
@@ -36,6 +37,7 @@ struct WorkerReporter {
     /// What the last version's receiver did says nothing about the next one's.
     mutating func begin(_ definition: SinkDefinition) {
         sinkID = definition.id
+        onLoss = definition.onLoss
         logger[metadataKey: "sink.name"] = "\(sinkID)"
         receiver = ReceiverMonitor()
         refusals = RefusalMonitor()
@@ -59,6 +61,7 @@ struct WorkerReporter {
 
     mutating func note(_ ended: RowExit.Report, _ now: Int64) {
         unaffected.note(ended, now)
+        if let onLoss { ended.lost.forEach(onLoss) }
         if let problem = ended.replyProblem {
             replies.note(problem, now)
             report.lastError = ("a reply has failed: \(problem)", now)

@@ -17,8 +17,13 @@ enum ArchiveRoutes {
         var warnings: [String]
         var missingNodes: [String]
         var gaps: [ArchiveGap]
+        var coverage: [CoverageGap]
         var since: Int64?
         var until: Int64?
+    }
+    struct Coverage: ControlMessage {
+        var archives: [ArchiveRecording]
+        var coverage: [CoverageGap]
     }
     struct Requests: ControlMessage {
         var data: [PastRequests.Request]
@@ -64,6 +69,11 @@ enum ArchiveRoutes {
             let list = try request.run(ArchiveFiles.list, wanted)
             request.noteMissing(list.missingNodes)
             return try request.page(of: list.files)
+        },
+        .get("/archive/coverage", "Show what the archives record, and their gaps", query: ["archive"]) { request in
+            let list = try request.run(ArchiveFiles.list, .init(archive: request.string("archive")))
+            request.noteMissing(list.missingNodes)
+            return Coverage(archives: list.recordings ?? [], coverage: list.coverage ?? [])
         },
         .change(.post, "/archive/rotate", "Finish the open files", query: ["archive", "node"]) {
             try $0.broadcast(ArchiveOperations.rotate, .init(archive: $0.string("archive")))
@@ -132,14 +142,16 @@ enum ArchiveRoutes {
         Meta(
             hasnext: result.cursor != nil, cursor: result.cursor, statistics: result.statistics, damage: result.damage,
             warnings: result.warnings,
-            missingNodes: result.missingNodes, gaps: result.gaps, since: result.since, until: result.until)
+            missingNodes: result.missingNodes, gaps: result.gaps, coverage: result.coverage ?? [], since: result.since,
+            until: result.until)
     }
 
     private static func stats(_ count: ArchiveStatsRequest, _ request: APIRequest) throws -> HTTPReply {
         let result = try request.run(ArchiveStatsOperations.stats, count)
         let meta = Meta(
             hasnext: false, statistics: result.statistics, damage: result.damage, warnings: result.warnings,
-            missingNodes: result.missingNodes, gaps: result.gaps, since: result.since, until: result.until)
+            missingNodes: result.missingNodes, gaps: result.gaps, coverage: result.coverage ?? [], since: result.since,
+            until: result.until)
         return try reply(result.groups.map { count.row($0).text }, meta, request)
     }
 

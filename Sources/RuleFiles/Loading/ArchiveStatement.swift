@@ -31,6 +31,16 @@ enum ArchiveStatement {
     }
 
     /// - Parameter includesRefused: a message with an invalid delay is dropped with `$delayed/…` still in its topic.
+    /// To which of an event's rows a result of ``sql(triggers:recordsEvents:deliveries:)`` is limited. It reads the text,
+    /// because references in the filters are replaced only after the statement is made.
+    static func limits(of event: EventName, in sql: String) -> (topics: [String]?, onlyRefusals: Bool) {
+        guard let mention = sql.firstRange(of: "event != '\(event.rawValue)'") else { return (nil, false) }
+        let list = /(?: AND event != '[^']*')*\)((?: OR topic =~ '[^']*')+)/
+        guard let match = sql[mention.upperBound...].prefixMatch(of: list) else { return (nil, true) }
+        let parts = match.1.split(separator: "'", omittingEmptySubsequences: false)
+        return (stride(from: 1, to: parts.count, by: 2).map { String(parts[$0]) }, false)
+    }
+
     private static func only(_ events: [EventName], of filters: [String], includesRefused: Bool = false) -> String {
         // A level that SQL text cannot hold matches any level.
         let patterns = filters.map { filter in

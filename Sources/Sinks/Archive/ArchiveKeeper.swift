@@ -32,6 +32,7 @@ final class ArchiveKeeper: @unchecked Sendable {
         retention = try RetentionRun(
             archive: settings.name, store: settings.store, policy: settings.retention, copies: settings.copies,
             upload: settings.upload)
+        retention.coverage = settings.coverage
         uploader = settings.upload.map { ArchiveUploader(settings, target: $0, logger: logger) }
     }
 

@@ -17,6 +17,7 @@ package final class ArchiveSink: Sink, @unchecked Sendable {
         package let retention: ArchiveRetention
         package let upload: UploadTarget?
         let store: ArchiveStore
+        let coverage: CoverageBook
         let node: String
         let limits: ArchiveWriter.Limits
         /// Nil for the default, which follows the cluster's cores.

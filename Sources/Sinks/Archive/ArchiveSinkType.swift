@@ -86,7 +86,7 @@ struct ArchiveSinkType: SinkType {
         }
         let settings = ArchiveSink.Settings(
             name: values[Fields.folder] ?? action.name, retention: retention, upload: upload,
-            store: environment.archives,
+            store: environment.archives, coverage: environment.coverage,
             node: environment.nodeName,
             limits: .init(length: values[Fields.rotate][Fields.size].bytes, size: retention.maxFileSize),
             copies: values[Fields.copies],
@@ -106,6 +106,7 @@ struct ArchiveSinkType: SinkType {
         definition.clientCertificateFile = upload?.clientCertificateFile
         definition.takesPackedRows = redaction(values) == nil
         definition.archiveKey = RowTrace.key(ofArchive: settings.name)
+        definition.onLoss = { settings.note($0) }
         return definition
     }
 

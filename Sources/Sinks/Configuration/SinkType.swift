@@ -41,6 +41,7 @@ package struct SinkEnvironment: Sendable {
     /// Whether the node has a WAL for buffered rows and dead letters.
     package let hasStore: Bool
     package let archives: ArchiveStore
+    package let coverage: CoverageBook
     package var nodeName = ""
     /// Has the clock of the rows' timestamps.
     package var runtime: any Runtime = SystemRuntime()
@@ -54,6 +55,7 @@ package struct SinkEnvironment: Sendable {
         self.dataDirectory = dataDirectory
         self.hasStore = hasStore
         archives = ArchiveStore(dataDirectory: dataDirectory)
+        coverage = CoverageBook(archives)
     }
 }
 

@@ -26,6 +26,7 @@ struct ArchiveCommands: ParsableCommand {
         @Flag(help: "List an event once although several archives record it.") var distinct = false
         @Flag(help: "Keep printing rows as they are archived.") var follow = false
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
+        @Flag(help: "Exit with 1 if the archives have not recorded all that is asked for.") var requireCoverage = false
         @OptionGroup var source: ArchiveSource
 
         func run() throws {
@@ -39,7 +40,8 @@ struct ArchiveCommands: ParsableCommand {
                 var printer = RowPrinter(
                     format, columns: select == nil ? format.rowColumns : nil, zone: try filter.time.tableZone())
                 try ArchivePager(
-                    search: search, limit: limit, allowsPartial: filter.allowPartial, zone: filter.time.zone()
+                    search: search, limit: limit, allowsPartial: filter.allowPartial, zone: filter.time.zone(),
+                    isJSON: source.target.json, requiresCoverage: requireCoverage
                 )
                 .run(query) { try printer.print($0) }
             }
@@ -58,6 +60,7 @@ struct ArchiveCommands: ParsableCommand {
         @OptionGroup var filter: ArchiveFilterOptions
         @Option(help: "Count this event, such as client.disconnected; may be repeated.") var event: [String] = []
         @Option(help: "The default is a table on a terminal, else jsonl.") var format: RowPrinter.Format?
+        @Flag(help: "Exit with 1 if the archives have not recorded all that is asked for.") var requireCoverage = false
         @OptionGroup var source: ArchiveSource
 
         func run() throws {
@@ -67,9 +70,10 @@ struct ArchiveCommands: ParsableCommand {
                 var request = ArchiveStatsRequest(query: query, by: by, every: every)
                 if every != nil { request.follow(try filter.time.zone()) }
                 let result = try source.stats(request)
-                var report = SearchReport(zone: try filter.time.zone())
+                var report = SearchReport(zone: try filter.time.zone(), isJSON: source.target.json)
                 report.add(
-                    missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings)
+                    missing: result.missingNodes, gaps: result.gaps, damage: result.damage, warnings: result.warnings,
+                    coverage: result.coverage)
                 // The periods begin at local hours and days.
                 var printer = RowPrinter(
                     format ?? .standard(json: source.target.json), columns: request.columns,
@@ -78,12 +82,14 @@ struct ArchiveCommands: ParsableCommand {
                 report.print(since: result.since, until: result.until)
                 report.print(result.statistics, found: result.groups.reduce(0) { $0 + $1.messages })
                 try report.requireComplete(unless: filter.allowPartial)
+                if requireCoverage { try report.requireCoverage() }
             }
         }
     }
 
     struct List: ParsableCommand {
-        static let configuration = command("ls", "Show what the archives of all nodes hold, by day.")
+        static let configuration = command(
+            "ls", "Show what the archives of all nodes hold by day, and what they record.")
 
         @Argument(help: "Only this archive.") var archive: String?
         @Flag(help: "One line for each file.") var files = false
@@ -94,16 +100,20 @@ struct ArchiveCommands: ParsableCommand {
                 let list = try source.files(.init(archive: archive))
                 Console.write(
                     source.target.json
-                        ? try ControlJSON.encode(list.files, pretty: true) + "\n".utf8 : Array(table(list.files).utf8))
-                var report = SearchReport(zone: .system)
-                report.add(missing: list.missingNodes, gaps: list.gaps, damage: list.damage)
+                        ? try ControlJSON.encode(list.files, pretty: true) + "\n".utf8 : Array(table(list).utf8))
+                var report = SearchReport(zone: .system, isJSON: source.target.json)
+                report.print(list.recordings ?? [])
+                report.add(missing: list.missingNodes, gaps: list.gaps, damage: list.damage, coverage: list.coverage)
                 try report.requireComplete()
             }
         }
 
-        private func table(_ found: [ArchiveFiles.File]) -> String {
+        private func table(_ list: ArchiveFiles.List) -> String {
+            let found = list.files
             guard !found.isEmpty else {
-                return "Nothing is archived.\nNext: write `archive: {flow: {}}` into a rule file\n"
+                let isRecording = list.recordings?.contains { $0.state == .recording } == true
+                return "Nothing is archived.\n"
+                    + (isRecording ? "" : "Next: write `archive: {flow: {}}` into a rule file\n")
             }
             let groups = Dictionary(grouping: found) {
                 [$0.archive, String(Text.time($0.earliest ?? $0.latest).prefix(10)), $0.node, files ? $0.path : ""]

@@ -8,17 +8,21 @@ struct ArchivePager {
     let limit: Int?
     let allowsPartial: Bool
     let zone: LocalZone
+    var isJSON = false
+    var requiresCoverage = false
 
     func run(_ first: ArchiveQuery, rows handle: ([String]) throws -> Void) throws {
         var (query, count, statistics) = (first, 0, ArchivePage.Statistics())
-        var report = SearchReport(zone: zone)
+        var report = SearchReport(zone: zone, isJSON: isJSON)
         var period: (since: Int64?, until: Int64?)
         let progress = ProgressLine()
         repeat {
             query.limit = min(Window.maxLimit, (limit ?? .max) - count)
             let page = try search(query)
             progress.clear()
-            report.add(missing: page.missingNodes, gaps: page.gaps, damage: page.damage, warnings: page.warnings)
+            report.add(
+                missing: page.missingNodes, gaps: page.gaps, damage: page.damage, warnings: page.warnings,
+                coverage: page.coverage)
             let rows = Array(page.rows.prefix((limit ?? .max) - count))
             try handle(rows)
             count += rows.count + (page.omittedRows ?? 0)
@@ -37,5 +41,6 @@ struct ArchivePager {
             Problems.print(line: "To continue, add: --cursor \(cursor)")
         }
         try report.requireComplete(unless: allowsPartial)
+        if requiresCoverage { try report.requireCoverage() }
     }
 }

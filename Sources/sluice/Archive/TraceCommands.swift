@@ -56,7 +56,9 @@ struct TraceCommands: ParsableCommand {
                 try time.setPeriod(of: &query, since: since, until: until)
                 var (timeline, isEmpty) = (TimelinePrinter(zone: try time.tableZone()), true)
                 defer { timeline.finish() }
-                try ArchivePager(search: search, limit: nil, allowsPartial: false, zone: time.zone()).run(query) {
+                try ArchivePager(
+                    search: search, limit: nil, allowsPartial: false, zone: time.zone(), isJSON: source.target.json
+                ).run(query) {
                     rows in
                     isEmpty = isEmpty && rows.isEmpty
                     if source.target.json {

@@ -1,5 +1,6 @@
 import Archive
 import ArgumentParser
+import Control
 import FoundationEssentials
 import Glibc
 import JSONTree
@@ -61,12 +62,25 @@ struct ArchiveTry {
             } catch { failures.append(error.description) }
         }
         progress.clear()
+        try reportCoverage(of: run.summary)
         let failure = failures.isEmpty ? nil : failures.joined(separator: "\n")
         Problems.print(line: json ? jsonSummary(run.summary, failure) : summary(run.summary))
         if let failure { throw unreadable(failure) }
         if run.summary.badLines > 0 { throw ExitCode(5) }
         if run.summary.failed > 0 { throw ExitCode(4) }
         if run.summary.rows == 0 { throw ExitCode(3) }
+    }
+
+    /// Of the managed archives among the paths.
+    private func reportCoverage(of summary: ArchiveRun.Summary) throws {
+        let statement = StatementComparison(rule, previous: nil)
+        var filter = ArchiveFilter()
+        filter.sources = .init(filters: statement.filters, events: statement.events)
+        var report = CoverageReport(zone: .system, isJSON: json)
+        for path in paths {
+            let store = ArchiveStore(folder: URL(fileURLWithPath: path).standardizedFileURL.path)
+            report.add(try AnswerCoverage(in: store, filter).gaps(isEmpty: summary.matched == 0))
+        }
     }
 
     /// A folder stands for the JSON Lines files below it, in the order of their names.

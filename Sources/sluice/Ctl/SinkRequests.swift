@@ -30,7 +30,7 @@ struct SinkRequests: NodeCommand {
             query.cursor = page.search.cursor
             report.add(
                 missing: page.search.missingNodes, gaps: page.search.gaps, damage: page.search.damage,
-                warnings: page.search.warnings)
+                warnings: page.search.warnings, coverage: page.search.coverage)
         } while query.cursor != nil && requests.count < limit
         try node.print(requests, text: try table(requests))
         report.print(since: page.search.since, until: page.search.until)

@@ -130,6 +130,11 @@ final class ReportBook: Sendable {
         hasher.combine(report.digest)
         hasher.combine(report.unfinished.map(\.name))
         hasher.combine(report.archives)
+        for record in report.coverage ?? [] {
+            hasher.combine(record.periods)
+            hasher.combine(record.losses)
+            hasher.combine(record.files)
+        }
         hasher.combine([report.isFinal, report.endedAt == nil])
         return hasher.finalize()
     }

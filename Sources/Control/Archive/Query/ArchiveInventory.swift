@@ -9,6 +9,8 @@ struct ArchiveInventory {
         var filter: ArchiveFilter
         /// Whether to wait for the rows that are being written.
         var settles: Bool
+        /// Whether to look for files that somebody has deleted.
+        var checksFiles: Bool?
     }
 
     struct Part: ControlMessage {
@@ -18,16 +20,24 @@ struct ArchiveInventory {
         var linked: [String]
         /// All that run or have files.
         var archives: [String]
+        /// With `checksFiles`: the files of these reports that lie just outside the filter.
+        var nearby: [FileEntry]?
     }
 
     static let here = ControlOperation<Request, Part>.query("archive.inventory") { plane, _, request in
-        if request.settles { plane.archive.awaitQueuedRows() }
-        let own = try plane.archive.report(plane.archiveCopier?.identity)
-        let names = own.files.map(\.name.archive) + own.archives.keys + plane.archive.sinks.map(\.archive.settings.name)
+        let isBehind = request.settles && !plane.archive.awaitQueuedRows()
+        let own = try plane.archive.report(plane.archiveCopier?.identity, isBehind: isBehind)
+        let absent = plane.archiveCopier?.absent ?? []
+        let names =
+            own.files.map(\.name.archive) + own.archives.keys + (own.coverage ?? []).map(\.archive)
+            + plane.archive.sinks.map(\.archive.settings.name)
+        let wider = request.filter.forFileCheck
         return Part(
             own: own.limited(to: request.filter),
-            absent: plane.archiveCopier?.absent.map { $0.limited(to: request.filter) } ?? [],
-            linked: Array((plane.cluster?.alive ?? [:]).keys), archives: Array(Set(names)))
+            absent: absent.map { $0.limited(to: request.filter) },
+            linked: Array((plane.cluster?.alive ?? [:]).keys), archives: Array(Set(names)),
+            nearby: request.checksFiles == true
+                ? ([own] + absent).flatMap(\.files).filter { wider.mayMatch($0) && !request.filter.mayMatch($0) } : nil)
     }.unredacted.with(peerTimeout: .seconds(10))
 
     let filter: ArchiveFilter
@@ -35,6 +45,7 @@ struct ArchiveInventory {
     private(set) var objects: [FileEntry] = []
     /// Has the warnings and the damage that planning has found.
     private(set) var notes = ArchivePage()
+    private(set) var coverage: SearchCoverage
     private let absent: [NodeReport]
     private let silent: [String]
     /// Milliseconds since 1970.
@@ -63,11 +74,16 @@ struct ArchiveInventory {
             .compactMap { $0.max { $0.time < $1.time } }
             .filter { stored in !reports.contains { $0.instance == stored.instance } }.sorted { $0.node < $1.node }
         settings = Dictionary(plane.archive.sinks.map { ($0.archive.settings.name, $0.archive.settings) }) { $1 }
+        coverage = SearchCoverage(running: reports, absent: absent)
+        coverage.hasSilentNodes = !silent.isEmpty
+        // A node of an earlier version does not tell all that it has.
+        if request.checksFiles == true, parts.allSatisfy({ $0.nearby != nil }) {
+            coverage.files = (reports + absent).flatMap(\.files) + parts.flatMap { $0.nearby ?? [] }
+        }
         let known = Set(parts.flatMap(\.archives) + absent.flatMap(\.archives.keys))
         if silent.isEmpty { try Self.check(filter.archive, among: known) }
-        for archive in known.sorted() where (filter.archive ?? archive) == archive {
-            if listsObjects { listObjects(of: archive, plane) }
-            noteRetention(of: archive)
+        for archive in known.sorted() where listsObjects && (filter.archive ?? archive) == archive {
+            listObjects(of: archive, plane)
         }
     }
 
@@ -114,35 +130,18 @@ struct ArchiveInventory {
     /// Whether the query reaches back to that time.
     private func reaches(_ time: Int64) -> Bool { time > 0 && time >= filter.publishedAt ?? filter.since ?? .min }
 
-    private mutating func noteRetention(of archive: String) {
-        let deleted = latest(\.deletedUntil, of: archive)
-        if reaches(deleted), filter.series != .trace {
-            notes.warnings.append(
-                "retention has deleted rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: deleted))")
-        }
-        if let target = settings[archive]?.upload,
-            case let moved = latest({ $0.offloadedUntil(outside: target) }, of: archive), reaches(moved)
-        {
-            notes.warnings.append(
-                "rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: moved)) were uploaded to another bucket or prefix, which was not searched"
-            )
-        }
-        let offloaded = latest(\.offloadedUntil, of: archive)
-        if reaches(offloaded), !listed.contains(archive), notes.damage.isEmpty {
-            notes.warnings.append(
-                "rows of \(archive) up to \(Timestamp.rfc3339(milliseconds: offloaded)) are only in object storage, which was not searched"
-            )
-        }
-    }
-
     private mutating func listObjects(of archive: String, _ plane: ControlPlane) {
         guard let target = settings[archive]?.upload else { return }
         let token = reports.map { "\($0.instance) \($0.archives[archive]?.offloads ?? 0)" }.hashValue
-        switch plane.archive.objects(of: archive, in: target, for: filter, token: token) {
+        let wanted = coverage.files == nil ? filter : filter.forFileCheck
+        switch plane.archive.objects(of: archive, in: target, for: wanted, token: token) {
         case .success(let found):
-            objects += found
+            objects += found.filter(filter.mayMatch)
+            coverage.files? += found
+            coverage.buckets[archive] = .listed(target)
             listed.insert(archive)
         case .failure(let error):
+            coverage.buckets[archive] = .failed
             let sentence = "the uploaded files of \(archive) cannot be listed: \(error)"
             // Otherwise the nodes still have all that they have uploaded of the period.
             if reaches(latest(\.offloadedUntil, of: archive)) {

@@ -104,13 +104,17 @@ package struct ArchiveQuery: ControlMessage {
             order: request.order ?? .oldest)
         if follow != true { position.countFiles(&page.statistics) }
         position.after = page.next
+        if !page.matches.isEmpty { position.hasRows = true }
+        let isEmpty = position.hasRows != true && page.next == nil
         position.ends = request.ends.map {
             $0.filter { old in !page.ends.contains { $0.node == old.node && $0.archive == old.archive } } + page.ends
         }
         return ArchiveResult(
             rows: page.matches.map(\.json), cursor: page.next != nil || follow == true ? try position.text() : nil,
-            reached: page.next?.time, statistics: page.statistics, damage: page.damage, warnings: page.warnings,
-            missingNodes: found.missing, gaps: found.gaps, since: position.since, until: position.until)
+            reached: page.next?.time, statistics: page.statistics, damage: page.damage,
+            warnings: found.coverage.adding(to: page.warnings, isEmpty: isEmpty),
+            missingNodes: found.missing, gaps: found.gaps, coverage: found.coverage.gaps(isEmpty: isEmpty),
+            since: position.since, until: position.until)
     }
 
     private func checkedOrder(_ position: Cursor) throws(ControlError) -> ArchiveOrder {
@@ -133,6 +137,7 @@ package struct ArchiveQuery: ControlMessage {
         var order: ArchiveOrder?
         var files: UInt32?
         var filesDone: UInt32?
+        var hasRows: Bool?
 
         /// A page counts only the files from its start on; this makes the counts those of all pages so far.
         mutating func countFiles(_ statistics: inout ArchivePage.Statistics) {
@@ -170,6 +175,8 @@ package struct ArchiveResult: ControlMessage {
     /// The nodes whose rows are or may be missing.
     package var missingNodes: [String]
     package var gaps: [ArchiveGap]
+    /// What the archives have not recorded, or no longer have. ``warnings`` has its sentences too.
+    package var coverage: [CoverageGap]?
     /// The period that is searched, in milliseconds since 1970.
     package var since: Int64?
     package var until: Int64?

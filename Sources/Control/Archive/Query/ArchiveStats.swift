@@ -65,7 +65,8 @@ package struct ArchiveStatsRequest: ControlMessage {
         let page = ArchivePage(merging: found.pages, limit: .max)
         return ArchiveStats(
             groups: groups, since: filter.since, until: filter.until, statistics: page.statistics, damage: page.damage,
-            warnings: page.warnings, missingNodes: found.missing, gaps: found.gaps)
+            warnings: found.coverage.adding(to: page.warnings, isEmpty: groups.isEmpty), missingNodes: found.missing,
+            gaps: found.gaps, coverage: found.coverage.gaps(isEmpty: groups.isEmpty))
     }
 
     private static func duration(_ text: String?, of name: String) throws(ControlError) -> Duration? {
@@ -100,6 +101,7 @@ package struct ArchiveStats: ControlMessage {
     package var warnings: [String]
     package var missingNodes: [String]
     package var gaps: [ArchiveGap]
+    package var coverage: [CoverageGap]?
 }
 
 package enum ArchiveStatsOperations {
@@ -116,7 +118,7 @@ package enum ArchiveStatsOperations {
             let archives =
                 filter.archive == nil ? try store.own.files().map(\.file.name).filter { $0.series == .rows } : []
             let warning = RepeatedEvents.warning(archives: archives.map(\.archive), "counted")
-            return (try merged(tally.groups), ArchivePages([tally.page]).adding(warning: warning))
+            return try (merged(tally.groups), ArchivePages(tally.page, in: store, filter).adding(warning: warning))
         }
     }
 

@@ -1,4 +1,4 @@
-import Archive
+package import Archive
 import RuleFiles
 
 /// Evaluates a statement for the newest archived events of all nodes. Nothing is stored or sent.
@@ -32,6 +32,8 @@ package enum ArchiveTrial {
         @Nullable package var changed: Int? = nil
         package var changes: [Change] = []
         package var missingNodes: [String] = []
+        /// As in ``ArchiveResult``, from the oldest event that was read.
+        package var coverage: [CoverageGap]?
     }
 
     private static let maxEvents = 10_000
@@ -59,9 +61,16 @@ package enum ArchiveTrial {
         }
         // The search goes from new to old, and state needs the other order.
         var held: (lines: [String], bytes: Int) = ([], 0)
-        let (isComplete, missing) = try search(
-            comparison, limit: request.limit ?? 1000, ClusterSearch(plane: plane, caller: caller).page
-        ) { line in
+        var gaps: [CoverageGap]?
+        func page(_ search: ArchiveOperations.Search) throws -> ArchivePages {
+            let found = try ClusterSearch(plane: plane, caller: caller).page(search)
+            let page = ArchivePage(merging: found.pages, limit: search.limit, order: .newest)
+            let all = gaps ?? found.coverage.gaps(isEmpty: page.matches.isEmpty && page.next == nil)
+            gaps = all
+            summary.coverage = all.filter { $0.overlaps(min(page.next?.time ?? 0, .max - 1)..<Int64.max) }
+            return found
+        }
+        let (isComplete, missing) = try search(comparison, limit: request.limit ?? 1000, page) { line in
             if comparison.isStateful {
                 held.lines.append(line)
                 held.bytes += line.utf8.count

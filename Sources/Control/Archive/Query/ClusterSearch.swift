@@ -7,8 +7,23 @@ package struct ArchivePages {
     /// The nodes whose rows are or may be missing.
     var missing: [String] = []
     var gaps: [ArchiveGap] = []
+    /// The pages' warnings have the sentences of its gaps, except of those that only an empty answer has.
+    private(set) var coverage = AnswerCoverage()
 
     package init(_ pages: [ArchivePage]) { self.pages = pages }
+
+    /// Of a folder without a node.
+    init(_ page: ArchivePage, in store: ArchiveStore, _ filter: ArchiveFilter) throws(ArchiveError) {
+        pages = [page]
+        let coverage = try SearchCoverage(in: store)
+        pages[0].warnings += coverage.problems
+        add(AnswerCoverage(coverage, filter))
+    }
+
+    fileprivate mutating func add(_ coverage: AnswerCoverage) {
+        self.coverage = coverage
+        pages[pages.count - 1].warnings += coverage.gaps(isEmpty: false).map(\.message)
+    }
 
     /// One sentence for each missing node or gap.
     var absences: [String] {
@@ -54,7 +69,7 @@ struct ClusterSearch {
         let wanted = ArchiveInventory.Request(
             filter: request.filter.resumed(after: request.after, request.order ?? .oldest),
             settles: request.after == nil && !isFollowing)
-        return try run(wanted, listsObjects: !isFollowing) { plan, inventory in
+        return try run(wanted, listsObjects: !isFollowing, covering: request.filter) { plan, inventory in
             var request = request
             request.scopes = isFollowing ? nil : plan.scopes
             let nodes = isFollowing ? inventory.reports.map(\.node) : Array(plan.scopes.keys)
@@ -70,10 +85,14 @@ struct ClusterSearch {
         }.found
     }
 
+    /// - Parameter whole: the filter of all pages, if `wanted` leaves out earlier ones.
     func run<Value>(
-        _ wanted: ArchiveInventory.Request, listsObjects: Bool = true,
+        _ wanted: ArchiveInventory.Request, listsObjects: Bool = true, covering whole: ArchiveFilter? = nil,
         _ body: (QueryPlan, ArchiveInventory) throws -> Attempt<Value>
     ) throws -> (value: Value, found: ArchivePages) {
+        var wanted = wanted
+        // Only a first page lists the files of the whole period.
+        wanted.checksFiles = wanted.settles && listsObjects && wanted.filter.series != .trace
         var avoided: Set<QueryPlan.Source> = []
         var excluded: Set<String> = []
         for number in 1... {
@@ -96,6 +115,7 @@ struct ClusterSearch {
             }
             found.missing = Set(missing + attempt.failures.map(\.node)).sorted()
             found.gaps = plan.gaps
+            found.add(AnswerCoverage(inventory.coverage, whole ?? wanted.filter))
             return (attempt.value, found)
         }
         preconditionFailure("The last attempt returns.")

@@ -55,6 +55,8 @@ package struct MessageTrace: ControlMessage {
     package var notes: [String] = []
     package var missingNodes: [String] = []
     package var gaps: [ArchiveGap] = []
+    /// What the archives were not recording at its time. ``notes`` has its sentences too.
+    package var coverage: [CoverageGap]?
     /// Whether the rules' results are from the archive. Otherwise the active rules were evaluated again.
     package var recorded: Bool?
     /// The rules that could not be evaluated for the message; nil if its rules are unknown.

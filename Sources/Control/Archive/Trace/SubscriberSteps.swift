@@ -5,7 +5,7 @@ import JSONTree
 struct SubscriberSteps {
     typealias Step = MessageTrace.Step
 
-    /// What the active rules record about the message's topic.
+    /// What the archives recorded about the message's topic when it arrived.
     struct Recording {
         var hasDeliveries = false
         var hasDrops = false

@@ -4,9 +4,6 @@ import Buffers
 import Dispatcher
 import JSONTree
 import RowQueue
-import RuleEngine
-import RuleFiles
-import Sinks
 
 /// Puts a message's trace together from the archive and from what each node has of it at present.
 package enum TraceOperations {
@@ -53,10 +50,11 @@ package enum TraceOperations {
         let presences = live.values.compactMap(\.presence)
         let waiting = rows.arrival == nil ? presences.lazy.compactMap(ArrivalSteps.waiting).first : nil
         trace.topic = trace.topic ?? waiting?.topic
+        let coverage = try TraceCoverage(trace, isArchived: rows.arrival != nil, plane)
         func subscriberSteps() -> [Step] {
             SubscriberSteps(
                 rows: rows, holders: present.filter { $0.stage == .subscriber }, presences: presences,
-                downNodes: live.missingNodes, recording: recording(of: trace.topic, plane),
+                downNodes: live.missingNodes, recording: recording(of: trace.topic, coverage, plane),
                 isForwarded: recorded.isForwarded || state.isTaken, now: plane.node.runtime.read().wall
             ).steps
         }
@@ -86,9 +84,11 @@ package enum TraceOperations {
         let stopped = Set(plane.archiveCopier?.absent.filter { $0.isFinal && $0.endedAt == nil }.map(\.node) ?? [])
         trace.missingNodes = Set(trace.missingNodes + live.missingNodes.filter { !stopped.contains($0) }).sorted()
         trace.notes += recorded.notes + state.notes + live.values.flatMap(\.notes)
-        if !isUnpublished, !state.isRow { trace.notes += gaps(rows.messages, plane) }
+        if !isUnpublished, !state.isRow { coverage.explain(rows.messages, in: &trace) }
         guard !trace.steps.isEmpty || !trace.missingNodes.isEmpty else {
-            throw ControlError(.notFound, "nothing is known about this message\n" + trace.notes.joined(separator: "\n"))
+            throw ControlError(
+                .notFound, "nothing is known about this message\n" + trace.notes.joined(separator: "\n"),
+                details: ["coverage": JSONValue(try ControlJSON.encode(trace.coverage ?? [])) ?? .null])
         }
         return trace
     }
@@ -100,42 +100,13 @@ package enum TraceOperations {
     /// Whether the archive has the results of the rules that saw the message. Otherwise the active rules are evaluated again.
     private static func hasRuleResults(_ records: [ArchivedRecord]) -> Bool { records.contains { $0.event == "rules" } }
 
-    private static func recording(of topic: String?, _ plane: ControlPlane) -> SubscriberSteps.Recording {
+    private static func recording(of topic: String?, _ coverage: TraceCoverage, _ plane: ControlPlane)
+        -> SubscriberSteps.Recording
+    {
         guard let topic else { return SubscriberSteps.Recording() }
         return SubscriberSteps.Recording(
-            hasDeliveries: recordsDeliveries(of: topic, plane), hasDrops: records("delivery.dropped", of: topic, plane),
+            hasDeliveries: coverage.records("message.delivered", of: topic),
+            hasDrops: coverage.records("delivery.dropped", of: topic),
             isConsumed: TopicSubscribers(plane.node).isConsumed(topic))
-    }
-
-    // MARK: Notes
-
-    private static func gaps(_ rows: [ArchivedMessage], _ plane: ControlPlane) -> [String] {
-        guard !plane.archive.sinks.isEmpty || !rows.isEmpty else {
-            return ["No archive is running. To record messages, write `archive: {flow: {}}` into a rule file."]
-        }
-        guard let published = rows.first(where: \.isArrival) else {
-            return [
-                "Its publishing is not in the archive: no archive's `trigger` matched its topic, or retention has deleted it."
-            ]
-        }
-        guard published.event == "message.publish", !rows.contains(where: { $0.event == "message.dropped" }),
-            !recordsDeliveries(of: published.topic, plane)
-        else { return [] }
-        return [
-            "Deliveries to subscribers are not recorded. To record them, give the archive `deliveries` with a filter for \(published.topic)."
-        ]
-    }
-
-    private static func recordsDeliveries(of topic: String, _ plane: ControlPlane) -> Bool {
-        records("message.delivered", of: topic, plane)
-    }
-
-    /// Whether a running archive takes that event for the topic.
-    private static func records(_ event: String, of topic: String, _ plane: ControlPlane) -> Bool {
-        let archiving = Set(plane.archive.sinks.flatMap { $0.worker.status().rules.map(\.ruleID) })
-        let row: JSONValue = ["event": .string(event), "topic": .string(topic)]
-        return plane.rules.ruleStatuses.filter { archiving.contains($0.id) }.contains { rule in
-            if case .rows = TriedRule.compile(rule.sql).rule?.run(archived: row.encoded()) { true } else { false }
-        }
     }
 }

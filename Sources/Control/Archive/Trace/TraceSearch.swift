@@ -48,7 +48,9 @@ enum TraceSearch {
             trace.gaps += result.gaps.filter { gap in
                 !trace.gaps.contains { $0.node == gap.node && $0.cause == gap.cause }
             }
-            trace.notes += (result.damage + result.warnings).filter { !trace.notes.contains($0) }
+            // ``TraceCoverage`` adds these.
+            let known = trace.notes + (result.coverage ?? []).map(\.message)
+            trace.notes += (result.damage + result.warnings).filter { !known.contains($0) }
             query.cursor = result.cursor
         } while query.cursor != nil && lines.count < maxRows && .now < deadline
         let more = "The archive may have more: sluice archive query --id \(trace.id)"

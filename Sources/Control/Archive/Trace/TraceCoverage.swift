@@ -1,0 +1,65 @@
+import Archive
+
+/// What the archives were recording at the time of a traced message. [ADR-0052]
+struct TraceCoverage {
+    private static let noArchive =
+        "No archive is running. To record messages, write `archive: {flow: {}}` into a rule file."
+    private static let noArrival = "Its publishing is not in the archive"
+
+    private let coverage: SearchCoverage
+    private let filter: ArchiveFilter
+
+    /// Asks all nodes. Blocks.
+    /// - Parameter isArchived: whether its arrival was found.
+    init(_ trace: MessageTrace, isArchived: Bool, _ plane: ControlPlane) throws {
+        var filter = ArchiveFilter()
+        filter.id = trace.id
+        filter.topic = trace.topic
+        self.filter = filter
+        coverage = try ArchiveInventory(
+            .init(filter: filter, settles: !isArchived, checksFiles: !isArchived), plane, .local("trace"),
+            excluding: Set(trace.missingNodes).subtracting([plane.nodeName]), listsObjects: !isArchived
+        ).coverage
+    }
+
+    /// Whether the archives recorded that event for the topic when the message arrived.
+    func records(_ event: String, of topic: String) -> Bool {
+        var filter = filter
+        filter.events = [event]
+        filter.topic = topic
+        let check = coverage.check(filter)
+        guard !check.isKnown else { return check.gaps.allSatisfy { [.queued, .bucketNotSearched].contains($0.cause) } }
+        // For a message from an earlier version, the present is the best guess.
+        return coverage.recordings(of: nil).filter { $0.state == .recording }.flatMap(\.events).contains {
+            $0.event == event && TopicFilters.cover($0.topics ?? [topic], topic)
+        }
+    }
+
+    /// Adds to the trace's notes and sets its `coverage`.
+    /// - Parameter rows: all that the archives have of the message.
+    func explain(_ rows: [ArchivedMessage], in trace: inout MessageTrace) {
+        let arrival = rows.first(where: \.isArrival)
+        let gaps = AnswerCoverage(coverage, filter).gaps(isEmpty: arrival == nil)
+        if arrival == nil {
+            trace.notes.append(gaps.isEmpty ? unexplainedAbsence(trace, hasRows: !rows.isEmpty) : Self.noArrival + ".")
+        } else if let topic = arrival?.topic, arrival?.event == RecordedEvent.publish,
+            !rows.contains(where: { $0.event == "message.dropped" }), !records("message.delivered", of: topic)
+        {
+            trace.notes.append(
+                "Deliveries to subscribers are not recorded. To record them, give the archive `deliveries` with a filter for \(topic)."
+            )
+        }
+        trace.coverage = gaps
+        trace.notes += gaps.map(\.message)
+    }
+
+    private func unexplainedAbsence(_ trace: MessageTrace, hasRows: Bool) -> String {
+        guard hasRows || coverage.recordings(of: nil).contains(where: { $0.state == .recording }) else {
+            return Self.noArchive
+        }
+        guard filter.publishedAt.map({ (1..<1 << 48).contains($0) }) == true, coverage.check(filter).isKnown,
+            trace.missingNodes.isEmpty, trace.gaps.isEmpty, trace.steps.isEmpty
+        else { return Self.noArrival + ": no archive's `trigger` matched its topic, or retention has deleted it." }
+        return Self.noArrival + ", although all topics without a leading $ were archived at the time in its id."
+    }
+}
