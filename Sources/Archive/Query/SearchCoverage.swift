@@ -58,6 +58,13 @@ package struct SearchCoverage {
         ArchiveRecording.all(in: running.flatMap { $0.coverage ?? [] }.filter { archive ?? $0.archive == $0.archive })
     }
 
+    /// Whether the node has a record of archiving at that time, which versions up to 0.3 did not keep.
+    package func isRecording(on node: String, at time: Int64) -> Bool {
+        (running + absent).filter { $0.node == node }.flatMap { $0.coverage ?? [] }.contains {
+            $0.period(at: time)?.period.state == .recording
+        }
+    }
+
     package func check(_ filter: ArchiveFilter) -> CoverageCheck {
         let period = filter.searchedPeriod
         let nodes = (running.map { ($0, false) } + absent.map { ($0, true) }).compactMap { report, isAbsent in

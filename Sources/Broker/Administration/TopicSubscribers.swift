@@ -38,6 +38,13 @@ package struct TopicSubscribers {
         }
     }
 
+    /// The ids of the enabled rules that take the topic's messages, without the archives' own.
+    package func rules(of topic: String) -> [String] {
+        withBytes(topic) { topic in
+            node.activeRules.rules.filter { $0.isEnabled && !$0.isArchiveEntry && $0.takes(topic: topic) }.map(\.id)
+        }
+    }
+
     private static func subscriber(_ session: Session, to topic: String) -> Subscriber? {
         let matching = withBytes(topic) { topic in
             session.subscriptions.values.filter { subscription in

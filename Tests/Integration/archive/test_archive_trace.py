@@ -215,5 +215,11 @@ def test_a_message_without_records_is_evaluated_again_and_says_so(sluice, client
     broker.terminate()
     shutil.rmtree(folder(broker) / "@trace")
     story = trace(broker.start(), identifiers(broker)[0])
+    assert any("no result for it: r." in note for note in story["notes"])
+    broker.terminate()
+    # Version 0.2 wrote neither.
+    for record in folder(broker).glob(".coverage-*"):
+        record.unlink()
+    story = trace(broker.start(), identifiers(broker)[0])
     assert (story["recorded"], ("rule", "r", "passed") in steps(story)) == (False, True)
     assert any("evaluated again" in note for note in story["notes"])

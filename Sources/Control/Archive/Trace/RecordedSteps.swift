@@ -48,9 +48,10 @@ struct RecordedSteps {
     /// - Parameters:
     ///   - versions: by rule, the version of its SQL at present.
     ///   - deadLetters: the message's steps for those that are stored at present.
+    ///   - hadNoRules: whether it is known that no rule saw the message when it arrived.
     init(
         _ records: [ArchivedRecord], versions: [String: String], queues: [MessageTrace.QueueState],
-        deadLetters: [MessageTrace.Step]
+        deadLetters: [MessageTrace.Step], hadNoRules: Bool = false
     ) {
         rules = records.first { $0.event == "rules" }
         let recorded = Self.steps(of: records, versions: versions)
@@ -71,7 +72,7 @@ struct RecordedSteps {
                 continue
             }
             // Only a replay makes rows that the rules have not queued at first.
-            if let delivery = step.delivery, rules != nil, notes.isEmpty, !first.contains(delivery),
+            if let delivery = step.delivery, rules != nil || hadNoRules, notes.isEmpty, !first.contains(delivery),
                 !Self.isRuleReplay(step), replayed.contains(delivery) || !stateful.contains(step.rule ?? "")
             {
                 let source = replayed.contains(delivery) ? "the rule's dead letter" : "the archive"

@@ -22,6 +22,11 @@ struct TraceCoverage {
         ).coverage
     }
 
+    /// Whether the lack of a record shows that no rule saw the message. Version 0.2 wrote no records. [ADR-0051]
+    func omitsEmptyRecord(of arrival: ArchivedMessage) -> Bool {
+        coverage.isRecording(on: arrival.node, at: arrival.timestamp)
+    }
+
     /// Whether the archives recorded that event for the topic when the message arrived.
     func records(_ event: String, of topic: String) -> Bool {
         var filter = filter

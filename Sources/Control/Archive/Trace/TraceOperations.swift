@@ -31,14 +31,21 @@ package enum TraceOperations {
         }
         trace = evidence.trace
         var records = state.records
-        let isRecorded = hasRuleResults(records) || state.isRow
+        let coverage = try TraceCoverage(trace, isArchived: rows.arrival != nil, plane)
+        let isWhole = trace.missingNodes.isEmpty && trace.gaps.isEmpty && trace.notes.isEmpty
+        let hasRecord = records.contains { $0.event == "rules" }
+        let hadNoRules = !hasRecord && isWhole && rows.arrival.map(coverage.omitsEmptyRecord) == true
+        // Otherwise the active rules are evaluated again.
+        let isRecorded = hasRecord || hadNoRules || state.isRow
+        if hadNoRules, let topic = trace.topic { trace.notes += laterRules(of: topic, plane) }
         let probe = Probe(
             id: trace.id, topic: trace.topic, isRecorded: isRecorded, publishedAt: rows.arrival?.timestamp)
         let live = try plane.gather(here, probe, as: caller)
         func recordedSteps() -> RecordedSteps {
             RecordedSteps(
                 records, versions: plane.rules.active.sqlVersions, queues: live.values.flatMap { $0.queues ?? [] },
-                deadLetters: live.values.flatMap(\.steps).filter { $0.outcome == TraceResult.deadLetter.rawValue })
+                deadLetters: live.values.flatMap(\.steps).filter { $0.outcome == TraceResult.deadLetter.rawValue },
+                hadNoRules: hadNoRules)
         }
         var recorded = recordedSteps()
         // A row may have left its queue since the records were read.
@@ -50,7 +57,6 @@ package enum TraceOperations {
         let presences = live.values.compactMap(\.presence)
         let waiting = rows.arrival == nil ? presences.lazy.compactMap(ArrivalSteps.waiting).first : nil
         trace.topic = trace.topic ?? waiting?.topic
-        let coverage = try TraceCoverage(trace, isArchived: rows.arrival != nil, plane)
         func subscriberSteps() -> [Step] {
             SubscriberSteps(
                 rows: rows, holders: present.filter { $0.stage == .subscriber }, presences: presences,
@@ -97,8 +103,13 @@ package enum TraceOperations {
         try NodeTrace.make(probe, plane)
     }.slow
 
-    /// Whether the archive has the results of the rules that saw the message. Otherwise the active rules are evaluated again.
-    private static func hasRuleResults(_ records: [ArchivedRecord]) -> Bool { records.contains { $0.event == "rules" } }
+    private static func laterRules(of topic: String, _ plane: ControlPlane) -> [String] {
+        let rules = TopicSubscribers(plane.node).rules(of: topic).prefix(20).joined(separator: ", ")
+        guard !rules.isEmpty else { return [] }
+        return [
+            "These rules take its topic, but have no result for it: \(rules). They did not take it when it arrived, unless trace files have been deleted."
+        ]
+    }
 
     private static func recording(of topic: String?, _ coverage: TraceCoverage, _ plane: ControlPlane)
         -> SubscriberSteps.Recording
